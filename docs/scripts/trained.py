@@ -38,7 +38,7 @@ def add_options(arguments):
     arguments.add_argument("--devices", default="all", help="like --devices of divco run")
     arguments.add_argument(
         "--features",
-        help="a .pt2 file with the features for evaluations, "
+        help="a .safetensors file with the features for evaluations, "
         "such as that of `python -m divco.features --classifier` (default: the built-in ones)",
     )
     arguments.add_argument(

@@ -79,7 +79,7 @@ internal static class CommandTree
             new Subcommand(
                 "submit",
                 SweepSource.NamesImages,
-                "Submit a sweep to a cluster, with its images, networks and source files."
+                "Submit a sweep to a cluster, with its images, weights and source files."
             )
             {
                 Arguments.Source,
@@ -325,7 +325,7 @@ internal static class CommandTree
             new Subcommand(
                 "validate",
                 Computes.Always,
-                "Check a sweep file, its images, and its networks or its step, and report all errors at once."
+                "Check a sweep file, its images, its step and its metrics, and report all errors at once."
             )
             {
                 Arguments.Source,
@@ -351,7 +351,7 @@ internal static class CommandTree
             new Subcommand(
                 "shapes",
                 SweepSource.NamesImages,
-                "Show the shapes of the tensors that a sweep's own networks get."
+                "Show the shapes of the tensors that a sweep's step gets."
             )
             {
                 Arguments.Source,
@@ -375,7 +375,6 @@ internal static class CommandTree
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
             MachineReport.CreateTestCommand(invoke),
-            NetworkCheck.CreateChildCommand(invoke),
         };
 
     public static Task<ExitCode> RunAsync(string[] args, Terminal terminal, CancellationToken cancel) =>

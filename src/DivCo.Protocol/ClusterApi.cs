@@ -23,7 +23,7 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
     /// <summary>Options for a call that must finish within 30 s.</summary>
     public CallOptions Deadline => Within(TimeSpan.FromSeconds(30));
 
-    /// <summary>Options for a call that adds trials. The server checks their images and networks before it answers.</summary>
+    /// <summary>Options for a call that adds trials. The server checks their images before it answers.</summary>
     public CallOptions CheckDeadline => Within(TimeSpan.FromMinutes(2));
 
     /// <summary>Returns all sweeps, without their trials.</summary>

@@ -1,7 +1,7 @@
 namespace DivCo.Protocol;
 
 /// <summary>
-/// The value of a setting whose file or folder a client has sent: <c>resnet.pt2@sha256:...</c>. The hash identifies the content. The name is only
+/// The value of a setting whose file or folder a client has sent: <c>train.py:Step@sha256:...</c>. The hash identifies the content. The name is only
 /// for people, and servers never open it.
 /// </summary>
 public static class UploadName

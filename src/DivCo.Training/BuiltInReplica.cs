@@ -2,7 +2,6 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 
@@ -13,7 +12,6 @@ public sealed class BuiltInReplica : Replica
 {
     private readonly TrainingState _state;
     private ReplicaEvaluation? _evaluation;
-    private IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? _outlines;
 
     /// <summary>False until the tensors were drawn, loaded or received. Until then, their values mean nothing.</summary>
     private bool _isFilled;
@@ -88,10 +86,6 @@ public sealed class BuiltInReplica : Replica
         copy.CopyFrom(State);
         return copy;
     }
-
-    /// <summary>Returns the outlines of the trial's networks. They are kept, so that the replica can be saved even if their files get damaged later.</summary>
-    internal override IReadOnlyDictionary<string, ReadOnlyMemory<byte>> ListOutlines() =>
-        _outlines ??= NetworkOutline.CreateAll(Config);
 
     internal override ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel) =>
         new GanSamples(run, _state.Task, heldOut, cancel);

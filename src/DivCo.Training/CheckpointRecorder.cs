@@ -19,7 +19,6 @@ internal sealed class CheckpointRecorder : IDisposable
     private readonly CancellationTokenSource _leaving = new();
     private readonly KeyValuePair<string, object?> _device;
     private readonly ActivityContext _trace;
-    private readonly Task<IReadOnlyDictionary<string, ReadOnlyMemory<byte>>> _networks;
 
     public CheckpointRecorder(TrainingRun run)
     {
@@ -27,7 +26,6 @@ internal sealed class CheckpointRecorder : IDisposable
         _quorum = run.Communicator.Quorum;
         _device = new(TrainingTelemetry.Device, _quorum.Members[run.Communicator.Rank]);
         _trace = Activity.Current is { Recorded: true } current ? current.Context : default;
-        _networks = _writer.Enqueue(run.Replica.ListOutlines);
         _writer.Enqueue(run.Checkpoints.RemoveUnfinished);
     }
 
@@ -87,7 +85,7 @@ internal sealed class CheckpointRecorder : IDisposable
                 _run.Replica.Dataset?.Sha256,
                 (_run.Replica.Dataset as LabelledImages)?.ClassNames,
                 _run.Replica.IsInexact,
-                _networks.GetAwaiter().GetResult().Concat(copy.Files).ToDictionary(),
+                copy.Files,
                 _run.Replica.Dataset?.Preparation
             )
             {

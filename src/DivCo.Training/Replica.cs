@@ -186,10 +186,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
     internal abstract ICheckpointContent Copy();
 
-    /// <summary>Returns the files that each checkpoint has besides those of <see cref="Copy"/>, by name. Called on a background thread.</summary>
-    internal virtual IReadOnlyDictionary<string, ReadOnlyMemory<byte>> ListOutlines() =>
-        new Dictionary<string, ReadOnlyMemory<byte>>();
-
     /// <param name="heldOut">The test split. Null if there is none.</param>
     internal abstract ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel);
 

@@ -163,7 +163,6 @@ public sealed class SourceCheckpoint
 
     private bool IsTakenWhole(TensorShape tensor) =>
         _shapes.GetValueOrDefault(tensor.Name)?.SequenceEqual(tensor.Shape) == true
-        && !IsPretrained(tensor)
         && (_classes.SequenceEqual(_oldClasses) || FindBuiltInClassAxis(tensor) is null);
 
     /// <summary>Returns the axis of a built-in network's tensor whose last rows belong to the classes. Null for other tensors.</summary>
@@ -171,31 +170,23 @@ public sealed class SourceCheckpoint
         tensor.Name switch
         {
             _ when _config.Step is not null => null,
-            "generator.layer1.weight" when _config.Model.Generator is null => 0,
-            "discriminator.layer1.weight"
-                when _config.Model is { Discriminator: null, Architecture: NetworkArchitecture.Dcgan } => 1,
-            "discriminator.classes.weight" when _config.Model.Discriminator is null => 0,
+            "generator.layer1.weight" => 0,
+            "discriminator.layer1.weight" when _config.Model.Architecture == NetworkArchitecture.Dcgan => 1,
+            "discriminator.classes.weight" => 0,
             _ => null,
         };
 
-    /// <summary>Returns true for the tensors of <c>model.encoder</c>. No trial trains them, so they always come from the trial's own file.</summary>
-    private bool IsPretrained(TensorShape tensor) =>
-        _config.Model.Encoder is not null && tensor.Name.StartsWith("encoder.", StringComparison.Ordinal);
-
     /// <summary>
-    /// Returns the axis whose last rows belong to the classes. Null if there is none, or the classes are the same. An exported network shows such
+    /// Returns the axis whose last rows belong to the classes. Null if there is none, or the classes are the same. A Python step shows such
     /// an axis only if the number of classes changes.
     /// </summary>
     private int? FindClassAxis(TensorShape tensor, IReadOnlyList<long> old)
     {
         var added = _classes.Count - _oldClasses.Count;
         var shape = tensor.Shape;
-        var network = tensor.Name.StartsWith("generator.", StringComparison.Ordinal)
-            ? _config.Model.Generator
-            : _config.Model.Discriminator;
-        IEnumerable<int> candidates = (_config.Step?.File ?? network, FindBuiltInClassAxis(tensor)) switch
+        IEnumerable<int> candidates = (_config.Step, FindBuiltInClassAxis(tensor)) switch
         {
-            _ when _classes.SequenceEqual(_oldClasses) || IsPretrained(tensor) => [],
+            _ when _classes.SequenceEqual(_oldClasses) => [],
             (_, { } known) => [known],
             (not null, _) when added != 0 => Enumerable.Range(0, shape.Length),
             _ => [],
@@ -212,7 +203,7 @@ public sealed class SourceCheckpoint
     private string Describe(List<TensorShape> tensors)
     {
         // The frozen tensors of a step always come from its code, unless the checkpoint has them.
-        var all = tensors.FindAll(one => !IsPretrained(one) && (one.IsTrained || _shapes.ContainsKey(one.Name)));
+        var all = tensors.FindAll(one => one.IsTrained || _shapes.ContainsKey(one.Name));
         var byClass = all.FindAll(one => FindClassRows(one) is not null);
         var taken = all.FindAll(IsTaken);
         var source = $"{_manifest.TrialId} at step {_manifest.Step}";
@@ -239,8 +230,7 @@ public sealed class SourceCheckpoint
             Add("classes that start anew", _classes.Except(_oldClasses));
         }
 
-        var ownFile = _config.Step?.File ?? _config.Model.Generator ?? _config.Model.Discriminator;
-        if (_classes.Count == _oldClasses.Count && ownFile is not null)
+        if (_classes.Count == _oldClasses.Count && _config.Step is not null)
         {
             Add(
                 "classes that take the place of another in your own networks",

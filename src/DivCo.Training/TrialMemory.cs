@@ -4,7 +4,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks;
 using DivCo.Training.Tasks.Alternating;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tasks.Paired;
 using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -36,9 +35,9 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         var grid = new ShardGrid(config.DataShards, config.NegativeShards);
         var images = new ShardLatents(config, grid, contrasts, secondCode).RowsAt(0, 0).Count;
 
-        // For each pixel, the built-in generators keep more values than this for the backward pass.
+        // For each pixel, the generators keep more values than this for the backward pass.
         var hidden = config.Task == Rules.Tasks.ClassConditional ? model.Width / 2 : model.Width * 2;
-        var values = (long)images * model.ImageSize.Pixels * (model.Channels + (model.Generator is null ? hidden : 0));
+        var values = (long)images * model.ImageSize.Pixels * (model.Channels + hidden);
         var activations = values * (config.Precision == Precision.Bf16 ? 2 : sizeof(float));
         return new(
             ((3 * weights.Sum()) + averaged) * sizeof(float),
@@ -89,9 +88,8 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         {
             return
             [
-                CountExported(model.Generator) ?? AlternatingNetworks.CreateGenerator(model, 1).Parameters.Parameters,
-                CountExported(model.Discriminator)
-                    ?? AlternatingNetworks.CreateDiscriminator(model, 1).Parameters.Parameters,
+                AlternatingNetworks.CreateGenerator(model, 1).Parameters.Parameters,
+                AlternatingNetworks.CreateDiscriminator(model, 1).Parameters.Parameters,
             ];
         }
 
@@ -126,24 +124,6 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
                     new ContentDiscriminator(content.Channels, content.Size.Shorter).Parameters,
                 ]
                 : always;
-        }
-    }
-
-    /// <summary>Returns the number of trained weights in a file, or 0 if it can't be read here. Null if there is no file.</summary>
-    private static long? CountExported(string? file)
-    {
-        try
-        {
-            return file is null
-                ? null
-                : ExportedArchive
-                    .Read(file)
-                    .Tensors.Values.Where(tensor => tensor.IsTrained)
-                    .Sum(tensor => tensor.Shape.Aggregate(1L, (product, size) => product * size));
-        }
-        catch (Exception e) when (e is ExportedNetworkException or IOException or UnauthorizedAccessException)
-        {
-            return 0;
         }
     }
 }

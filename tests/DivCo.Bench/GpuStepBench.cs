@@ -21,8 +21,6 @@ internal static class GpuStepBench
 {
     public const string ChildName = "gpu-trial";
 
-    private const string Dropout = "dropout";
-
     /// <summary>Number of steps after which reports, contrastive terms and the waits of graphs repeat.</summary>
     private const int Period = 40;
 
@@ -31,8 +29,8 @@ internal static class GpuStepBench
 
     public static readonly Argument<string> TaskName = new Argument<string>("task")
     {
-        Description = "class_conditional, paired or unpaired; or dropout, for own networks with two layers of it",
-    }.AcceptOnlyFromAmong("class_conditional", "paired", "unpaired", Dropout);
+        Description = "class_conditional, paired or unpaired",
+    }.AcceptOnlyFromAmong("class_conditional", "paired", "unpaired");
 
     public static readonly Option<bool> WithoutGraphs = new("--without-graphs");
 
@@ -90,7 +88,7 @@ internal static class GpuStepBench
             }
         }
 
-        var batch = CreateTrial(task, folder.Path).Config.BatchSize;
+        var batch = CreateTrial(task).Config.BatchSize;
         report.Write(
             terminal,
             new JsonObject
@@ -130,7 +128,7 @@ internal static class GpuStepBench
     public static Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var folder = Environment.GetEnvironmentVariable("NULLGPU_LOG")!;
-        var trial = CreateTrial(arguments.GetValue(TaskName)!, folder);
+        var trial = CreateTrial(arguments.GetValue(TaskName)!);
         var config = trial.Config with { Steps = 1_000_000, CheckpointEvery = int.MaxValue };
         using var replica = new BuiltInReplica(
             config,
@@ -181,27 +179,13 @@ internal static class GpuStepBench
         }
     }
 
-    private static BenchTrial CreateTrial(string task, string folder)
+    private static BenchTrial CreateTrial(string task)
     {
-        var networks = new ModelSpec
+        var trial = new TrialSpec
         {
-            Generator = Path.Combine(folder, "generator.pt2"),
-            Discriminator = Path.Combine(folder, "discriminator.pt2"),
+            Task = task,
+            Model = new() { Width = Width },
         };
-        var trial =
-            task == Dropout
-                ? new TrialSpec
-                {
-                    Model = networks,
-                    BatchSize = 64,
-                    Objective = "none",
-                    ExtraCode = false,
-                }
-                : new TrialSpec
-                {
-                    Task = task,
-                    Model = new() { Width = Width },
-                };
         return BenchTrial.Create(new SweepSpec { Name = "gpu-step", Trial = trial });
     }
 

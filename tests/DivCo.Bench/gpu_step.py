@@ -7,7 +7,6 @@ The inputs are ready in pinned memory, and the losses are read every ten steps.
 """
 
 import ctypes
-import os
 import sys
 
 import torch
@@ -338,60 +337,13 @@ def unpaired(latent=8, content_updates=3):
     return step
 
 
-class DropoutGenerator(nn.Sequential):
-    def __init__(self):
-        def up(*sizes):
-            return nn.ConvTranspose2d(*sizes), nn.BatchNorm2d(sizes[1]), nn.ReLU()
-
-        last = nn.ConvTranspose2d(64, 1, 4, 2, 1)
-        super().__init__(*up(110, 256, 4), *up(256, 128, 4, 2, 1), *up(128, 64, 4, 2, 1), last, nn.Tanh())
-
-    def forward(self, latents, labels):
-        return super().forward(torch.cat([latents, labels], 1)[:, :, None, None])
-
-
-class DropoutDiscriminator(nn.Module):
-    def __init__(self):
-        def down(inputs, outputs):
-            return nn.Conv2d(inputs, outputs, 4, 2, 1), nn.LeakyReLU(0.2), nn.Dropout(0.3)
-
-        super().__init__()
-        self.layers = nn.Sequential(*down(1, 64), *down(64, 128), nn.Flatten())
-        self.last = nn.Linear(128 * 64 + 10, 1)
-
-    def forward(self, images, labels):
-        return self.last(torch.cat([self.layers(images), labels], 1))[:, 0]
-
-
-def dropout(batch=64):
-    """A DCGAN at its real width, which decides the size of the masks. DivCo trains the exported networks."""
-    generator = DropoutGenerator()
-    discriminator = DropoutDiscriminator()
-    for name, network, shape in (("generator", generator, [100]), ("discriminator", discriminator, [1, 32, 32])):
-        examples = (torch.randn(4, *shape), torch.eye(10)[:4])
-        program = torch.export.export(network, examples, dynamic_shapes=[{0: torch.export.Dim.DYNAMIC}] * 2)
-        torch.export.save(program, f"{os.environ['NULLGPU_LOG']}/{name}.pt2")
-    of_generator = adam(generator)
-    of_discriminator = adam(discriminator)
-    inputs = pinned((batch, 100), (batch, 10), (batch, 1, 32, 32))
-
-    def step(_):
-        codes, labels, reals = upload(inputs)
-        images = generator(codes, labels)
-        judged = F.softplus(-discriminator(reals, labels)) + F.softplus(discriminator(images.detach(), labels))
-        loss_d = update(of_discriminator, judged.mean())
-        return loss_d, update(of_generator, F.softplus(-discriminator(images, labels)).mean())
-
-    return step
-
-
 def print_counters():
     text = ctypes.create_string_buffer(1024)
     ctypes.CDLL("libnullgpu.so").nullgpu_counters(0, text, ctypes.c_size_t(len(text)))
     print(text.value.decode(), flush=True)
 
 
-run = {"class_conditional": class_conditional, "paired": paired, "unpaired": unpaired, "dropout": dropout}[task]()
+run = {"class_conditional": class_conditional, "paired": paired, "unpaired": unpaired}[task]()
 print("{}", flush=True)
 done = 0
 for line in sys.stdin:

@@ -13,5 +13,5 @@ spec:
       image_size: 8
       channels: 1
       latent_dim: 2
-      generator: ../../artifacts/tiny-generator.pt2
-      discriminator: ../../artifacts/tiny-discriminator.pt2
+      width: 1
+      norm: none

@@ -363,7 +363,7 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task A_download_replaces_a_damaged_upload_but_only_with_the_content_of_its_name()
     {
-        var name = $".uploads/{Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData([1]))}.pt2";
+        var name = $".uploads/{Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData([1]))}.bundle";
         Directory.CreateDirectory(Path.Combine(_folder, ".uploads"));
         File.WriteAllBytes(Path.Combine(_folder, name), [0]);
         _transfers.AddFile("demo/spec.yaml", [1]);

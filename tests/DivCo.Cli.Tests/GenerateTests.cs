@@ -1,5 +1,3 @@
-using System.IO.Compression;
-using System.Text;
 using System.Text.Json;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
@@ -297,31 +295,6 @@ public sealed class GenerateTests : IDisposable
             Assert.Equal(40, json.GetProperty("images").GetInt32());
             return json.GetProperty("figures").GetProperty("frechet_distance").GetDouble();
         }
-    }
-
-    /// <summary>The network calls an operator with the arguments of another one, which only libtorch's compiler notices.</summary>
-    [Fact]
-    [Trait("speed", "slow")]
-    public async Task A_generator_that_aborts_libtorch_is_refused()
-    {
-        using var original = ZipFile.OpenRead(Path.Combine(AppContext.BaseDirectory, "generator.pt2"));
-        using var bytes = new MemoryStream();
-        using (var hostile = new ZipArchive(bytes, ZipArchiveMode.Create))
-        {
-            foreach (var entry in original.Entries)
-            {
-                using var reader = new StreamReader(
-                    entry.Open(),
-                    Encoding.Latin1,
-                    detectEncodingFromByteOrderMarks: false
-                );
-                using var copy = hostile.CreateEntry(entry.FullName, CompressionLevel.NoCompression).Open();
-                copy.Write(Encoding.Latin1.GetBytes(reader.ReadToEnd().Replace("aten.tanh.", "aten.linear.")));
-            }
-        }
-
-        var checkpoint = new UntrainedCheckpoint { Generator = bytes.ToArray() }.Write(At("model"));
-        Assert.Mentions(await Refuse(1, checkpoint), ".pt2", "libtorch");
     }
 
     private static (int Width, int Height) SizeOf(Result result, string name)

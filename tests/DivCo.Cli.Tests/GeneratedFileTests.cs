@@ -130,7 +130,7 @@ public sealed class GeneratedFileTests
 
     private static string Comment(SpecField field)
     {
-        var values = NetworkFields.Contains($"trial.{field.Path}")
+        var values = UploadFields.Contains($"trial.{field.Path}")
             ? "Give NAME@sha256:HASH, with the hash from TransferService, instead of a file's path."
             : $"Values: {field.Rule.Allowed}.";
         var byDefault = field.Default is null ? "" : $" Default: {field.Default.Text}.";

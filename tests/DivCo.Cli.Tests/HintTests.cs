@@ -30,11 +30,18 @@ public sealed class HintTests : IDisposable
         CheckHint(await Validate($"  {spec}"), hint);
 
     [Theory]
-    [InlineData("trial: {losses: {vgg: {file: vgg.pt2}}}")]
-    [InlineData("trial: {model: {reverse_generator: back.pt2}}")]
+    [InlineData("trial: {losses: {vgg: vgg.py:Loss}}")]
+    [InlineData("trial: {model: {reverse_generator: back.py:Back}}")]
     [InlineData("parameters: {gradient_penalty: {values: [1]}}")]
     public async Task Other_losses_and_more_networks_need_a_step(string spec) =>
         Assert.Mentions((await Validate($"  {spec}")).Error, "docs/steps.md");
+
+    [Theory]
+    [InlineData("trial: {model: {generator: mine}}")]
+    [InlineData("trial: {model: {encoder: mine}}")]
+    [InlineData("parameters: {model.discriminator: {values: [mine]}}")]
+    public async Task A_field_of_own_networks_names_the_way_in_Python(string spec) =>
+        Assert.Mentions((await Validate($"  {spec}")).Error, "divco.run", "generator=", "docs/networks.md");
 
     [Theory]
     [InlineData("run \u2013devices cpu x.yaml", "U+2013", "--devices")]

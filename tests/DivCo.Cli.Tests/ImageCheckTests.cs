@@ -53,32 +53,19 @@ public sealed class ImageCheckTests : IDisposable
         Assert.Mentions(validate.Out, "warning:", "'nowhere'", "not checked");
     }
 
-    /// <summary>
-    /// Errors of the networks and of the images don't depend on each other. If the file has other errors, networks are tested, but not compared with
-    /// the trials.
-    /// </summary>
+    /// <summary>Errors of the networks and of the images don't depend on each other.</summary>
     [Theory]
-    [InlineData("d.pt2", "steps: 20", true)]
-    [InlineData("absent.pt2", "steps: 20", true)]
-    [InlineData("absent.pt2", "setps: 20", false)]
-    public async Task All_errors_are_shown_at_once(string discriminator, string steps, bool areImagesChecked)
+    [InlineData("steps", true)]
+    [InlineData("setps", false)]
+    public async Task All_errors_are_shown_at_once(string steps, bool areImagesChecked)
     {
         Directory.CreateDirectory(Path.Combine(_folder, "photos"));
-        Array.ForEach(["g.pt2", "d.pt2"], file => File.WriteAllText(Path.Combine(_folder, file), ""));
-        Write(
-            "photos",
-            more: $"model: {{ generator: g.pt2, discriminator: {discriminator}, latent_dim: 10 }}\n    {steps}"
-        );
+        Write("photos", more: $"evaluation: {{ features: absent.safetensors }}\n    {steps}: 20");
         var run = await Divco.RunAsync("run", Sweep);
         Assert.Equal(2, run.Code);
-        Assert.Contains($"{Sweep}:8:", run.Error, StringComparison.Ordinal);
-        Assert.Contains("trial.model.generator: g.pt2", run.Error, StringComparison.Ordinal);
-        Assert.Equal(discriminator == "absent.pt2", run.Error.Contains("there is no file", StringComparison.Ordinal));
+        Assert.Mentions(run.Error, $"{Sweep}:8:", "trial.evaluation.features", "there is no file");
         Assert.Equal(areImagesChecked, run.Error.Contains($"{_folder}/photos", StringComparison.Ordinal));
-        Assert.Equal(
-            steps.StartsWith('s') && steps[1] == 'e',
-            run.Error.Contains("did you mean steps?", StringComparison.Ordinal)
-        );
+        Assert.Equal(!areImagesChecked, run.Error.Contains("did you mean steps?", StringComparison.Ordinal));
     }
 
     [Fact]

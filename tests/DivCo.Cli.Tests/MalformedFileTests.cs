@@ -1,4 +1,3 @@
-using System.IO.Compression;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
@@ -18,8 +17,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Tests;
 
@@ -81,7 +78,7 @@ public sealed class MalformedFileTests : IDisposable
         return Mutate($"photos/{name}", mutations, _ =>
         {
             FolderGuess.Create(At("photos"));
-            ImageFolder.DescribeCondition(Request with { Labels = new LabelSource(name) });
+            ImageFolder.GetConditionShape(Request with { Labels = new LabelSource(name) });
             return null;
         });
     }
@@ -177,49 +174,18 @@ public sealed class MalformedFileTests : IDisposable
         });
     }
 
-    /// <summary>Doesn't run the networks. Commands do that in a child process, because libtorch may abort.</summary>
-    [Fact]
-    public Task Network()
-    {
-        var valid = File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, "generator.pt2"));
-        using var zip = new ZipArchive(new MemoryStream(valid));
-        var entries = zip.Entries.ToDictionary(entry => entry.FullName, ReadEntry);
-        var mutations =
-            from entry in entries
-            where entry.Key.EndsWith(".json", StringComparison.Ordinal)
-            from one in FileMutations.OfJsonFile(
-                entry.Value,
-                entry.Key.Contains("/models/", StringComparison.Ordinal) ? 200 : 30
-            )
-            select new FileMutation($"{entry.Key}: {one.Change}", Zip(new(entries) { [entry.Key] = one.Bytes }));
-        return Mutate("generator.pt2", mutations.Concat(FileMutations.OfBytes(valid, 60)), path =>
-            ExportedNetwork.Explain<string?>("trial.model.generator", path, () =>
-            {
-                Safetensors.Write(Stream.Null, StateDictExport.Read("generator", path, []));
-                _ = new ExportedNetwork(
-                    ExportedArchive.Read(path),
-                    "generator",
-                    ComputeDevice.Cpu,
-                    isForGpus: true,
-                    isForR1: true
-                );
-                NetworkOutline.Read(path);
-                return null;
-            })
-        );
-    }
-
-    /// <inheritdoc cref="Network"/>
     [Fact]
     public Task Bundle_of_a_step()
     {
-        Assert.Null(SweepAdmission.FindStepError("train.py:Step", Write("intact", StepBundles.Create())));
+        Assert.Null(
+            Cluster.Server.TransferService.FindBundleError("train.py:Step", Write("intact", StepBundles.Create()))
+        );
         var mutations = FileMutations
             .OfJsonFile(Encoding.UTF8.GetBytes(StepBundles.Description), 100)
             .Select(one => one with { Bytes = StepBundles.Create(one.Bytes) })
             .Concat(FileMutations.OfBytes(StepBundles.Create(), 300));
         return Mutate("bundle", mutations, name: "train.py:Step", read: path =>
-            SweepAdmission.FindStepError("train.py:Step", path)
+            Cluster.Server.TransferService.FindBundleError("train.py:Step", path)
         );
     }
 
@@ -530,29 +496,6 @@ public sealed class MalformedFileTests : IDisposable
                 json.ToJsonString(new() { WriteIndented = true }).Replace("\\u002B", "+", StringComparison.Ordinal)
                     + "\n"
             );
-    }
-
-    private static byte[] ReadEntry(ZipArchiveEntry entry)
-    {
-        using var stream = entry.Open();
-        var bytes = new byte[entry.Length];
-        stream.ReadExactly(bytes);
-        return bytes;
-    }
-
-    private static byte[] Zip(Dictionary<string, byte[]> entries)
-    {
-        var bytes = new MemoryStream();
-        using (var zip = new ZipArchive(bytes, ZipArchiveMode.Create))
-        {
-            foreach (var (name, content) in entries)
-            {
-                using var entry = zip.CreateEntry(name, CompressionLevel.NoCompression).Open();
-                entry.Write(content);
-            }
-        }
-
-        return bytes.ToArray();
     }
 
     /// <summary>Writes each version of a file, and reads it. Exceptions whose messages a command would print count as its error.</summary>

@@ -172,7 +172,7 @@ public sealed class OptionLimitTests : IDisposable
             samples,
             EvaluationPlan.Create(modes, modes.Classes, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows)
         );
-        Assert.InRange((long)samples * ExportedFeatures.MostFeatures * sizeof(float), 1, int.MaxValue);
+        Assert.InRange((long)samples * FeatureNet.MostFeatures * sizeof(float), 1, int.MaxValue);
     }
 
     private (decimal Largest, Func<decimal, Task> Use) CaseOf(string option) =>

@@ -102,18 +102,15 @@ public sealed class ProgramTests : IDisposable
         Assert.True(collector.Pending());
     }
 
-    /// <summary>The checkpoint doesn't exist, so only the test in the child process can have found the fault.</summary>
+    /// <summary>The checkpoint doesn't exist either, so the option comes first.</summary>
     [Theory]
-    [InlineData("--features")]
-    [InlineData("--perceptual")]
-    public async Task Evaluate_tests_a_network_before_it_loads_it(string option)
+    [InlineData("--features", "absent.safetensors")]
+    [InlineData("--perceptual", "absent.py:Net")]
+    public async Task Evaluate_names_a_missing_network(string option, string network)
     {
-        var network = Path.Combine(_folder, "broken.pt2");
-        File.WriteAllText(network, "no archive");
         var call = await Divco.RunAsync("evaluate", "nowhere", option, network);
-
-        Assert.Equal(1, call.Code);
-        Assert.StartsWith($"divco: {option} {network}: ", call.Error, StringComparison.Ordinal);
+        Assert.NotEqual(0, call.Code);
+        Assert.Mentions(call.Error, option, "no file", "absent");
     }
 
     [Fact]

@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
@@ -28,7 +27,7 @@ public sealed class RecipeTests
     public void The_trials_of_every_recipe_pass_the_check_of_a_checkpoints_settings(string path)
     {
         var spec = SweepDefaults.Apply(SweepFile.Read(path).Spec);
-        Assert.All(NetworkComparison.SelectTrials(spec), trial => Assert.Empty(SweepSpecRules.CheckResolved(trial)));
+        Assert.All(CheckedTrials.Select(spec), trial => Assert.Empty(SweepSpecRules.CheckResolved(trial)));
     }
 
     [Theory]

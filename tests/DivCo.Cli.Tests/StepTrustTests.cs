@@ -22,7 +22,7 @@ public sealed class StepTrustTests : IDisposable
         var sha256 = Convert.ToHexStringLower(SHA256.HashData(bundle));
         _sweep = results.GetSweep("s");
         _step = UploadName.Join("train.py:Step", sha256);
-        _upload = results.GetUpload($"{sha256}.pt2");
+        _upload = results.GetUpload($"{sha256}.bundle");
         Directory.CreateDirectory(results.Uploads);
         Directory.CreateDirectory(_sweep.Root);
         File.WriteAllBytes(_upload, bundle);

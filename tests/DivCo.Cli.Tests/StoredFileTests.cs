@@ -7,9 +7,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Export;
-using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Tests;
 
@@ -26,33 +23,27 @@ public sealed class StoredFileTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
-    public void No_reader_takes_a_damaged_network()
+    public void Damaged_or_missing_weights_never_reach_a_child()
     {
-        var path = StoreNetwork();
-        var intact = File.ReadAllBytes(path);
-        Invert(path, intact.Length / 2);
-        Action[] readers =
-        [
-            () => ExportedArchive.Read(path),
-            () => NetworkOutline.Read(path),
-            () => new ExportedFeatures(path, 1, 32, ComputeDevice.Cpu).Dispose(),
-        ];
-        Assert.All(readers, read => Assert.Mentions(Assert.Throws<StoredFileException>(read).Message, path, "submit"));
-
-        File.WriteAllBytes(path, intact);
-        Assert.Equal(Path.GetFileName(path), NetworkOutline.Read(path).Name);
+        var path = StoreWeights();
+        Invert(path, 5000);
+        Assert.Mentions(Assert.Throws<StoredFileException>(Open).Message, path, "submit");
         File.Delete(path);
-        Assert.All(readers, read => Assert.Throws<StoredFileException>(read));
+        Assert.Throws<StoredFileException>(Open);
+
+        void Open() =>
+            FeatureNet
+                .Open(FeatureUse.Distribution, new("a.safetensors", path), new(1, 32, true), null, new(""))
+                .Dispose();
     }
 
-    /// <summary>A trial reads a network's values long after it has opened the file.</summary>
+    /// <summary>A trial reads a file again whenever it starts a child.</summary>
     [Fact]
     public void Damage_after_the_first_check_never_gives_other_values()
     {
-        var path = StoreNetwork();
-        var archive = ExportedArchive.Read(path);
+        var path = StoreWeights();
         var values = ReadValues();
-        for (var at = 0; at < new FileInfo(path).Length; at += 4999)
+        for (var at = 0; at < values.Length; at += 4999)
         {
             Invert(path, at);
             Assert.Throws<StoredFileException>(ReadValues);
@@ -61,8 +52,13 @@ public sealed class StoredFileTests : IDisposable
 
         Assert.Equal(values, ReadValues());
 
-        byte[] ReadValues() =>
-            [.. archive.Tensors.Values.SelectMany(tensor => tensor.Pieces).SelectMany(piece => piece.ToArray())];
+        byte[] ReadValues()
+        {
+            using var file = StoredFile.OpenRead(path);
+            var bytes = new byte[file.Length];
+            file.ReadExactly(bytes);
+            return bytes;
+        }
     }
 
     [Fact]
@@ -186,12 +182,8 @@ public sealed class StoredFileTests : IDisposable
         RandomAccess.Write(file, [(byte)~one[0]], position);
     }
 
-    /// <summary>Stores a network that this process hasn't hashed yet. The archive's comment makes it unique.</summary>
-    private string StoreNetwork()
-    {
-        var network = File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, "generator.pt2"));
-        return Store([.. network[..^2], 32, 0, .. Encoding.ASCII.GetBytes($"{Guid.NewGuid():N}")], ".pt2");
-    }
+    /// <summary>Stores a file that this process hasn't hashed yet.</summary>
+    private string StoreWeights() => Store(RandomNumberGenerator.GetBytes(100_000), ".safetensors");
 
     private string Store(byte[] bytes, string ending)
     {

@@ -63,10 +63,9 @@ public sealed class SweepSourceTests : IDisposable
     [Fact]
     public async Task A_path_is_relative_to_the_file_that_has_it_or_else_to_the_current_folder()
     {
-        File.WriteAllText(At("d.pt2"), "");
-        var file = Write("trial: {dataset: {name: modes}, model: {discriminator: d.pt2}}");
-        var model = (await Resolve(file, "model.generator=g.pt2")).Spec.Trial.Model;
-        Assert.Equal((Path.GetFullPath("g.pt2"), At("d.pt2")), (model.Generator, model.Discriminator));
+        var file = Write("trial: {dataset: {name: modes}, evaluation: {features: d.safetensors}}");
+        var found = (await Resolve(file, "evaluation.perceptual=g.safetensors")).Spec.Trial.Evaluation;
+        Assert.Equal((Path.GetFullPath("g.safetensors"), At("d.safetensors")), (found.Perceptual, found.Features));
     }
 
     [Theory]
@@ -160,8 +159,11 @@ public sealed class SweepSourceTests : IDisposable
         "photos/second.csv",
         "parameters: {dataset.labels: {values: [first.csv, second.csv]}}, trial: {dataset: {name: image-folder, path: photos}}"
     )]
-    [InlineData("second.pt2", "trial: {metrics: {mine: {file: second.pt2}}}")]
-    [InlineData("second.pt2", "parameters: {model.generator: {values: [first.pt2, second.pt2]}}")]
+    [InlineData("second.safetensors", "trial: {evaluation: {features: second.safetensors}}")]
+    [InlineData(
+        "second.safetensors",
+        "parameters: {evaluation.features: {values: [first.safetensors, second.safetensors]}}, trial: {evaluation: {}}"
+    )]
     public async Task The_id_changes_with_the_content_of_a_file_and_not_with_its_time(string changed, string spec)
     {
         foreach (var number in Enumerable.Range(0, 4))
@@ -177,7 +179,7 @@ public sealed class SweepSourceTests : IDisposable
         foreach (var name in (string[])["first", "second"])
         {
             File.WriteAllText(At($"photos/{name}.csv"), "file,label\n0.png,x\n1.png,x\n2.png,y\n3.png,y\n");
-            File.WriteAllText(At($"{name}.pt2"), "weights");
+            File.WriteAllText(At($"{name}.safetensors"), "weights");
         }
 
         var file = Write(spec);
@@ -207,9 +209,9 @@ public sealed class SweepSourceTests : IDisposable
     }
 
     [Fact]
-    public async Task Shapes_describes_the_tensors_of_networks_that_do_not_exist_yet()
+    public async Task Shapes_describes_the_tensors_of_a_step_that_is_not_packed_yet()
     {
-        string[] shapes = ["shapes", "--missing", "model.generator", "-o", "json"];
+        string[] shapes = ["shapes", "--missing", "step", "-o", "json"];
         var photos = JsonNode.Parse(
             (await Divco.RunAsync([.. shapes, Photos.Write(At("photos")), "--set", "model.image_size=[16, 24]"])).Out
         )!;
@@ -219,9 +221,6 @@ public sealed class SweepSourceTests : IDisposable
 
         var modes = JsonNode.Parse((await Divco.RunAsync([.. shapes, "{dataset: {name: modes}}"])).Out)!;
         Assert.Equal(Modes.Create(32, 1, Split.Test).Classes, (int)modes["labels"]!);
-
-        var searched = await Divco.RunAsync([.. shapes, "{parameters: {model.latent_dim: [4, 8]}}"]);
-        Assert.Mentions(searched.Error, "parameters.model.latent_dim");
     }
 
     [Fact]

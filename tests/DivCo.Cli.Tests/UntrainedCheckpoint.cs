@@ -28,21 +28,10 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
 
     public Dictionary<string, double> Metrics { get; init; } = [];
 
-    /// <summary>Content of the file of the user's own generator. The checkpoint then has no weights. Null for the built-in one.</summary>
-    public byte[]? Generator { get; init; }
-
     /// <summary>Writes the checkpoint into a folder, and returns its path.</summary>
     public string Write(string folder)
     {
         var hasClasses = Task == "class_conditional";
-        var model = Model.Clone();
-        Dictionary<string, ReadOnlyMemory<byte>> networks = [];
-        if (Generator is not null)
-        {
-            model.Generator = Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData(Generator));
-            networks[CheckpointFolder.NetworkFile(model.Generator)] = Generator;
-        }
-
         var dataset = hasClasses
             ? new DatasetSpec { Name = "modes" }
             : new DatasetSpec(Dataset) { Name = "image-folder", Path = "gone" };
@@ -52,7 +41,7 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
             Trial = new TrialSpec
             {
                 Task = Task,
-                Model = model,
+                Model = Model,
                 Dataset = dataset,
             },
         };
@@ -61,9 +50,8 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
         {
             ClassNames = hasClasses ? Classes : null,
             LabelVectors = Vectors,
-            Networks = networks,
         };
-        var weights = Generator is null ? DrawWeights(TrainingConfig.Parse(trial, name => name)) : [];
+        var weights = DrawWeights(TrainingConfig.Parse(trial, name => name));
         return new CheckpointFolder(folder).Write(new TrainingSnapshot(Step, weights, []), facts).Path;
     }
 

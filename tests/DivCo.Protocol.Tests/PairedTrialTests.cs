@@ -74,18 +74,14 @@ public sealed class PairedTrialTests
     }
 
     [Theory]
-    [InlineData("class_conditional", "none", true)]
+    [InlineData("class_conditional", "none", false)]
     [InlineData("paired", "none", true)]
     [InlineData("paired", "divco", false)]
-    public void A_users_own_generator_may_have_no_latents_if_no_term_needs_them(
-        string task,
-        string objective,
-        bool isAllowed
-    )
+    public void Only_pix2pix_may_have_no_latents_if_no_term_needs_them(string task, string objective, bool isAllowed)
     {
         var found = SweepSpecRules.Check(
             Specs.Of(
-                $$"""{"name": "p", "trial": {"task": "{{task}}", "objective": "{{objective}}", "model": {"generator": "a.pt2", "discriminator": "b.pt2", "latentDim": 0} } }"""
+                $$"""{"name": "p", "trial": {"task": "{{task}}", "objective": "{{objective}}", "model": {"architecture": "pix2pix", "latentDim": 0} } }"""
             )
         );
         Assert.Equal(isAllowed, found.All(violation => violation.Field != "trial.model.latent_dim"));

@@ -2,9 +2,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;
@@ -60,40 +58,6 @@ public sealed class AttributeTrainingTests : IDisposable
         var drawn = Enumerable.Range(0, 500).SelectMany(step => sampler.Batch(step).ToArray()).ToList();
         Assert.InRange(drawn.Count(image => image >= 190), 4800, 5200); // four standard deviations
         Assert.Equal(200, drawn.Distinct().Count());
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public void Own_networks_must_take_vectors_and_are_then_exact()
-    {
-        var own = _config with
-        {
-            Dataset = new()
-            {
-                Name = "image-folder",
-                Path = _tree.Root,
-                Flip = false,
-                Labels = new("labels.csv"),
-            },
-            Model = _config.Model with
-            {
-                Generator = ExportedNetworks.PathOf("generator.pt2"),
-                Discriminator = ExportedNetworks.PathOf("discriminator.pt2"),
-            },
-        };
-        Assert.Empty(TrialNetworkCheck.Run(own, dataRoot: null));
-        Assert.Equal(Train(own, 1), Train(own, 3));
-
-        var numbers = own with { Model = own.Model with { Generator = ExportedNetworks.PathOf("numbers.pt2") } };
-        Assert.All(
-            (Action[])
-                [
-                    () => TrialNetworkCheck.Run(numbers, null),
-                    () => new BuiltInReplica(numbers, _images, ComputeDevice.Cpu).Dispose(),
-                ],
-            start =>
-                Assert.Mentions(Assert.Throws<TrainingConfigException>(start).Message, "model.generator", "attributes")
-        );
     }
 
     [Fact]

@@ -5,7 +5,6 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.Alternating;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
 using SkiaSharp;
@@ -199,64 +198,6 @@ public sealed class ImageShapeTests
     {
         using var picture = SKBitmap.Decode(DatasetPicture.EncodePng(new WavePairs(5, 1, new(2, 1024)), seed: 0));
         Assert.Equal(((2 * 20) + 2, 256 * 8), (picture.Height, picture.Width / 256 * 256));
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public void Own_networks_translate_grey_rectangles_to_colour_and_the_error_names_the_settings()
-    {
-        Python.Require("torch");
-        using var files = new TemporaryFolder();
-        Python.Run(
-            files,
-            """
-            import torch
-            from torch import nn
-            from divco.networks import save_network
-
-            class Patches(nn.Module):
-                def __init__(self):
-                    super().__init__()
-                    self.first, self.last = nn.Conv2d(4, 2, 3), nn.Conv2d(2, 1, 3)
-
-                def forward(self, pair):
-                    features = self.first(pair).relu()
-                    return self.last(features), features
-
-            save_network(nn.Sequential(nn.Conv2d(1, 3, 3, 1, 1), nn.Tanh()), (torch.ones(2, 1, 10, 18),), "g.pt2")
-            save_network(Patches(), (torch.ones(2, 4, 10, 18),), "d.pt2")
-            """
-        );
-        var (config, _) = ShapedTrials.Create("pix2pix", new(10, 18), shards: 2);
-        config = config with
-        {
-            Dataset = new DatasetConfig
-            {
-                Name = "image-folder",
-                Path = files,
-                Flip = false,
-            },
-            Model = config.Model with
-            {
-                Generator = files.File("g.pt2"),
-                Discriminator = files.File("d.pt2"),
-                Channels = 3,
-                InputChannels = 1,
-                LatentDim = 0,
-            },
-        };
-        Assert.Empty(TrialNetworkCheck.Run(config, dataRoot: null));
-        var data = ShapedTrials.CreateImages(config);
-        Assert.Equal(Train(config, data, workers: 1).Hash, Train(config, data, workers: 2).Hash);
-
-        var unfit = config with { Model = config.Model with { ImageSize = 32, InputChannels = 3 } };
-        var errors = Assert.Throws<TrainingConfigException>(() => TrialNetworkCheck.Run(unfit, dataRoot: null));
-        Assert.Collection(
-            errors.Message.Split('\n'),
-            input => Assert.Mentions(input, "g.pt2", "model.image_size: [10, 18]", "model.input_channels: 1"),
-            output => Assert.Mentions(output, "g.pt2", "model.image_size: [10, 18]", "model.channels: 3"),
-            pair => Assert.Mentions(pair, "d.pt2", "model.image_size: [10, 18]", "model.input_channels: 1")
-        );
     }
 
     private static (string Hash, SKSizeI Picture) Train(TrainingConfig config, Dataset data, int workers)

@@ -1,7 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -24,7 +23,6 @@ public sealed class SourceCheckpointTests : IDisposable
 
     [Theory]
     [InlineData("class_conditional")]
-    [InlineData("own")]
     [InlineData("paired")]
     [InlineData("unpaired")]
     [Trait("speed", "long")]
@@ -32,7 +30,6 @@ public sealed class SourceCheckpointTests : IDisposable
     {
         var (config, data) = task switch
         {
-            "own" => (WithOwn("generator.pt2", "discriminator.pt2"), TestTrials.Modes),
             "paired" => (PairedTrials.Config(), PairedTrials.Waves),
             "unpaired" => (UnpairedTrials.Config(1, 1), UnpairedTrials.Waves),
             _ => (_config with { Optimizer = _config.Optimizer with { Average = 0.9 } }, (Dataset)TestTrials.Modes),
@@ -99,26 +96,6 @@ public sealed class SourceCheckpointTests : IDisposable
         }
 
         Assert.Mentions(taken, "discriminator.layer1.weight", "rows", "stars");
-    }
-
-    [Fact]
-    public void An_own_network_with_one_more_class_keeps_the_rows_of_the_others()
-    {
-        var config = WithOwn("dcgan-generator.pt2", null);
-        using var other = new BuiltInReplica(config with { Seed = 5 }, TestTrials.Modes, ComputeDevice.Cpu);
-        var rows = config.Model.LatentDim + TestTrials.Modes.Classes;
-        var classes = TestTrials.Modes.ClassNames;
-        var first = Read(other).Values.Single(one => one.Name.EndsWith(".weight") && one.Shape[0] == rows);
-        float[] values = [.. Enumerable.Range(0, first.Values.Length / rows * (rows - 1)).Select(i => (float)i)];
-        var smaller = new TensorRecord(first.Name, [rows - 1, .. first.Shape.Skip(1)], values);
-        var source = _parent.Checkpoints.Write(
-            new TrainingSnapshot(3, [smaller], []),
-            new CheckpointFacts("a/0", "", 1, "", new Dictionary<string, double>(), ClassNames: [.. classes.Skip(1)])
-        );
-
-        using var child = Start(source, config, TestTrials.Modes, out _);
-        Assert.Equal(Row(smaller, 0, 0), Row(Read(child)[first.Name], 0, 0));
-        Assert.Equal(Row(smaller, 0, rows - 2), Row(Read(child)[first.Name], 0, rows - 1));
     }
 
     [Fact]
@@ -213,16 +190,6 @@ public sealed class SourceCheckpointTests : IDisposable
             SourceCheckpoint.OriginOf(manifest with { ClassNames = [.. manifest.ClassNames!.Reverse()] })
         );
     }
-
-    private static TrainingConfig WithOwn(string generator, string? discriminator) =>
-        _config with
-        {
-            Model = _config.Model with
-            {
-                Generator = ExportedNetworks.PathOf(generator),
-                Discriminator = discriminator is null ? null : ExportedNetworks.PathOf(discriminator),
-            },
-        };
 
     private static BuiltInReplica Start(WrittenCheckpoint source, TrainingConfig config, Dataset data, out string taken)
     {

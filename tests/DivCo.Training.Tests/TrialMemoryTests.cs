@@ -1,6 +1,5 @@
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -15,18 +14,16 @@ public sealed class TrialMemoryTests
     public void The_estimate_of_the_state_is_a_little_below_the_real_state()
     {
         var classes = TestTrials.Config() with { EncoderHead = EncoderHead.None };
-        var own = classes.Model with { Generator = ExportedNetworks.PathOf("generator.pt2"), Width = 32 };
         (TrainingConfig, Dataset)[] trials =
         [
             (
                 classes with
                 {
                     Optimizer = classes.Optimizer with { Average = 0.9 },
-                    Model = own with { Generator = null },
+                    Model = classes.Model with { Width = 32 },
                 },
                 TestTrials.Modes
             ),
-            (classes with { Model = own }, TestTrials.Modes),
             (PairedTrials.Config(), PairedTrials.Waves),
             (PairedTrials.Config().With(NetworkArchitecture.Pix2Pix), PairedTrials.Waves),
             (UnpairedTrials.Config(1, 1), UnpairedTrials.Waves),

@@ -93,7 +93,7 @@ internal static class AddCommand
         terminal.WriteResult(sweep, Display.FormatState(sweep));
     }
 
-    /// <summary>Sends the networks and images that the values name, and gives the request their names on the cluster.</summary>
+    /// <summary>Sends the code, weights and images that the values name, and gives the request their names on the cluster.</summary>
     private static async Task SendFilesAsync(
         ClusterConnection connection,
         AddTrialsRequest request,
@@ -102,15 +102,15 @@ internal static class AddCommand
     )
     {
         var files = request
-            .Parameters.Where(one => one.Key == DatasetFields.Path || NetworkFields.Contains($"trial.{one.Key}"))
-            .Where(one => one.Key == StepFields.Path || Path.Exists(one.Value.StringValue))
+            .Parameters.Where(one => one.Key == DatasetFields.Path || UploadFields.Contains($"trial.{one.Key}"))
+            .Where(one => IsCode(one.Key, one.Value.StringValue) || Path.Exists(one.Value.StringValue))
             .ToList();
         if (files.Count == 0)
         {
             return;
         }
 
-        foreach (var (_, path) in files.Where(file => file.Key != StepFields.Path))
+        foreach (var (_, path) in files.Where(file => !IsCode(file.Key, file.Value.StringValue)))
         {
             path.StringValue = Path.GetFullPath(path.StringValue);
         }
@@ -120,15 +120,15 @@ internal static class AddCommand
         var spec = from is null
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
-        if (
-            request.Parameters.GetValueOrDefault(StepFields.Path) is { } step
-            && !NetworkFields.IsUpload(step.StringValue)
-        )
+        foreach (var (field, code) in UploadFields.ListCode(spec).Where(one => !UploadFields.IsUpload(one.Value)))
         {
-            var answer = await StepPacker.PackAsync(step.StringValue, Environment.CurrentDirectory, spec, cancel);
-            var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"step: {answer.Error}");
-            spec = NetworkFields.ReplaceValues(spec, value => value == step.StringValue ? packed : value);
-            step.StringValue = packed;
+            var answer = await StepPacker.PackAsync(field, code, Environment.CurrentDirectory, spec, cancel);
+            var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{field}: {answer.Error}");
+            spec = UploadFields.ReplaceValues(spec, value => value == code ? packed : value);
+            foreach (var (_, value) in files.Where(file => file.Value.StringValue == code))
+            {
+                value.StringValue = packed;
+            }
         }
 
         var sent =
@@ -138,6 +138,9 @@ internal static class AddCommand
         files.ForEach(file =>
             request.Parameters[file.Key] = sent.Parameters.GetValueOrDefault(file.Key)?.Values[0] ?? file.Value
         );
+
+        static bool IsCode(string path, string value) =>
+            path != DatasetFields.Path && UploadFields.IsCode($"trial.{path}", value);
     }
 
     private static (int Trial, int? Step)? OriginOf(string text) =>

@@ -9,7 +9,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.PythonSteps;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using Grpc.Core;
 
@@ -86,7 +85,6 @@ internal sealed class Invocation(Terminal terminal)
                 or DatasetException
                 or DivergedException
                 or EvaluationException
-                or ExportedNetworkException
                 or MemoryShortageException
                 or StepException
                 or StoredFileException

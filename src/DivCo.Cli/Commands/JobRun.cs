@@ -152,7 +152,7 @@ internal sealed class JobRun(
             name => name,
             sweep =>
             {
-                _steps = StepFields.ListHashes(sweep);
+                _steps = UploadFields.ListCodeHashes(sweep);
                 folder.Write(note => note with { Steps = _steps });
                 return ListDevicesAsync(stop.Token);
             }

@@ -29,7 +29,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             ? JobRun.RunAsync(job, arguments, terminal, cancel)
             : new RunCommand(arguments, terminal, cancel).RunHereAsync();
 
-    /// <summary>Checks the sweep, its networks and its images, and finds its id.</summary>
+    /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
     /// <param name="createId">Returns the id for the sweep's name, if the command line chooses none.</param>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
@@ -59,22 +59,20 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     private async Task<SweepFile> CheckAsync(SweepFile written)
     {
-        // Check the images meanwhile, and even if the networks have errors, to show all errors at once.
-        var networks = CheckNetworksAsync(written);
+        // Check the images meanwhile, and even if the code has errors, to show all errors at once.
+        var code = CheckCodeAsync(written);
         var hasImages =
             written.HasUsableDataset
-            && await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, printsAfter: networks)
+            && await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, printsAfter: code)
                 is (ExitCode.Ok, _);
-        var file = await networks;
+        var file = await code;
         return hasImages && file.Errors.Count == 0 ? file : throw new CommandException(ExitCode.Usage);
     }
 
-    private async Task<SweepFile> CheckNetworksAsync(SweepFile written)
+    private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
         var devices = arguments.GetValue(Arguments.Devices);
-        var file = StepFields.HasStep(written.Spec)
-            ? await new StepCheck(devices ?? DeviceChoice.All, terminal, cancel).RunAsync(written)
-            : await NetworkCheck.RunAsync(written, devices, cancel);
+        var file = await new StepCheck(devices ?? DeviceChoice.All, terminal, cancel).RunAsync(written);
         SpecInput.WriteFindings(file, terminal);
         return file;
     }
@@ -112,7 +110,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             (each, i) =>
                 CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
                 {
-                    Steps = StepFields.ListHashes(spec),
+                    Steps = UploadFields.ListCodeHashes(spec),
                 }
         );
         if (

@@ -42,11 +42,6 @@ internal static class SweepCommands
         try
         {
             var sweep = await connection.Sweeps.SubmitAsync(request, connection.CheckDeadline);
-            foreach (var warning in sweep.SubmitWarnings)
-            {
-                terminal.Write(new Message(MessageKind.Warning, warning));
-            }
-
             if (sweep.SubmitRemark != "")
             {
                 terminal.WriteRemark(sweep.SubmitRemark);

@@ -13,7 +13,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>Sends the files of a sweep that a cluster doesn't have.</summary>
 internal static class SweepUpload
 {
-    /// <summary>Sends the networks, and the images at absolute paths that only this machine has.</summary>
+    /// <summary>Sends the code and the weights, and the images at absolute paths that only this machine has.</summary>
     /// <returns>The spec with the names under which the cluster has the files.</returns>
     /// <exception cref="CommandException">A file can't be used, or the cluster refuses it.</exception>
     public static async Task<SweepSpec> SendAsync(
@@ -37,7 +37,7 @@ internal static class SweepUpload
             throw new CommandException(code);
         }
 
-        var sent = await new Transfer(connection, terminal, cancel).UploadNetworksAsync(spec);
+        var sent = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec);
         foreach (var path in own)
         {
             var name = await SendImagesAsync(new Transfer(connection, terminal, cancel), spec, path, terminal, cancel);

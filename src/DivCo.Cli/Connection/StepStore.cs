@@ -7,7 +7,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Cli.Connection;
 
 /// <summary>
-/// The bundles of the steps that this user trusts, by their hashes: those that <c>divco._packing</c> has written, and those that
+/// The bundles of the steps and metrics that this user trusts, by their hashes: those that <c>divco._packing</c> has written, and those that
 /// <c>--trust-code</c> has added. Commands run no other code.
 /// </summary>
 internal static class StepStore
@@ -23,7 +23,7 @@ internal static class StepStore
     /// <summary>Returns the path of a trusted bundle. Null if the store doesn't have it.</summary>
     /// <param name="step">A value of <c>trial.step</c>.</param>
     public static string? Find(string step) =>
-        NetworkFields.IsUpload(step) && File.Exists(GetPath(step)) ? GetPath(step) : null;
+        UploadFields.IsUpload(step) && File.Exists(GetPath(step)) ? GetPath(step) : null;
 
     /// <summary>Returns the path of a bundle that a command is about to run.</summary>
     /// <param name="step">A value of <c>trial.step</c> that has a hash.</param>
@@ -33,12 +33,9 @@ internal static class StepStore
     public static string Locate(string step, string folder, bool trustsCode)
     {
         var name = Violation.Shorten(HiddenCharacters.Reveal(UploadName.Split(step).Name));
-        if (!NetworkFields.IsUpload(step))
+        if (!UploadFields.IsUpload(step))
         {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"trial.step: {name} has no hash, so divco didn't write this trial"
-            );
+            throw new CommandException(ExitCode.Usage, $"{name} has no hash, so divco didn't write this trial");
         }
 
         var own = Find(step);
@@ -49,30 +46,40 @@ internal static class StepStore
 
         if (own is null && !trustsCode)
         {
-            throw new CommandException(ExitCode.Usage, $"trial.step: {DescribeDistrust(name)}");
+            throw new CommandException(ExitCode.Usage, $"{DescribeDistrust(name)}");
         }
 
         var upload = FindUpload(step, folder)
             ?? throw new CommandException(
                 ExitCode.Usage,
-                $"trial.step: the code of {name} is neither in {Folder} nor in a folder {ResultsLayout.UploadsName} at or above {Display.FormatPath(folder)}; "
+                $"the code of {name} is neither in {Folder} nor in a folder {ResultsLayout.UploadsName} at or above {Display.FormatPath(folder)}; "
                     + "fetch it with divco download, or copy that folder along with the sweep"
             );
         return Add(step, name, upload);
     }
 
+    /// <summary>Returns the path of a trusted bundle, or of weights on this machine.</summary>
+    /// <param name="value">A value of one of the <see cref="UploadFields"/>.</param>
+    /// <inheritdoc cref="Locate" path="/exception"/>
+    public static string LocateTrusted(string value) =>
+        value.EndsWith(UploadFields.WeightsEnding, StringComparison.Ordinal)
+            ? value
+            : Locate(value, Folder, trustsCode: false);
+
     public static string DescribeDistrust(string name) =>
         $"{name} is code that you haven't packed on this machine, and it would run with all your rights; "
         + "if you trust its author, add --trust-code (in Python: trust_code=True)";
 
-    private static string GetPath(string step) => Path.Combine(Folder, $"{NetworkFields.HashOf(step)}.zip");
+    private static string GetPath(string step) => Path.Combine(Folder, $"{UploadFields.HashOf(step)}.zip");
 
     private static string? FindUpload(string step, string folder)
     {
         var results = new DirectoryInfo(folder);
         for (var level = 0; level <= MaxLevels && results is not null; level++)
         {
-            var path = new ResultsLayout(results.FullName).GetUpload($"{NetworkFields.HashOf(step)}.pt2");
+            var path = new ResultsLayout(results.FullName).GetUpload(
+                UploadFields.HashOf(step) + UploadFields.BundleEnding
+            );
             if (new FileInfo(path) is { Exists: true, Length: > 0, LinkTarget: null })
             {
                 return path;
@@ -97,10 +104,7 @@ internal static class StepStore
         catch (Exception e)
             when (e is InvalidDataException or StoredFileException or IOException or UnauthorizedAccessException)
         {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"trial.step: can't copy {name} from {upload} to {Folder}: {e.Message}"
-            );
+            throw new CommandException(ExitCode.Usage, $"can't copy {name} from {upload} to {Folder}: {e.Message}");
         }
     }
 }

@@ -26,36 +26,30 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     /// <summary>Number of bytes that were sent or received so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Sends the networks of a spec, and its steps if the <see cref="StepStore"/> has them.</summary>
-    /// <returns>A copy of the spec with the <see cref="UploadName"/> of each network instead of its path.</returns>
-    /// <exception cref="CommandException">A file can't be read, or the server can't train its network.</exception>
-    public async Task<SweepSpec> UploadNetworksAsync(SweepSpec spec)
+    /// <summary>Sends the weights that a spec names, and its code if the <see cref="StepStore"/> has it.</summary>
+    /// <returns>A copy of the spec with the <see cref="UploadName"/> of each file of weights instead of its path.</returns>
+    /// <exception cref="CommandException">A file can't be read, or the server refuses it.</exception>
+    public async Task<SweepSpec> UploadModulesAsync(SweepSpec spec)
     {
         Dictionary<string, string> sent = [];
-        var files = NetworkFields.ValuesIn(spec).Where(one => !NetworkFields.IsUpload(one.Value)).ToList();
-        var steps =
-            from step in StepFields.ListSteps(spec)
-            let path = StepStore.Find(step.Value)
-            where path is not null
-            select (step.Field, step.Value, Path: path);
-        var networks = files.Select(one => (one.Field, one.Value, Path: one.Value));
-        foreach (var (field, value, path) in networks.Concat(steps).DistinctBy(one => one.Value))
+        var named = UploadFields.ValuesIn(spec).DistinctBy(one => one.Value).ToList();
+        var paths = named.Select(one => one.Value).Where(value => !UploadFields.IsUpload(value)).ToList();
+        foreach (var (field, value) in named)
         {
             try
             {
-                await using var file = File.OpenRead(path);
-                if (NetworkFields.IsUpload(value))
+                if (StepStore.Find(value) is { } bundle)
                 {
-                    await UploadAsync(file, $"{UploadName.Split(value).Name}.pt2", NetworkFields.HashOf(value));
-                    continue;
+                    await using var file = File.OpenRead(bundle);
+                    var name = UploadName.Split(value).Name + UploadFields.BundleEnding;
+                    await UploadAsync(file, name, UploadFields.HashOf(value));
                 }
-
-                var name = Path.ChangeExtension(Path.GetFileName(path), ".pt2");
-                var sha256 = await UploadAsync(file, name, onlyEvaluates: NetworkFields.OnlyEvaluates(spec, path));
-                sent[path] = UploadName.Join(
-                    NetworkFields.ChooseName(path, files.ConvertAll(one => one.Value)),
-                    sha256
-                );
+                else if (!UploadFields.IsUpload(value))
+                {
+                    await using var file = File.OpenRead(value);
+                    var sha256 = await UploadAsync(file, Path.GetFileName(value));
+                    sent[value] = UploadName.Join(UploadFields.ChooseName(value, paths), sha256);
+                }
             }
             catch (Exception e)
                 when (e
@@ -71,22 +65,20 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             }
         }
 
-        return NetworkFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
+        return UploadFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
     }
 
     /// <summary>Sends a file, unless the cluster has it.</summary>
     /// <param name="name">A name with the ending for the file's kind.</param>
-    /// <param name="sha256">The hash of a pack or a step. Null to hash the bytes.</param>
-    /// <param name="onlyEvaluates">True for a network that is never trained.</param>
+    /// <param name="sha256">The hash of a pack or a bundle. Null to hash the bytes.</param>
     /// <returns>The hash.</returns>
-    public async Task<string> UploadAsync(Stream file, string name, string? sha256 = null, bool onlyEvaluates = false)
+    public async Task<string> UploadAsync(Stream file, string name, string? sha256 = null)
     {
         var header = new FileChunk
         {
             File = name,
             Size = (ulong)file.Length,
             Sha256 = sha256 ?? StoredFile.ComputeHash(file, name),
-            OnlyEvaluates = onlyEvaluates,
         };
         await RetryAsync(async () =>
         {

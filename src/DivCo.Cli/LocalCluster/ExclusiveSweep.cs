@@ -74,7 +74,7 @@ internal sealed class ExclusiveSweep(
 
         var request = new SubmitRequest
         {
-            Spec = await new Transfer(connection, terminal, cancel).UploadNetworksAsync(spec),
+            Spec = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec),
             Id = id,
             Fresh = fresh || MustBeFresh,
         };

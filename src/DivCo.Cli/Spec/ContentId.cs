@@ -12,7 +12,7 @@ using Grpc.Core;
 namespace DivCo.Cli.Spec;
 
 /// <summary>
-/// The id of a sweep that stands for all its inputs: the settings, and the content of the images, labels, networks and weights that they name.
+/// The id of a sweep that stands for all its inputs: the settings, and the content of the images, labels, code and weights that they name.
 /// The id only finds a sweep. A server that has a sweep with this id still compares the settings and the content.
 /// </summary>
 internal static class ContentId
@@ -27,7 +27,7 @@ internal static class ContentId
     {
         var spec = SweepDefaults.Apply(file.Spec);
         var source = await FindSourceAsync(spec.Trial, sweeps);
-        var reading = Task.Run(() => (string[])[SweepDocument.Write(HashNetworks(spec)), .. HashImages(spec)], cancel);
+        var reading = Task.Run(() => (string[])[SweepDocument.Write(HashWeights(spec)), .. HashImages(spec)], cancel);
 
         // Suggested steps may be measured later, so they don't stand for the same sweep as given ones.
         string[] inputs = [.. await reading.WaitAsync(cancel), source, .. file.Suggestions.Keys];
@@ -36,13 +36,13 @@ internal static class ContentId
         return $"{name}-{hash[..Digits]}";
     }
 
-    /// <summary>Returns a copy of the spec with the names that its networks will have on a server.</summary>
-    private static SweepSpec HashNetworks(SweepSpec spec)
+    /// <summary>Returns a copy of the spec with the names that its files of weights will have on a server.</summary>
+    private static SweepSpec HashWeights(SweepSpec spec)
     {
-        var paths = NetworkFields.ValuesIn(spec).Select(one => one.Value).Where(IsPath).ToList();
-        return NetworkFields.Replace(spec, (field, value) => IsPath(value) ? Hash(field, value) : value);
+        var paths = UploadFields.ValuesIn(spec).Select(one => one.Value).Where(IsPath).ToList();
+        return UploadFields.Replace(spec, (field, value) => IsPath(value) ? Hash(field, value) : value);
 
-        static bool IsPath(string value) => !NetworkFields.IsUpload(value);
+        static bool IsPath(string value) => !UploadFields.IsUpload(value);
 
         string Hash(string field, string path)
         {
@@ -50,7 +50,7 @@ internal static class ContentId
             {
                 using var content = File.OpenRead(path);
                 var sha256 = Convert.ToHexStringLower(SHA256.HashData(content));
-                return UploadName.Join(NetworkFields.ChooseName(path, paths), sha256);
+                return UploadName.Join(UploadFields.ChooseName(path, paths), sha256);
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {

@@ -65,7 +65,7 @@ internal sealed class SpecReader(List<Finding> findings)
         var name = Violation.Shorten(key.Text);
         var advice = (NearestKey.Find(key.Text, known), SweepFields.FindByOtherName(key.Text)) switch
         {
-            _ when SweepFields.FindAdvice(key.Text) is { } other => other,
+            _ when SweepFields.FindAdvice($"{path}.{key.Text}") is { } other => other,
             ({ } nearest, _) => $"did you mean {nearest}?",
             (_, { } meant) => $"did you mean {meant.Path}? {meant.Help}",
             _ => $"known keys: {SweepFields.ListKeys(known, path)}",
@@ -119,7 +119,7 @@ internal sealed class SpecReader(List<Finding> findings)
             var entries = field.Name switch
             {
                 "parameters" => "trial fields with the values to search, such as tau: {values: [0.1, 1]}",
-                "metrics" => "names with their files, such as ssim: {file: ssim.pt2}",
+                "metrics" => "names with their modules, such as edges: metrics.py:Edges",
                 "optimizers" => "networks with their settings, such as G: {lr: 0.001}",
                 "arguments" => "names with their values, such as width: 64",
                 _ => "names with their numbers, such as adv: 0.1",

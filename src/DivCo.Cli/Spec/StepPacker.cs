@@ -14,8 +14,8 @@ using Google.Protobuf;
 namespace DivCo.Cli.Spec;
 
 /// <summary>
-/// Packs the steps that a sweep names as <c>train.py:Step</c> into the <see cref="StepStore"/>. The user's Python does that, and runs the step's
-/// constructor for it.
+/// Packs the steps, metrics and networks for features that a sweep names as <c>train.py:Step</c> into the <see cref="StepStore"/>. The user's
+/// Python does that, and runs their constructors for it.
 /// </summary>
 internal static class StepPacker
 {
@@ -36,16 +36,16 @@ internal static class StepPacker
     )
     {
         // The step may still provide a metric's goal, and its path may have parts that a server would refuse.
-        if (!file.Errors.All(error => IsAboutGoal(error.Field) || StepFields.IsStepField(error.Field)))
+        if (!file.Errors.All(error => IsAboutGoal(error.Field) || UploadFields.Contains(error.Field)))
         {
             return draft;
         }
 
-        foreach (var (field, step) in StepFields.ListSteps(file.Spec).DistinctBy(one => one.Value))
+        foreach (var (field, step) in UploadFields.ListCode(file.Spec).DistinctBy(one => one.Value))
         {
             var place = file.Places.GetValueOrDefault(field, new Place(1, 1));
             var folder = place.Kind == PlaceKind.File ? GetFolder(file.Path) : Environment.CurrentDirectory;
-            if (NetworkFields.IsUpload(step))
+            if (UploadFields.IsUpload(step))
             {
                 _ = trustsCode ? StepStore.Locate(step, GetFolder(file.Path), trustsCode) : null;
                 continue;
@@ -56,7 +56,7 @@ internal static class StepPacker
             var answer =
                 isForeign && !trustsCode
                     ? new Answer(Error: StepStore.DescribeDistrust(Violation.Shorten(step)))
-                    : await PackAsync(step, folder, file.Spec, cancel);
+                    : await PackAsync(field, step, folder, file.Spec, cancel);
             if (answer.Remark is { } remark)
             {
                 terminal.WriteRemark(remark);
@@ -86,17 +86,26 @@ internal static class StepPacker
         return (await PackAsync(draft, draft.Resolve(), trustsCode, terminal, cancel)).Resolve();
     }
 
-    /// <summary>Packs one step.</summary>
+    /// <summary>Packs one step, or another module.</summary>
+    /// <param name="field">The field or the option that names it.</param>
     /// <param name="step">A file or a module, a colon, and a name in it.</param>
     /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
     /// <param name="spec">A sweep whose arguments have no errors.</param>
-    public static async Task<Answer> PackAsync(string step, string folder, SweepSpec spec, CancellationToken cancel)
+    public static async Task<Answer> PackAsync(
+        string field,
+        string step,
+        string folder,
+        SweepSpec spec,
+        CancellationToken cancel
+    )
     {
+        var isStep = StepFields.IsStepField(field);
         var colon = step.LastIndexOf(':');
         if (colon <= 0 || colon == step.Length - 1 || step.Any(char.IsControl))
         {
+            var (kind, example) = isStep ? ("step", "train.py:Step") : ("module", "metrics.py:Edges");
             return new(
-                Error: $"'{Violation.Shorten(step)}' is no step; expected a Python file and a class or function in it, such as train.py:Step"
+                Error: $"'{Violation.Shorten(step)}' is no {kind}; expected a Python file and a class or function in it, such as {example}"
             );
         }
 
@@ -110,7 +119,7 @@ internal static class StepPacker
             }
         }
 
-        var request = DescribeTrials(spec);
+        var request = isStep ? DescribeTrials(spec) : new() { ["is_step"] = false };
         request["step"] = module + step[colon..];
         return await RunPythonAsync(request.ToJsonString(), folder, cancel);
     }
@@ -118,7 +127,7 @@ internal static class StepPacker
     /// <summary>Returns what the packing must know about a sweep, as the fields of <c>divco._packing.Request</c>.</summary>
     public static JsonObject DescribeTrials(SweepSpec spec)
     {
-        var first = NetworkComparison.SelectTrials(SweepDefaults.Apply(WithoutSearchedSteps(spec))).First();
+        var first = CheckedTrials.Select(SweepDefaults.Apply(WithoutSearchedSteps(spec))).First();
         var later =
             from parameter in spec.Parameters
             where parameter.Key.StartsWith("arguments.", StringComparison.Ordinal)

@@ -36,7 +36,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
 
     private YamlTree Suggested { get; init; } = FieldChanges.None;
 
-    /// <summary>The name and the hash of each step that was packed, by the text that names its file.</summary>
+    /// <summary>The name and the hash of each step or metric that was packed, by the text that names its file.</summary>
     private ImmutableDictionary<string, string> PackedSteps { get; init; } = [];
 
     public static SweepDraft Parse(string path, string text)
@@ -163,12 +163,6 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         if (IsGiven(StepFields.Path) || IsGiven("optimizer.lr"))
         {
             suggested = suggested.Without(TrialKeys("optimizers"));
-        }
-
-        // The suggested networks only work as a pair, and the penalty was tuned for them.
-        if (IsGiven("model.generator") || IsGiven("model.discriminator"))
-        {
-            suggested = suggested.Without(TrialKeys("model.architecture")).Without(TrialKeys("r1"));
         }
 
         // Label maps and channels were guessed for the suggested task.

@@ -87,7 +87,7 @@ internal sealed record SweepFile(
 
     /// <summary>Checks the content of a sweep file.</summary>
     /// <param name="found">The errors that are already known.</param>
-    /// <param name="packedSteps">The values that replace those of <c>step</c>.</param>
+    /// <param name="packedSteps">The values that replace those that name code.</param>
     public static SweepFile Create(
         string path,
         YamlTree tree,
@@ -100,8 +100,8 @@ internal sealed record SweepFile(
         var reader = new SpecReader(errors);
         ReadEnvelope(tree, spec, reader);
         var ambiguous = DatasetPaths.Resolve(spec, FindFolder);
-        spec = WithNetworks(spec, FindFolder, reader);
-        spec = NetworkFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
+        spec = LocateWeights(spec, FindFolder, reader);
+        spec = UploadFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
         StepGoals.Apply(spec);
         errors.AddRange(
             SweepSpecRules
@@ -121,8 +121,8 @@ internal sealed record SweepFile(
                 : Environment.CurrentDirectory;
     }
 
-    /// <summary>True if the images can be checked: the file has no errors, or only errors about networks.</summary>
-    public bool HasUsableDataset => Errors.All(error => NetworkFields.Contains(error.Field));
+    /// <summary>True if the images can be checked: the file has no errors, or only errors about its code or its weights.</summary>
+    public bool HasUsableDataset => Errors.All(error => UploadFields.Contains(error.Field));
 
     /// <summary>Returns a copy with an error for each image folder that this machine doesn't have.</summary>
     /// <param name="advice">Advice to add to the messages, with a leading semicolon.</param>
@@ -134,12 +134,12 @@ internal sealed record SweepFile(
             []
         );
 
-    /// <summary>Returns a copy with an error for each packed step that this user doesn't trust.</summary>
-    public SweepFile RequireTrust() => With(FindUntrustedSteps(), []);
+    /// <summary>Returns a copy with an error for each packed step or metric that this user doesn't trust.</summary>
+    public SweepFile RequireTrust() => With(FindUntrustedCode(), []);
 
-    public IEnumerable<Violation> FindUntrustedSteps() =>
-        from step in StepFields.ListSteps(Spec)
-        where NetworkFields.IsUpload(step.Value) && StepStore.Find(step.Value) is null
+    public IEnumerable<Violation> FindUntrustedCode() =>
+        from step in UploadFields.ListCode(Spec)
+        where UploadFields.IsUpload(step.Value) && StepStore.Find(step.Value) is null
         select new Violation(
             step.Field,
             StepStore.DescribeDistrust(Violation.Shorten(UploadName.Split(step.Value).Name))
@@ -159,15 +159,15 @@ internal sealed record SweepFile(
     private static List<Finding> InOrder(IEnumerable<Finding> findings) =>
         [.. findings.OrderBy(finding => finding.Place.Line).ThenBy(finding => finding.Place.Column)];
 
-    /// <summary>Makes the paths of custom networks absolute. Reports missing files here, because servers can't see the user's files.</summary>
+    /// <summary>Makes the paths of weights absolute. Reports missing files here, because servers can't see the user's files.</summary>
     /// <param name="findFolder">Returns the folder to which the path in a field is relative.</param>
-    private static SweepSpec WithNetworks(SweepSpec spec, Func<string, string> findFolder, SpecReader reader)
+    private static SweepSpec LocateWeights(SweepSpec spec, Func<string, string> findFolder, SpecReader reader)
     {
-        spec = NetworkFields.Replace(spec, (field, value) =>
+        spec = UploadFields.Replace(spec, (field, value) =>
             IsPath(field, value) ? System.IO.Path.GetFullPath(UserPath.Expand(value), findFolder(field)) : value
         );
         foreach (
-            var (field, file) in NetworkFields
+            var (field, file) in UploadFields
                 .ValuesIn(spec)
                 .Where(one => IsPath(one.Field, one.Value) && !File.Exists(one.Value))
         )
@@ -175,14 +175,14 @@ internal sealed record SweepFile(
             reader.AddError(
                 reader.Places.GetValueOrDefault(field, new Place(1, 1)),
                 field,
-                $"there is no file {file}; give the path of a network saved by torch.export.save, relative to the sweep file"
+                $"there is no file {file}; give the path of a file that python -m divco.features has written, relative to the sweep file"
             );
         }
 
         return spec;
 
         static bool IsPath(string field, string value) =>
-            !StepFields.IsStepField(field) && !NetworkFields.IsUpload(value) && !value.Contains('\0');
+            !UploadFields.IsCode(field, value) && !UploadFields.IsUpload(value) && !value.Contains('\0');
     }
 
     private static void ReadEnvelope(YamlTree tree, SweepSpec spec, SpecReader reader)

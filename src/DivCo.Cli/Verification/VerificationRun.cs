@@ -62,7 +62,7 @@ internal sealed class VerificationRun(
                 (devices, i) =>
                     new LocalServerOptions(executable, $"silo-{i}", folder, $"{devices}")
                     {
-                        Steps = StepFields.ListHashes(spec),
+                        Steps = UploadFields.ListCodeHashes(spec),
                         StopAfterStep = stage.StopAfter,
                         // Kill the process in the middle of a gradient exchange, when some ranks may finish the update and others can't.
                         KillPoint =

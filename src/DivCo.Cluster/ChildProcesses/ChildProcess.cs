@@ -1,12 +1,8 @@
 using System.Diagnostics;
-using DivCo.Training.Data;
 
 namespace DivCo.Cluster.ChildProcesses;
 
-/// <summary>
-/// Runner for commands of divco in a separate process. libtorch aborts its process if it can't compile a network, and the caller must survive
-/// that.
-/// </summary>
+/// <summary>Runner for commands in a separate process, whose crash the caller must survive.</summary>
 internal static class ChildProcess
 {
     /// <summary>The path of divco.</summary>
@@ -14,22 +10,15 @@ internal static class ChildProcess
 
     /// <summary>Runs a command to its end. If the caller cancels, the process is killed.</summary>
     /// <param name="input">Bytes that the command reads from standard input.</param>
-    /// <param name="dataRoot">Folder of data sets. Null to use the folder of this process.</param>
     /// <param name="onlyGpu">UUID of the only GPU that the command sees. Null for the GPUs of the user.</param>
     public static Task<ChildResult> RunAsync(
         string[] arguments,
         byte[] input,
-        string? dataRoot,
         CancellationToken cancel,
         Guid? onlyGpu = null
     )
     {
         var start = new ProcessStartInfo(Program, arguments);
-        if (dataRoot is not null)
-        {
-            start.Environment[DatasetCatalog.DataRootVariable] = dataRoot;
-        }
-
         if (onlyGpu is not null)
         {
             start.Environment["CUDA_VISIBLE_DEVICES"] = $"GPU-{onlyGpu}";
@@ -80,10 +69,4 @@ internal sealed record ChildResult(int ExitCode, string Output, string Errors)
 
     private string[] Lines =>
         Errors.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
-
-    /// <summary>Returns why the command failed: its own messages, or libtorch's output if libtorch aborted the process.</summary>
-    public string DescribeFailure() =>
-        Messages.Count > 0
-            ? string.Join('\n', Messages)
-            : $"libtorch cannot compile it and ended with code {ExitCode}: {Lines.FirstOrDefault(line => line.Length > 0 && !line.StartsWith("terminate called", StringComparison.Ordinal)) ?? "it gives no reason"}";
 }

@@ -18,13 +18,7 @@ internal static class GpuTest
         deadline.CancelAfter(limit);
         try
         {
-            var result = await ChildProcess.RunAsync(
-                [Command, $"{gpu.Number}"],
-                [],
-                dataRoot: null,
-                deadline.Token,
-                gpu.Id
-            );
+            var result = await ChildProcess.RunAsync([Command, $"{gpu.Number}"], [], deadline.Token, gpu.Id);
             return result.ExitCode == 0 ? null : DescribeFailure(gpu, result);
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)

@@ -28,7 +28,7 @@ internal sealed record Gpu(
     public GpuChildren Children => GpuChildren.For(Id);
 
     /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
-    public ComputeDevice Open() => ComputeDevice.OpenGpu(Number, Hardware, Index);
+    public ComputeDevice Open() => ComputeDevice.OpenGpu(Number, Hardware, Index, new(Id, Children.Add));
 
     /// <summary>Returns the memory that other programs hold. 0 if the driver doesn't say, or if it's so little that it may be CUDA's own.</summary>
     /// <param name="opened">Null if this process hasn't opened the GPU.</param>

@@ -2,7 +2,7 @@ using System.Net;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Rules;
 
@@ -92,7 +92,7 @@ internal sealed record ServerOptions
     /// <summary>Folder of the data sets. Null for the folder into which packages of the operating system install data sets.</summary>
     public string? DataRoot { get; init; }
 
-    /// <summary>Room for all networks and images that clients send.</summary>
+    /// <summary>Room for all code, weights and images that clients send.</summary>
     public long UploadBytes { get; init; }
 
     /// <summary>
@@ -127,25 +127,39 @@ internal sealed record ServerOptions
 
     public TrialFolders GetTrialFolders(TrialId trial) => Layout.GetTrial(trial);
 
-    /// <summary>Returns the path of a network that was exported from PyTorch. The file is named after the SHA-256 of its content.</summary>
-    /// <exception cref="TrainingConfigException">The value has no such hash.</exception>
-    public string NetworkFile(string value) => Layout.GetUpload(CheckpointFolder.NetworkFile(value));
+    /// <summary>Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</summary>
+    /// <exception cref="TrainingConfigException">The value has no hash. It could be any path.</exception>
+    public string LocateUpload(string value) =>
+        UploadFields.IsUpload(value)
+            ? Layout.GetUpload(UploadFields.GetFileName(value))
+            : throw new TrainingConfigException(
+                $"the trial names '{Violation.Shorten(value)}'; expected the SHA-256 of a file that divco has stored"
+            );
 
-    /// <summary>Returns why this server must not run a step's code. Null if it may.</summary>
-    /// <param name="step">A value of <c>trial.step</c>.</param>
+    /// <summary>Returns an error for each step, metric or network of a sweep whose code this server must not run.</summary>
+    public IReadOnlyList<Violation> CheckCode(SweepSpec spec) =>
+        [
+            .. from code in UploadFields.ListCode(spec)
+            let refusal = FindCodeRefusal(code.Value)
+            where refusal is not null
+            select new Violation(code.Field, refusal),
+        ];
+
+    /// <summary>Returns why this server must not run the code of a bundle. Null if it may.</summary>
+    /// <param name="step">A value of <c>trial.step</c>, or of another field that names code.</param>
     public string? FindCodeRefusal(string step)
     {
         var name = Violation.Shorten(UploadName.Split(step).Name);
         if (Settings.AllowedSteps is { } hashes)
         {
-            return hashes.Split(',').Contains(NetworkFields.HashOf(step))
+            return hashes.Split(',').Contains(UploadFields.HashOf(step))
                 ? null
-                : $"{name} is Python code, but server {Name} runs only the step of its divco run; train this one with another divco run, or with divco serve --allow-code";
+                : $"{name} is Python code, but server {Name} runs only the code of its divco run; train this one with another divco run, or with divco serve --allow-code";
         }
 
         return Settings.AllowCode
             ? null
-            : $"{name} is Python code, which would run with the rights of server {Name}; if its operator trusts all who can submit, start every server with divco serve --allow-code; or train the step with divco run";
+            : $"{name} is Python code, which would run with the rights of server {Name}; if its operator trusts all who can submit, start every server with divco serve --allow-code; or train the sweep with divco run";
     }
 
     private Uri At(int port) => new($"{(Tls is null ? "http" : "https")}://{new IPEndPoint(Advertise, port)}");

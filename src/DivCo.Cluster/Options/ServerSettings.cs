@@ -55,7 +55,7 @@ internal sealed class ServerSettings
     public string? Datasets { get; init; }
 
     [
-        Description("Room in --results for all images and networks that clients send, in GB"),
+        Description("Room in --results for all images, code and weights that clients send, in GB"),
         Range(0.0, 100_000, ErrorMessage = "must be from 0 to 100000")
     ]
     public double UploadGigabytes { get; init; } = 100;

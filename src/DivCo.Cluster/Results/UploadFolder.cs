@@ -8,7 +8,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Cluster.Results;
 
 /// <summary>
-/// The folder with the networks and images that clients have sent, each named by its hash. All servers with an API share it, so they change a file
+/// The folder with the code, weights and images that clients have sent, each named by its hash. All servers with an API share it, so they change a file
 /// only under its lock. A file stays while a sweep's folder mentions its hash, and for some time after it was last asked for.
 /// </summary>
 internal sealed partial class UploadFolder(string results, TimeProvider time)
@@ -29,14 +29,14 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     /// <summary>Returns the uploads that a spec names: the field, its value, and the name of the file, which needn't be valid.</summary>
     public static IEnumerable<(string Field, string Value, string Name)> ListNamed(SweepSpec spec)
     {
-        var networks =
-            from one in NetworkFields.ValuesIn(spec)
-            select (one.Field, one.Value, $"{NetworkFields.HashOf(one.Value)}.pt2");
+        var modules =
+            from one in UploadFields.ValuesIn(spec)
+            select (one.Field, one.Value, UploadFields.GetFileName(one.Value));
         var images =
             from one in DatasetFields.PathsIn(spec)
             where DatasetFields.IsUpload(one.Path)
             select (one.Field, one.Path, UploadName.Split(one.Path).Sha256 + UploadedImages.Ending);
-        return networks.Concat(images);
+        return modules.Concat(images);
     }
 
     public string PathOf(string name) => Path.Combine(_folder.FullName, name);
@@ -102,7 +102,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         };
     }
 
-    /// <summary>Returns the names of the stored networks and lists that some sweeps use.</summary>
+    /// <summary>Returns the names of the stored modules and lists that some sweeps use.</summary>
     /// <exception cref="IOException">A sweep's file can't be read, so the answer isn't known.</exception>
     public HashSet<string> FindUsed(IEnumerable<string> sweepFolders)
     {
@@ -150,13 +150,15 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         }
     }
 
-    [GeneratedRegex(@"\A(?<name>[0-9a-f]{64}\.(pt2|pack|images))(\.lock|\.(?<size>[0-9]{1,16})\.part)?\z")]
+    [GeneratedRegex(
+        @"\A(?<name>[0-9a-f]{64}\.(bundle|safetensors|pack|images))(\.lock|\.(?<size>[0-9]{1,16})\.part)?\z"
+    )]
     private static partial Regex FileName();
 
     [GeneratedRegex("[0-9a-f]{64}")]
     private static partial Regex Hash();
 
-    /// <summary>Lists the files of a sweep that together have every network and every list of packs that it has ever used.</summary>
+    /// <summary>Lists the files of a sweep that together have every module and every list of packs that it has ever used.</summary>
     private static string[] ListMentions(SweepFolder sweep) => [sweep.SpecPath, sweep.DatasetPlaces, sweep.Decisions];
 
     private List<(FileInfo Info, Match Match)> List() =>

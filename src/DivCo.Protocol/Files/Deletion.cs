@@ -140,7 +140,7 @@ public static partial class Deletion
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png)?
                   | /checkpoints (
-                        /step-\d+-e\d+ (/(weights\.safetensors | optimizer\.safetensors | [0-9a-f]{64}\.pt2 | (manifest|trial|step|evaluation|samples)\.json))?
+                        /step-\d+-e\d+ (/(weights\.safetensors | optimizer\.safetensors | (manifest|trial|step|evaluation|samples)\.json))?
                       | /\.(writing|deleting)-.+
                     )?
                 )? )?

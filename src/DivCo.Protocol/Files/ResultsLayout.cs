@@ -9,7 +9,7 @@ public sealed record ResultsLayout(string Root)
 {
     public const string UploadsName = ".uploads";
 
-    /// <summary>Folder of the networks and images that clients have sent.</summary>
+    /// <summary>Folder of the code, weights and images that clients have sent.</summary>
     public string Uploads => Path.Combine(Root, UploadsName);
 
     /// <summary>Folder of the real images' features, if some servers have no data folder for them.</summary>

@@ -14,9 +14,7 @@ namespace DivCo.Training.Checkpoints;
 /// <param name="DatasetSha256">SHA-256 of the training data. Null if unknown.</param>
 /// <param name="ClassNames">Names of the classes, in order. Null if there are none.</param>
 /// <param name="Inexact">True if the trial resumed from a checkpoint with different arithmetic.</param>
-/// <param name="Networks">
-/// Network files exported from PyTorch, by file name: see <see cref="CheckpointFolder.NetworkFile"/>. Null if the trial has none.
-/// </param>
+/// <param name="Files">Further files by name, such as the step.json of a Python step. Null if there are none.</param>
 /// <param name="Preparation">Settings with which the images of an image folder were resized and cropped. Null for other data sets.</param>
 public sealed record CheckpointFacts(
     string TrialId,
@@ -28,7 +26,7 @@ public sealed record CheckpointFacts(
     string? DatasetSha256 = null,
     IReadOnlyList<string>? ClassNames = null,
     bool Inexact = false,
-    IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? Networks = null,
+    IReadOnlyDictionary<string, ReadOnlyMemory<byte>>? Files = null,
     ImagePreparation? Preparation = null
 )
 {

@@ -1,7 +1,5 @@
 using System.Text;
 using DivCo.Protocol;
-using DivCo.Training.Config;
-using DivCo.Training.Rules;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -27,16 +25,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
 
     /// <summary>The files that <see cref="TryKeep"/> keeps.</summary>
     private static readonly string[] _keptFiles = [WeightsFile, CheckpointReader.OptimizerFile, ManifestFile];
-
-    /// <summary>Returns the name of the file that contains a network exported from PyTorch, among the uploads and in a checkpoint's folder.</summary>
-    /// <param name="network">The SHA-256 of the network file that the trial started with, or its <see cref="UploadName"/>.</param>
-    /// <exception cref="TrainingConfigException">The value has no hash. It could be any path.</exception>
-    public static string NetworkFile(string network) =>
-        NetworkFields.IsUpload(network)
-            ? NetworkFields.HashOf(network) + CheckpointReader.NetworkSuffix
-            : throw new TrainingConfigException(
-                $"the trial names the network '{Violation.Shorten(network)}'; expected the SHA-256 of a file that divco has stored"
-            );
 
     public string Root { get; } = Path.GetFullPath(root);
 
@@ -432,7 +420,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             files[TrialFile] = DurableFiles.Write(Path.Combine(folder, TrialFile), Encoding.UTF8.GetBytes(trial));
         }
 
-        foreach (var (name, bytes) in facts.Networks ?? new Dictionary<string, ReadOnlyMemory<byte>>())
+        foreach (var (name, bytes) in facts.Files ?? new Dictionary<string, ReadOnlyMemory<byte>>())
         {
             files[name] = DurableFiles.Write(Path.Combine(folder, name), bytes);
         }

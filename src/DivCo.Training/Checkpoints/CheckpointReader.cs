@@ -10,7 +10,6 @@ internal static class CheckpointReader
     public const string TrialFile = "trial.json";
     public const string StepFile = "step.json";
     public const string ManifestFile = "manifest.json";
-    public const string NetworkSuffix = ".pt2";
 
     private const int MaxManifestBytes = 1 << 20;
 
@@ -173,9 +172,6 @@ internal static class CheckpointReader
         }
     }
 
-    private static bool IsNetwork(string name) =>
-        name.EndsWith(NetworkSuffix, StringComparison.Ordinal) && UploadName.IsHash(name[..^NetworkSuffix.Length]);
-
     private static string? FindLabelFault(CheckpointManifest manifest) =>
         manifest switch
         {
@@ -191,12 +187,10 @@ internal static class CheckpointReader
         if (
             !manifest.Files.TryGetValue(WeightsFile, out var weights)
             || !manifest.Files.TryGetValue(OptimizerFile, out var optimizer)
-            || !manifest.Files.Keys.All(name =>
-                name is WeightsFile or OptimizerFile or TrialFile or StepFile || IsNetwork(name)
-            )
+            || !manifest.Files.Keys.All(name => name is WeightsFile or OptimizerFile or TrialFile or StepFile)
         )
         {
-            return $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile}, {StepFile} and exported networks";
+            return $"lists the wrong files; expected {WeightsFile}, {OptimizerFile} and, optionally, {TrialFile} and {StepFile}";
         }
 
         if (manifest.Step < 0 || manifest.Files.Values.Any(file => file.Bytes < 0))

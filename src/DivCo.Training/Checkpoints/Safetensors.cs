@@ -52,10 +52,6 @@ public static class Safetensors
         return tensors;
     }
 
-    internal static bool CanStore(TensorRecord tensor) =>
-        SafetensorsHeader.FindNameError(tensor.Name) is null
-        && SafetensorsHeader.LengthOf(tensor.Shape) == tensor.Values.Length;
-
     /// <summary>Returns the start of a file: the length of the header, and the header.</summary>
     internal static byte[] EncodeHeader(IEnumerable<SafetensorsHeader.Entry> entries)
     {

@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using TaskNames = DivCo.Training.Rules.Tasks;
 
@@ -61,14 +60,13 @@ public sealed record ModelConfig
         Default = 128,
         Paired = 64,
         Unpaired = 64,
-        When = nameof(FieldConditions.OurNetworks),
         OtherNames = ["ngf", "ndf", "base_channels", "hidden_size", "hidden_dim", "num_filters", "base_width"]
     )]
     public required int Width { get; init; }
 
     [Setting(
         "model.latent_dim",
-        "Number of random inputs for each image; 0 for pix2pix and for your own generators without a latent.",
+        "Number of random inputs for each image; may be 0 for pix2pix.",
         Min = 0,
         Max = 4096,
         DefaultFrom = nameof(LatentDimDefault),
@@ -90,7 +88,7 @@ public sealed record ModelConfig
         "model.norm",
         "Normalisation between the layers of the networks.",
         Default = "batch",
-        When = nameof(FieldConditions.BuiltInClassNetworks),
+        When = nameof(FieldConditions.Classes),
         OtherNames = ["normalization", "norm_layer"]
     )]
     public required Norm Norm { get; init; }
@@ -99,40 +97,9 @@ public sealed record ModelConfig
         "model.spectral_norm",
         "Divide the discriminator's weights by their largest singular value.",
         WhenAbsent = false,
-        When = nameof(FieldConditions.BuiltInDiscriminator)
+        When = nameof(FieldConditions.Classes)
     )]
     public bool SpectralNorm { get; init; }
-
-    [Setting(
-        "model.generator",
-        "File of your own generator, exported from PyTorch: absolute, or relative to the sweep file. docs/networks.md shows how to export it."
-    )]
-    public string? Generator { get; init; }
-
-    [Setting(
-        "model.discriminator",
-        "File of your own discriminator, exported from PyTorch: absolute, or relative to the sweep file."
-    )]
-    public string? Discriminator { get; init; }
-
-    [Setting(
-        "model.encoder",
-        "File of your own network whose features the contrastive term compares, instead of the discriminator's: absolute, or relative to the sweep file. It's never trained.",
-        When = nameof(FieldConditions.OwnEncoder)
-    )]
-    public string? Encoder { get; init; }
-
-    /// <summary>
-    /// True if exported networks start with random weights, drawn from the trial's seed. Each tensor keeps the mean and standard deviation that it
-    /// has in the file. False if the networks start with the weights of the file.
-    /// </summary>
-    public bool AreDrawn { get; init; }
-
-    /// <summary>The networks exported from PyTorch, with their names in checkpoints.</summary>
-    public IEnumerable<(string Name, string File)> Exported =>
-        from network in new[] { ("generator", Generator), ("discriminator", Discriminator), ("encoder", Encoder) }
-        where network.Item2 is not null
-        select (network.Item1, network.Item2);
 
     /// <summary>
     /// Returns how many of <paramref name="rows"/> images a trained generator computes in one call. Above 256 x 256 pixels, a call has no more pixels
@@ -161,25 +128,4 @@ public sealed record ModelConfig
                     _ => 100,
                 },
         };
-
-    [Setting(
-        "model.initial",
-        "Initial weights of your own networks: those in their files, or random ones of the same mean and spread, drawn for each seed.",
-        Values = ["file", "drawn"],
-        WhenAbsent = "file",
-        When = nameof(FieldConditions.OwnNetworks)
-    )]
-    internal static ModelConfig Parse(TrialSpec trial, Func<string, string> networkFile)
-    {
-        var model = TrialSettings.Read<ModelConfig>(trial);
-        return model with
-        {
-            Generator = FileOf(model.Generator),
-            Discriminator = FileOf(model.Discriminator),
-            Encoder = FileOf(model.Encoder),
-            AreDrawn = trial.Model.Initial == "drawn",
-        };
-
-        string? FileOf(string? network) => network is null ? null : networkFile(network);
-    }
 }

@@ -36,8 +36,8 @@ public sealed record StepConfig(string File)
         WhenAbsent = true,
         When = nameof(FieldConditions.OwnStep)
     )]
-    internal static StepConfig? Parse(TrialSpec trial, Func<string, string> networkFile) =>
+    internal static StepConfig? Parse(TrialSpec trial, Func<string, string> locate) =>
         trial.HasStep
-            ? new(networkFile(trial.Step)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact }
+            ? new(locate(trial.Step)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact }
             : null;
 }

@@ -25,8 +25,8 @@ public sealed record TrainingConfig
     /// </summary>
     public required IReadOnlyList<ObjectiveTerm> Terms { get; init; }
 
-    /// <summary>The user's own metrics.</summary>
-    public IReadOnlyList<MetricFile> Metrics { get; init; } = [];
+    /// <summary>The user's own metrics, by name.</summary>
+    public IReadOnlyDictionary<string, ModuleFile> Metrics { get; init; } = new Dictionary<string, ModuleFile>();
 
     /// <summary>The user's own step. Null if the trial trains DivCo's.</summary>
     public StepConfig? Step { get; init; }
@@ -271,10 +271,7 @@ public sealed record TrainingConfig
     /// <summary>True if DivCo's step has one generator and one discriminator, and updates them in turns.</summary>
     internal bool IsAlternating =>
         Task == TaskNames.ClassConditional
-        || (
-            Task == TaskNames.Paired
-            && Model is { Generator: not null } or { Architecture: NetworkArchitecture.ModulatedUNet }
-        );
+        || (Task == TaskNames.Paired && Model.Architecture == NetworkArchitecture.ModulatedUNet);
 
     /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
     internal TrialSpec Spec { get; init; } = new();
@@ -314,11 +311,9 @@ public sealed record TrainingConfig
         new("4, 2 or 1: the most that leaves at least 16 conditions in each") { OfSweep = spec => CountShards(spec) };
 
     /// <summary>Parses a trial that has all its defaults and has passed all checks. Fields that the trial doesn't use are absent.</summary>
-    /// <param name="networkFile">
-    /// Converts the value of a field such as <c>model.generator</c> to the path of the file with the exported network.
-    /// </param>
+    /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
     /// <exception cref="TrainingConfigException">A field has a value that this release doesn't know.</exception>
-    public static TrainingConfig Parse(TrialSpec trial, Func<string, string> networkFile)
+    public static TrainingConfig Parse(TrialSpec trial, Func<string, string> locate)
     {
         Choice.CheckNames(trial);
         var networks = TrainedNetworks.Of(trial);
@@ -326,11 +321,11 @@ public sealed record TrainingConfig
         return TrialSettings.Read<TrainingConfig>(trial) with
         {
             Spec = trial,
-            Step = StepConfig.Parse(trial, networkFile),
+            Step = StepConfig.Parse(trial, locate),
             Terms = ObjectiveTerm.ParseAll(trial),
-            Metrics = MetricFile.ParseAll(trial, networkFile),
+            Metrics = ModuleFile.ParseMetrics(trial, locate),
             Dataset = DatasetConfig.Parse(trial),
-            Model = ModelConfig.Parse(trial, networkFile),
+            Model = TrialSettings.Read<ModelConfig>(trial),
             Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
             Optimizers = named
                 .Where(name => !trial.HasStep && networks.Starts.ContainsKey(name))
@@ -345,7 +340,7 @@ public sealed record TrainingConfig
     /// <summary>Returns the optimizer of a built-in network, such as <see cref="TrainedNetworks.Generator"/>.</summary>
     internal OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
 
-    /// <summary>Returns the config for networks that only generate. They need no files of losses, and fewer images than a batch.</summary>
+    /// <summary>Returns the config for networks that only generate. They may have fewer images than a batch.</summary>
     internal TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
 
     /// <summary>

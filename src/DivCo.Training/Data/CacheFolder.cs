@@ -4,7 +4,7 @@ using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data;
 
-/// <summary>The folder for everything that divco can compute again from a user's images and networks.</summary>
+/// <summary>The folder for everything that divco can compute again from a user's images and code.</summary>
 public static class CacheFolder
 {
     /// <summary>Environment variable with the path of the folder.</summary>
@@ -38,7 +38,7 @@ public static class CacheFolder
             ),
             Sum(CacheFiles.FolderIn(root), files[false], "lists of files, and unfinished packs"),
             Sum(FeaturesIn(root), ListFiles(FeaturesIn(root), "*"), "features for evaluation"),
-            Sum(ChecksIn(root), ListFiles(ChecksIn(root), "*"), "passed tests of networks"),
+            Sum(ChecksIn(root), ListFiles(ChecksIn(root), "*"), "passed checks of code"),
         ];
 
         static CacheItem Sum(string folder, IEnumerable<FileInfo> files, string content) =>

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using DivCo.Protocol;
@@ -20,22 +19,6 @@ public static class CheckCache
         RespectNullableAnnotations = true,
         RespectRequiredConstructorParameters = true,
     };
-
-    /// <summary>Returns the SHA-256 of a file. Null if it can't be read, or is no regular file.</summary>
-    public static string? HashFile(string path)
-    {
-        string? sha256 = null;
-        if (Folders.FileVersion.Of(path).IsFile)
-        {
-            CacheFolder.Try(() =>
-            {
-                using var file = File.OpenRead(path);
-                sha256 = Convert.ToHexStringLower(SHA256.HashData(file));
-            });
-        }
-
-        return sha256;
-    }
 
     /// <summary>Returns the result of a check. Null if the cache has no intact one.</summary>
     public static T? Read<T>(string key)

@@ -68,16 +68,16 @@ public static class DatasetCatalog
     /// <c>image-folder</c>, this doesn't decode any images.
     /// </summary>
     /// <inheritdoc cref="Open(TrainingConfig, Split, string?)"/>
-    internal static (long[] Shape, bool HasAttributes) DescribeCondition(TrainingConfig config, string? dataRoot) =>
+    internal static long[] GetConditionShape(TrainingConfig config, string? dataRoot) =>
         config.Dataset.Name == ImageFolder.DatasetName
-            ? ImageFolder.DescribeCondition(DatasetRequest.For(config, Split.Train, dataRoot))
-            : (Open(config, Split.Train, dataRoot).ConditionShape, false);
+            ? ImageFolder.GetConditionShape(DatasetRequest.For(config, Split.Train, dataRoot))
+            : Open(config, Split.Train, dataRoot).ConditionShape;
 
     /// <summary>Returns the number of classes or attributes of a trial with labels. Decodes no images, and needs no files of a data set with a name.</summary>
     /// <exception cref="DatasetException">The folder can't be used.</exception>
     public static long CountLabels(TrainingConfig config, string? dataRoot) =>
         KnownDataset.All.Single(set => set.Name == config.Dataset.Name).Classes
-        ?? DescribeCondition(config, dataRoot).Shape[0];
+        ?? GetConditionShape(config, dataRoot)[0];
 
     /// <summary>Reads all samples if a request names small packs. Training finds the damaged samples of large ones. Does nothing for other requests.</summary>
     /// <exception cref="DatasetException">A pack is damaged.</exception>

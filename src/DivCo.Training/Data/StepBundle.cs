@@ -7,7 +7,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Training.Data;
 
 /// <summary>
-/// The description in a step's bundle, a ZIP archive that <c>divco._packing</c> writes. All other entries are the user's code, which only a child
+/// The description in the bundle of a step or a metric, a ZIP archive that <c>divco._packing</c> writes. All other entries are the user's code, which only a child
 /// process may read.
 /// </summary>
 /// <param name="Name">The name that the user knows, such as <c>train.py:Step</c>.</param>
@@ -33,9 +33,9 @@ public sealed record StepBundle(
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
     };
 
-    /// <summary>Returns true if a file begins like a bundle, and so isn't an exported network.</summary>
+    /// <summary>Returns true if a file begins like a bundle.</summary>
     /// <exception cref="IOException">The file can't be read.</exception>
-    public static bool IsBundle(string path)
+    private static bool IsBundle(string path)
     {
         var name = "bundle.json"u8;
         using var file = File.OpenRead(path);
@@ -52,7 +52,7 @@ public sealed record StepBundle(
     {
         if (!IsBundle(path))
         {
-            throw new InvalidDataException("it isn't a step that divco has packed");
+            throw new InvalidDataException("it isn't code that divco has packed");
         }
 
         using var file = File.OpenRead(path);

@@ -6,7 +6,7 @@ using DivCo.Training.Data.Packs;
 namespace DivCo.Training.Data;
 
 /// <summary>
-/// Reader of the files that clients have sent: networks, losses, packs and lists of packs. Each is named after its hash, and trials and reuse rely
+/// Reader of the files that clients have sent: bundles, weights, packs and lists of packs. Each is named after its hash, and trials and reuse rely
 /// on that name. So no reader gets a byte that doesn't match it.
 /// </summary>
 public static class StoredFile
@@ -15,7 +15,7 @@ public static class StoredFile
     private static readonly ConcurrentDictionary<string, BlockChecksums> _hashed = [];
 
     /// <summary>
-    /// Opens a network or a list of packs. If it's a stored file, the stream checks every byte, even if the file changes while it's open. Packs
+    /// Opens a bundle, weights or a list of packs. If it's a stored file, the stream checks every byte, even if the file changes while it's open. Packs
     /// have checksums of their own.
     /// </summary>
     /// <exception cref="StoredFileException">The stored file is missing or damaged. Reading the stream can throw this too.</exception>

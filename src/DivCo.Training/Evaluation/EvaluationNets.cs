@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
@@ -9,7 +10,7 @@ namespace DivCo.Training.Evaluation;
 internal sealed class EvaluationNets : IDisposable
 {
     /// <param name="cacheFolder">Folder of the <see cref="FeatureCache"/>.</param>
-    /// <exception cref="EvaluationException">An exported network can't be used.</exception>
+    /// <exception cref="EvaluationException">A network can't be used.</exception>
     /// <exception cref="InsufficientMemoryException">The features of all images don't fit into memory.</exception>
     public EvaluationNets(EvaluationSettings settings, Dataset training, string cacheFolder, ComputeDevice device)
     {
@@ -18,15 +19,14 @@ internal sealed class EvaluationNets : IDisposable
         Cache = new FeatureCache(cacheFolder);
         try
         {
+            var arePhotos = ImageDescription.ArePhotos(training, training.Channels);
+            var form = new ImageForm(training.Channels, training.ImageSize, arePhotos);
+            var host = StepHost.Beside(device);
             Features = settings.WantsFeatures
-                ? Open(settings.FeatureNetwork, ExportedFeatures.MostFeatures, size => new PhotoFeatures(
-                    size,
-                    stages: 3,
-                    device
-                ))
+                ? FeatureNet.Open(FeatureUse.Distribution, settings.FeatureNetwork, form, device, host)
                 : null;
             Perceptual = settings.Wants(MetricNames.Perceptual)
-                ? Open(settings.PerceptualNetwork, int.MaxValue, size => new PerceptualFeatures(size, device))
+                ? FeatureNet.Open(FeatureUse.Perceptual, settings.PerceptualNetwork, form, device, host)
                 : null;
             BatchRunner.CheckMemory(
                 EstimateBytes(settings, training, Features?.Length ?? 0),
@@ -40,14 +40,6 @@ internal sealed class EvaluationNets : IDisposable
             Dispose();
             throw;
         }
-
-        IFeatureNet Open(string? file, int longest, Func<ImageSize, IFeatureNet> forPhotos) =>
-            file switch
-            {
-                not null => new ExportedFeatures(file, training.Channels, training.ImageSize, device, longest),
-                _ when ImageDescription.ArePhotos(training, training.Channels) => forPhotos(training.ImageSize),
-                _ => new FixedFilters(training.Channels, training.ImageSize, device),
-            };
     }
 
     public ComputeDevice Device { get; }

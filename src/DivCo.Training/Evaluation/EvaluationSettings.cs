@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Rules;
@@ -28,11 +29,11 @@ public sealed record EvaluationSettings
     /// <summary>Names of the metrics to compute, from <see cref="MetricNames.Evaluated"/>.</summary>
     public IReadOnlyCollection<string> Metrics { get; init; } = MetricNames.Evaluated;
 
-    /// <summary>File of an exported network that computes features. Null to use the built-in features.</summary>
-    public string? FeatureNetwork { get; init; }
+    /// <summary>The network that computes features. Null to use the built-in features.</summary>
+    public ModuleFile? FeatureNetwork { get; init; }
 
-    /// <summary>File of an exported network for perceptual distances. Null to use the built-in features.</summary>
-    public string? PerceptualNetwork { get; init; }
+    /// <summary>The network for perceptual distances. Null to use the built-in features.</summary>
+    public ModuleFile? PerceptualNetwork { get; init; }
 
     /// <summary>The real images whose features are compared with those of generated images.</summary>
     public Split Against { get; init; } = Split.Test;

@@ -27,7 +27,7 @@ public sealed class Evaluator : IDisposable
     /// <param name="cacheFolder">Folder of the real images' features. Several processes can share it.</param>
     /// <param name="device">Device for the networks. Evaluated models must be on the same device.</param>
     /// <param name="runner">Runs all work of the evaluator. Its number of threads doesn't change the metrics.</param>
-    /// <exception cref="EvaluationException">A setting is out of range, or an exported network can't be used.</exception>
+    /// <exception cref="EvaluationException">A setting is out of range, or a network can't be used.</exception>
     /// <exception cref="InsufficientMemoryException">The features of all images don't fit into memory.</exception>
     /// <exception cref="OperationCanceledException">The runner was cancelled.</exception>
     public Evaluator(
@@ -66,7 +66,7 @@ public sealed class Evaluator : IDisposable
     /// <summary>Compares the images of two folders. Conditions are unknown, so there are no metrics that need them.</summary>
     /// <param name="images">The images to evaluate.</param>
     /// <param name="real">The images to compare them with.</param>
-    /// <exception cref="EvaluationException">There are too few images, a setting is out of range, or an exported network can't be used.</exception>
+    /// <exception cref="EvaluationException">There are too few images, a setting is out of range, or a network can't be used.</exception>
     public static EvaluationResult Compare(
         EvaluationSettings settings,
         LabelledImages images,

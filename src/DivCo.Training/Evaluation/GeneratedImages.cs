@@ -1,4 +1,5 @@
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
@@ -67,13 +68,9 @@ internal sealed class GeneratedImages(
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var (images, found) = nets.Device.Evaluate(() =>
-        {
-            var generated = generate(chunk);
-            return (generated, nets.Features?.Features(generated));
-        });
-        var features = found is null ? [] : ComputeDevice.Read<float>(found);
-        var pixels = ComputeDevice.Read<float>(images).Chunk(test.ImageLength);
+        var images = ComputeDevice.Read<float>(nets.Device.Evaluate(() => generate(chunk)));
+        var features = nets.Features?.ComputeFeatures(images) ?? [];
+        var pixels = images.Chunk(test.ImageLength);
         return new ImageValues(
             features,
             [.. pixels.SelectMany(image => _dimensions.Select(dimension => image[dimension]))],
@@ -91,19 +88,15 @@ internal sealed class GeneratedImages(
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var (images, vectors) = nets.Device.Evaluate(() =>
-        {
-            var generated = generate(new SampleChunk(condition, 0, EvaluationPlan.PairImages));
-            return (generated, nets.Perceptual?.Features(generated));
-        });
-        double[] distances = vectors is null ? [] : Distances(vectors, condition);
+        var chunk = new SampleChunk(condition, 0, EvaluationPlan.PairImages);
+        var pixels = ComputeDevice.Read<float>(nets.Device.Evaluate(() => generate(chunk)));
+        double[] distances = nets.Perceptual is { } net ? Distances(net, pixels, condition) : [];
         if (!Shape.HasErrors && !Shape.HasGreys)
         {
             return new ConditionValues(distances, [], []);
         }
 
         var pairs = (ImagePairs)test;
-        var pixels = ComputeDevice.Read<float>(images);
         var target = new float[test.ImageLength];
         pairs.CopyPair(condition, Augmentation.None, new float[pairs.InputLength], target);
         return new ConditionValues(
@@ -116,17 +109,15 @@ internal sealed class GeneratedImages(
     }
 
     /// <summary>Returns the perceptual distances between the images of random pairs: the squared distances between their vectors.</summary>
-    private double[] Distances(Tensor vectors, int condition)
+    private double[] Distances(IFeatureNet net, float[] images, int condition)
     {
+        var vectors = net.ComputeFeatures(images).Chunk(net.Length).ToList();
         var pairs = RandomPairs.Draw(EvaluationPlan.PairImages, EvaluationPlan.PairImages, settings.Seed, condition);
-        var one = Rows(pairs.Select(pair => pair.One));
-        var other = Rows(pairs.Select(pair => pair.Other));
-        var difference = vectors.index_select(0, one).to(float64) - vectors.index_select(0, other).to(float64);
-        return ComputeDevice.Read<double>(difference.mul(difference).sum(dim: 1));
-    }
+        return [.. pairs.Select(pair => SquareDistance(vectors[pair.One], vectors[pair.Other]))];
 
-    private Tensor Rows(IEnumerable<int> rows) =>
-        nets.Device.From<long>([.. rows.Select(row => (long)row)], EvaluationPlan.PairImages);
+        static double SquareDistance(float[] one, float[] other) =>
+            one.Zip(other, (a, b) => (double)a - b).Sum(difference => difference * difference);
+    }
 }
 
 /// <summary>Values computed for the generated images of one call.</summary>

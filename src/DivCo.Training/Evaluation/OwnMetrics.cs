@@ -1,71 +1,63 @@
+using System.Runtime.InteropServices;
 using DivCo.Training.Config;
-using DivCo.Training.Data;
-using DivCo.Training.Tasks;
-using DivCo.Training.Tasks.Exported;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Evaluation;
 
-/// <summary>The metrics that the user exported from PyTorch. All trials and checkpoints compute them from the same images and latents.</summary>
-internal static class OwnMetrics
+/// <summary>
+/// The metrics that a trial names in <c>metrics</c>. Each runs in a child Python of its own, which starts at the first call. They run on the CPU,
+/// so they take none of a GPU's memory. One thread at a time may use this class.
+/// </summary>
+internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics, StepHost host) : IDisposable
 {
     /// <summary>Number of images that a metric is averaged over, if the data set has so many.</summary>
     public const int Samples = 128;
 
-    /// <summary>Returns the mean of each metric by its name. The metrics run in float32.</summary>
-    /// <param name="state">The task's state, or a copy of it.</param>
-    /// <param name="images">The source of conditions and real images. Null for task unpaired, whose conditions come from the task.</param>
-    public static Dictionary<string, double> Compute(
-        TrainingConfig config,
-        GanTask task,
-        IReadOnlyList<FlatTensors> state,
-        ConditionedImages? images,
-        CancellationToken abort
-    )
-    {
-        var model = config.Model;
-        var device = task.Device;
-        var shapes = MetricInputs.Describe(config, images?.ConditionShape ?? model.ImageSize.Shape(model.Channels));
-        var count = images?.Count ?? task.Conditions;
-        var sampler = new ShardedSampler(seed: 0, count, Math.Min(count, Samples));
-        var stream = new PhiloxStream(0, StreamPurpose.EvaluationLatent);
-        return config.Metrics.ToDictionary(
-            file => file.Name,
-            file =>
+    private readonly Dictionary<string, ModuleProcess> _children = metrics.ToDictionary(
+        metric => metric.Key,
+        metric => new ModuleProcess(
+            $"trial.metrics.{metric.Key}: {metric.Value.Name} cannot be used",
+            metric.Value,
+            host with
             {
-                using var metric = ExportedMetric.Open(file, shapes, device);
-                return sampler.Batch(0).ToArray().Average(index => Measure(metric, index));
-            }
-        );
+                Gpu = null,
+                Occupy = () => null,
+            },
+            "open_metric",
+            new { }
+        )
+    );
 
-        double Measure(ExportedMetric metric, int index)
+    /// <summary>Returns the value of each metric for each row. A row's value doesn't depend on the other rows.</summary>
+    /// <param name="inputs">At least one tensor. All have the same number of rows.</param>
+    /// <exception cref="EvaluationException">A metric can't be loaded, or has failed. The message starts with its field.</exception>
+    /// <exception cref="StepException">A child has ended.</exception>
+    public Dictionary<string, double[]> Measure(IReadOnlyList<MetricInput> inputs, CancellationToken cancel)
+    {
+        using var file = new SharedFile();
+        List<TensorEntry> entries = [];
+        foreach (var input in inputs)
         {
-            abort.ThrowIfCancellationRequested();
-            using var _ = no_grad();
-            using var scope = NewDisposeScope();
-            var drawn = new HostTensor<float>(1, task.LatentDim);
-            LatentAugmentation.DrawNormals(stream, 0, index, 0, drawn.Values);
-            var latents = device.Upload(drawn);
-            var (condition, real) = Read(index);
-            var generated = device.Evaluate(() =>
-                task.Generate(state, images is null ? index : 0, drawn.Tensor, condition)
-            );
-            var inputs = new MetricInputs<Tensor>(generated, real, condition, latents).ByName();
-            return ComputeDevice.Read<double>(device.Evaluate(() => metric.Sum(inputs)))[0];
+            entries.Add(new(input.Name, "F32", input.Shape) { Offset = file.Length });
+            file.Write(file.Length, MemoryMarshal.AsBytes(input.Values.AsSpan()));
         }
 
-        (Tensor Condition, Tensor? Real) Read(int index)
-        {
-            if (images is null)
-            {
-                return (task.ConditionImage(index)!.unsqueeze(0), null);
-            }
+        return _children.ToDictionary(child => child.Key, child => Ask(child.Key, child.Value));
 
-            var condition = new HostTensor<float>([1, .. shapes.Condition]);
-            var real = new HostTensor<float>([1, .. shapes.Generated]);
-            images.CopySample(index, Augmentation.None, condition.Values, real.Values);
-            return (device.Upload(condition), device.Upload(real));
+        double[] Ask(string name, ModuleProcess child)
+        {
+            var values = child.Call<double[]>("measure_rows", new { Entries = entries }, cancel, file.Handle);
+            return values.Length == inputs[0].Shape[0]
+                ? values
+                : throw new StepException(StepFault.Crash, $"the Python of metrics.{name} has measured other rows");
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (var child in _children.Values)
+        {
+            child.Dispose();
         }
     }
 }

@@ -58,7 +58,7 @@ internal sealed record RealImages(int Count, CopyImage Copy)
 
     /// <summary>Returns the features of some of the images, [indices, F].</summary>
     /// <param name="form">A data set with the images' size and channels.</param>
-    public float[] Describe(int[] indices, Dataset form, IFeatureNet net, ComputeDevice device, BatchRunner runner)
+    public float[] Describe(int[] indices, Dataset form, IFeatureNet net, BatchRunner runner)
     {
         var rows = Math.Clamp(ValuesPerBatch / form.ImageLength, 1, EvaluationPlan.Rows);
         var features = new float[indices.Length * net.Length];
@@ -72,9 +72,13 @@ internal sealed record RealImages(int Count, CopyImage Copy)
 
         float[] Compute(long batch)
         {
-            using var scope = NewDisposeScope();
-            var images = Upload(device, form, batches[(int)batch], Copy);
-            return ComputeDevice.Read<float>(device.Evaluate(() => net.Features(images)));
+            var images = new float[batches[(int)batch].Length * form.ImageLength];
+            foreach (var (row, index) in batches[(int)batch].Index())
+            {
+                Copy(index, images.AsSpan(row * form.ImageLength, form.ImageLength));
+            }
+
+            return net.ComputeFeatures(images);
         }
     }
 

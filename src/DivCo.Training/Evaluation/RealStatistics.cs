@@ -35,7 +35,7 @@ internal sealed class RealStatistics
             var values = nets.Cache.GetOrCompute(
                 $"features {key}",
                 places.Length * net.Length,
-                () => real.Describe(places, reference, net, nets.Device, runner),
+                () => real.Describe(places, reference, net, runner),
                 runner.Abort
             );
             var features = Features = new FeatureRows(values, net.Length);

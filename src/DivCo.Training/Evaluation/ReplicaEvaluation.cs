@@ -17,7 +17,7 @@ internal sealed class ReplicaEvaluation : IDisposable
     private IReadOnlyList<RealStatistics>? _real;
 
     /// <summary>Opens the networks.</summary>
-    /// <exception cref="EvaluationException">A setting is out of range, or an exported network can't be used.</exception>
+    /// <exception cref="EvaluationException">A setting is out of range, or a network can't be used.</exception>
     public ReplicaEvaluation(TrialEvaluation evaluation, TrainingConfig config, Dataset training, ComputeDevice device)
     {
         Evaluation = evaluation;

@@ -1,10 +1,7 @@
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Rules;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -26,12 +23,12 @@ public sealed record TrialEvaluation(
 {
     internal static FieldDefault EveryDefault => new("checkpoint.every") { OfTrial = trial => trial.Checkpoint?.Every };
 
-    internal static FieldRule NetworkRule => NetworkFields.EvaluationRule;
+    internal static FieldRule NetworkRule => UploadFields.EvaluationRule;
 
     /// <summary>Parses the evaluation settings of a trial. Null if the trial isn't evaluated.</summary>
     /// <param name="test">Opens the test split of the trial's data set.</param>
     /// <param name="cacheFolder">Folder of the real images' features.</param>
-    /// <param name="networkFile">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
+    /// <param name="locate">Converts the value of a field such as <c>evaluation.features</c> to the path of the network's file.</param>
     [Setting(
         "evaluation.every",
         "Steps between two evaluations; a multiple of checkpoint.every.",
@@ -54,23 +51,23 @@ public sealed record TrialEvaluation(
     )]
     [Setting(
         "evaluation.features",
-        "Features to compare images by: the built-in ones (ResNet18 for photos), or those of an exported network such as InceptionV3 (relative to the sweep file).",
+        "Features to compare images by: the built-in ones (ResNet18 for photos), inception.safetensors from python -m divco.features, or your module, such as networks.py:Features.",
         RuleFrom = nameof(NetworkRule),
-        WhenAbsent = NetworkFields.BuiltIn,
+        WhenAbsent = UploadFields.BuiltIn,
         When = nameof(FieldConditions.Evaluation)
     )]
     [Setting(
         "evaluation.perceptual",
-        "Network for perceptual_diversity: the built-in one (ResNet18 for photos), or an exported network such as LPIPS (relative to the sweep file).",
+        "Network for perceptual_diversity: the built-in one (ResNet18 for photos), lpips.safetensors from python -m divco.features, or your module, such as networks.py:Features.",
         RuleFrom = nameof(NetworkRule),
-        WhenAbsent = NetworkFields.BuiltIn,
+        WhenAbsent = UploadFields.BuiltIn,
         When = nameof(FieldConditions.Evaluation)
     )]
     public static TrialEvaluation? Parse(
         TrialSpec trial,
         Func<Dataset> test,
         string cacheFolder,
-        Func<string, string> networkFile
+        Func<string, string> locate
     )
     {
         return trial.Evaluation is { } evaluation
@@ -87,47 +84,7 @@ public sealed record TrialEvaluation(
             )
             : null;
 
-        string? FileOf(string value) => NetworkFields.IsEvaluationNetwork(value) ? networkFile(value) : null;
-    }
-
-    /// <summary>Tries the exported networks of a trial's evaluation on images of the trial's size, before any training.</summary>
-    /// <param name="trial">A complete trial that names networks by their paths.</param>
-    /// <param name="skipped">Paths to leave out.</param>
-    /// <returns>An error for each network that doesn't fit.</returns>
-    public static IReadOnlyList<Violation> CheckNetworks(
-        TrialSpec trial,
-        IReadOnlySet<string> skipped,
-        ComputeDevice device
-    )
-    {
-        var errors = new List<Violation>();
-        Check("features", trial.Evaluation?.Features, ExportedFeatures.MostFeatures);
-        Check("perceptual", trial.Evaluation?.Perceptual, int.MaxValue);
-        return errors;
-
-        void Check(string field, string? path, int longest)
-        {
-            if (path is null || !NetworkFields.IsEvaluationNetwork(path) || skipped.Contains(path))
-            {
-                return;
-            }
-
-            try
-            {
-                TorchRuntime.Initialise();
-                TorchRuntime.EnterThread();
-                using var _ = new ExportedFeatures(
-                    path,
-                    trial.Model.Channels,
-                    ImageSize.Of(trial.Model.ImageSize),
-                    device,
-                    longest
-                );
-            }
-            catch (EvaluationException e)
-            {
-                errors.Add(new Violation($"trial.evaluation.{field}", e.Message));
-            }
-        }
+        ModuleFile? FileOf(string value) =>
+            value is "" or UploadFields.BuiltIn ? null : ModuleFile.Parse(value, locate);
     }
 }

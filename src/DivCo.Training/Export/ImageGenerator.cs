@@ -54,8 +54,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <summary>Estimates the memory that generating one image needs, per pixel. A call keeps all its feature maps until it ends.</summary>
     public static long EstimateBytesPerPixel(TrainingConfig config)
     {
-        const int ownWidth = 64; // The width of a user's own generator isn't known.
-        var width = config.Model.Generator is null ? config.Model.Width : ownWidth;
+        var width = config.Model.Width;
         var maps = config.Task switch
         {
             Rules.Tasks.Unpaired => 36 * (width + (config.Model.LatentDim / 2)),

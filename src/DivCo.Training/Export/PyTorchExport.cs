@@ -3,16 +3,14 @@ using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.Exported;
 using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Export;
 
 /// <summary>
 /// Exports a checkpoint for use outside of DivCo.Cluster. Each network becomes a safetensors file with the names of a PyTorch <c>state_dict</c>. The
-/// generator is also exported as a Python module, with a model card. If the generator originally came from PyTorch, the folder has its graph and a
-/// short README.md instead. The folder can be uploaded to a model hub as it is. The tensors are the same as in the checkpoint, because checkpoints
-/// and PyTorch use the same layout.
+/// generator is also exported as a Python module, with a model card. The folder can be uploaded to a model hub as it is. The tensors are the
+/// same as in the checkpoint, because checkpoints and PyTorch use the same layout.
 /// </summary>
 public static partial class PyTorchExport
 {
@@ -38,26 +36,10 @@ public static partial class PyTorchExport
         CheckNames(config, snapshot.Weights);
         var written = new List<string>();
         var networks = StateDicts(snapshot.AveragedWeights);
-        foreach (var (name, path) in config.Model.Exported)
-        {
-            networks[name] = ReadNetwork(path, () => StateDictExport.Read(name, path, snapshot.AveragedWeights));
-        }
-
         foreach (var (name, tensors) in networks.OrderBy(network => network.Key, StringComparer.Ordinal))
         {
             using var file = File.Create(FolderBounds.Resolve(folder, Added($"{name}.safetensors")));
             Safetensors.Write(file, tensors);
-        }
-
-        var own = config.Model.Exported.Select(network => network.Name).ToList();
-        if (config.Model.Generator is { } generator)
-        {
-            File.WriteAllBytes(
-                Path.Combine(folder, Added("generator.graph.pt2")),
-                ReadNetwork(generator, () => NetworkOutline.Read(generator)).Bytes.Span
-            );
-            File.WriteAllText(Path.Combine(folder, Added("README.md")), StateDictExport.Describe(snapshot.Step, own));
-            return written;
         }
 
         var facts = new ExportedModel(
@@ -78,7 +60,7 @@ public static partial class PyTorchExport
             JsonSerializer.Serialize(new { ModelType = "divco", Architectures = (string[])[config.Task] }, _json) + "\n"
         );
         File.WriteAllText(Path.Combine(folder, Added("generator.py")), PythonOf(config));
-        File.WriteAllText(Path.Combine(folder, Added("README.md")), ModelCard.Create(facts, own));
+        File.WriteAllText(Path.Combine(folder, Added("README.md")), ModelCard.Create(facts));
         return written;
 
         string Added(string name)
@@ -101,19 +83,6 @@ public static partial class PyTorchExport
         var values = new { manifest.Format, manifest.InputFormat };
         File.WriteAllText(Path.Combine(folder, Name), JsonSerializer.Serialize(values, _json) + "\n");
         return [Name];
-    }
-
-    /// <summary>Runs a reader of a checkpoint's network, and adds the file's name to its errors.</summary>
-    internal static T ReadNetwork<T>(string path, Func<T> read)
-    {
-        try
-        {
-            return read();
-        }
-        catch (ExportedNetworkException e)
-        {
-            throw new CheckpointException(CheckpointFault.Damaged, path, e.Message, e);
-        }
     }
 
     /// <summary>Checks that each tensor's name starts with that of a network, which becomes the name of a file.</summary>
@@ -200,8 +169,7 @@ internal sealed record ExportedModel(
 /// <summary>Writes the README.md of an export: metadata for model hubs, and example code that runs as is.</summary>
 internal static class ModelCard
 {
-    /// <param name="own">Names of the networks that came from PyTorch.</param>
-    public static string Create(ExportedModel model, IReadOnlyList<string> own) =>
+    public static string Create(ExportedModel model) =>
         $"""
             ---
             library_name: pytorch
@@ -242,7 +210,7 @@ internal static class ModelCard
             {OnnxRuntime(model)}
             ```
 
-            Each `*.safetensors` file holds the `state_dict` of one network, in float32.{Own(own)} `model.json` has all sizes.
+            Each `*.safetensors` file holds the `state_dict` of one network, in float32. `model.json` has all sizes.
 
             """;
 
@@ -250,11 +218,6 @@ internal static class ModelCard
         model.LatentDim > 0
             ? "Draw latents from N(0, 1): different latents give different images for the same condition."
             : "The model has no latents, so it always generates the same image for a condition.";
-
-    private static string Own(IReadOnlyList<string> own) =>
-        own.Count == 0
-            ? ""
-            : $" Your own networks ({string.Join(", ", own)}) can be loaded into their original classes.";
 
     private static string Title(ExportedModel model) =>
         model.Task switch

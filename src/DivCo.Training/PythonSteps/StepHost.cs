@@ -1,4 +1,5 @@
 using DivCo.Protocol.V1;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.PythonSteps;
 
@@ -20,6 +21,10 @@ public sealed record StepHost(string HardwareClass)
 
     /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="StepFault.Crash"/>.</summary>
     public CancellationToken Kill { get; init; }
+
+    /// <summary>Returns the place for the children that compute metrics beside a built-in task.</summary>
+    public static StepHost Beside(ComputeDevice device) =>
+        new(HardwareClass: "") { Gpu = device.Access?.Id, Occupy = () => device.Access?.Occupy() };
 
     /// <summary>Returns <c>resources.loaders</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
     /// <param name="devices">Number of devices that share this machine's cores.</param>

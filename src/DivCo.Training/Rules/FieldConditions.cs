@@ -73,11 +73,7 @@ internal static class FieldConditions
 
     public static readonly FieldCondition ImageEncoder = new(
         "with the contrastive term of bicycle_gan, pix2pix and task: unpaired",
-        trial =>
-            trial.Task is Tasks.Paired or Tasks.Unpaired
-            && HasOurNetworks(trial)
-            && !IsTrainedInTurns(trial)
-            && HasContrastiveTerm(trial),
+        trial => trial.Task is Tasks.Paired or Tasks.Unpaired && !IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
         "belongs to the contrastive term of bicycle_gan, pix2pix and task: unpaired; remove it"
     );
 
@@ -93,22 +89,10 @@ internal static class FieldConditions
         "cannot be searched alone; write evaluation: {} below trial to have checkpoints evaluated"
     );
 
-    public static readonly FieldCondition OurNetworks = new(
-        "with at least one built-in network",
-        HasOurNetworks,
-        "isn't used if both model.generator and model.discriminator are your own networks; remove it"
-    );
-
     public static readonly FieldCondition ContrastiveHead = new(
         "with task: class_conditional and the contrastive term",
         trial => trial.Task == Tasks.ClassConditional && HasContrastiveTerm(trial),
         "belongs to the contrastive term of task: class_conditional; remove it"
-    );
-
-    public static readonly FieldCondition BuiltInClassNetworks = new(
-        "with the built-in networks of task: class_conditional",
-        trial => trial.Task == Tasks.ClassConditional && HasOurNetworks(trial),
-        "belongs to the built-in networks of task: class_conditional; other tasks and your own networks have fixed norms: remove it"
     );
 
     public static readonly FieldCondition Classes = new(
@@ -118,33 +102,15 @@ internal static class FieldConditions
     );
 
     public static readonly FieldCondition TrainedInTurns = new(
-        "with task: class_conditional, or with modulated_unet or your own networks of task: paired",
+        "with task: class_conditional, or with modulated_unet of task: paired",
         IsTrainedInTurns,
-        "belongs to task: class_conditional, or to modulated_unet or your own networks of task: paired; remove it"
-    );
-
-    public static readonly FieldCondition OwnEncoder = new(
-        "with the contrastive term of task: class_conditional, or of modulated_unet or your own networks of task: paired",
-        trial => IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
-        "belongs to the contrastive term of task: class_conditional, or of modulated_unet or your own networks of task: paired; remove it"
-    );
-
-    public static readonly FieldCondition OwnNetworks = new(
-        "with your own networks",
-        trial => trial.Model is { HasGenerator: true } or { HasDiscriminator: true },
-        "belongs to your own networks, model.generator and model.discriminator; remove it"
-    );
-
-    public static readonly FieldCondition BuiltInDiscriminator = new(
-        "with the built-in discriminator of task: class_conditional",
-        trial => trial.Task == Tasks.ClassConditional && trial.Model is not { HasDiscriminator: true },
-        "belongs to the built-in discriminator of task: class_conditional, and yours has its own norms; remove it"
+        "belongs to task: class_conditional, or to modulated_unet of task: paired; remove it"
     );
 
     public static readonly FieldCondition ChoiceOfNetworks = new(
-        "with the built-in networks of tasks class_conditional and paired",
-        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired && HasOurNetworks(trial),
-        "belongs to the built-in networks of tasks class_conditional and paired; remove it"
+        "with tasks class_conditional and paired",
+        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired,
+        "belongs to tasks class_conditional and paired; remove it"
     );
 
     public static readonly FieldCondition Domains = new(
@@ -158,10 +124,6 @@ internal static class FieldConditions
         IsCrossCycle,
         "belongs to task: unpaired with reconstruction: cross_cycle; remove it"
     );
-
-    /// <summary>Returns true if at least one network is built in.</summary>
-    public static bool HasOurNetworks(TrialSpec trial) =>
-        !trial.HasStep && trial.Model is not { HasGenerator: true, HasDiscriminator: true };
 
     /// <summary>An unknown objective counts as contrastive, so that a typo in its name causes only one error.</summary>
     public static bool HasContrastiveTerm(TrialSpec trial) =>
@@ -183,5 +145,5 @@ internal static class FieldConditions
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
     public static bool IsTrainedInTurns(TrialSpec trial) =>
         trial.Task == Tasks.ClassConditional
-        || (trial.Task == Tasks.Paired && (!HasOurNetworks(trial) || trial.Model?.Architecture == "modulated_unet"));
+        || (trial.Task == Tasks.Paired && (trial.HasStep || trial.Model?.Architecture == "modulated_unet"));
 }

@@ -7,11 +7,11 @@ namespace DivCo.Training.Rules;
 /// <summary>Checks the user's own metrics, as far as that's possible without their files.</summary>
 internal static class OwnMetricRules
 {
-    /// <summary>Returns the metrics that trials of a sweep can be compared by, with those of the user's files.</summary>
+    /// <summary>Returns the metrics that trials of a sweep can be compared by, with the user's own.</summary>
     public static IReadOnlyList<string> MetricsIn(SweepSpec spec) => [.. KnownMetrics.All, .. NamesIn(spec)];
 
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
-    public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
+    public static IEnumerable<Violation> Check(SweepSpec spec)
     {
         var names = NamesIn(spec);
         if (names.Count > ParameterPath.MaxNames)
@@ -32,21 +32,14 @@ internal static class OwnMetricRules
             yield return new("metric.goal", "is needed for your own metric; add goal: minimize or goal: maximize");
         }
 
-        string? FindError(string name)
+        static string? FindError(string name)
         {
             if (!Regex.IsMatch(name, @"^(?!loss_)[a-z][a-z0-9_]{0,31}\z"))
             {
                 return "is not a valid name; use 1 to 32 of a-z, 0-9 and _, beginning with a letter, but not with loss_";
             }
 
-            if (KnownMetrics.All.Contains(name))
-            {
-                return "is a built-in metric; choose another name";
-            }
-
-            return space.IsSet($"metrics.{name}.file")
-                ? null
-                : "has no file; add file: NAME.pt2, written by divco.metrics.save_metric";
+            return KnownMetrics.All.Contains(name) ? "is a built-in metric; choose another name" : null;
         }
     }
 
@@ -55,7 +48,7 @@ internal static class OwnMetricRules
         [
             .. ParameterPath
                 .In(spec)
-                .Where(path => ParameterPath.Declared(path) == $"metrics.{ParameterPath.AnyName}.file")
+                .Where(path => ParameterPath.Declared(path) == $"metrics.{ParameterPath.AnyName}")
                 .Select(path => ParameterPath.NameIn(path)!),
         ];
 }

@@ -54,11 +54,7 @@ public static class StepFields
 
     /// <summary>Returns every step that a spec names, as a fixed or a searched value, with the path of its field.</summary>
     public static IEnumerable<(string Field, string Value)> ListSteps(SweepSpec spec) =>
-        NetworkFields.ValuesIn(spec).Where(one => IsStepField(one.Field));
-
-    /// <summary>Returns the SHA-256 of each packed step that a spec names.</summary>
-    public static IReadOnlyList<string> ListHashes(SweepSpec spec) =>
-        [.. ListSteps(spec).Select(step => NetworkFields.HashOf(step.Value)).Distinct()];
+        UploadFields.ValuesIn(spec).Where(one => IsStepField(one.Field));
 
     /// <summary>Returns true if a trial's rows come from its step's Python, so that no server reads any data for it.</summary>
     public static bool HasPythonData(TrialSpec trial) => trial.Dataset?.Name == KnownDataset.Python;

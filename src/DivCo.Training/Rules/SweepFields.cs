@@ -329,10 +329,16 @@ public static class SweepFields
     }
 
     /// <summary>Returns advice for an unknown name that no single field stands for. Null for other names.</summary>
+    /// <param name="name">The name with its groups, as far as they are known.</param>
     public static string? FindAdvice(string name) =>
-        name.Split('.')[^1] is "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"
-            ? "the learning rate of the discriminator is optimizers.D.lr"
-            : AdviseStep(name);
+        name.Split('.') switch
+        {
+            [.., "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"] =>
+                "the learning rate of the discriminator is optimizers.D.lr",
+            [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
+                "your own networks train in Python: call divco.run(folder, generator=G, discriminator=D), or name a step in trial.step; see docs/networks.md",
+            _ => AdviseStep(name),
+        };
 
     /// <summary>Returns advice for a name that asks for something that only a user's own step can do. Null for other names.</summary>
     private static string? AdviseStep(string name) =>

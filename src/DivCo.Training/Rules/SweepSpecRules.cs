@@ -49,7 +49,7 @@ public static class SweepSpecRules
             .. TrialDefaults.FindUnused(complete, space),
             .. StepFields.Check(complete, space),
             .. CombinationRules.Check(complete, space),
-            .. OwnMetricRules.Check(complete, space),
+            .. OwnMetricRules.Check(complete),
             .. StartFields.Check(complete, space),
         ];
     }

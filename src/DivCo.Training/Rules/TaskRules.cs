@@ -46,7 +46,7 @@ internal static class TaskRules
         };
         ImageSize[] nearest = [Round(Math.Floor), Round(Math.Ceiling)];
         var sides = multiple > 1 ? $", and multiples of {multiple}" : "";
-        return nearest[0] == size || !FieldConditions.HasOurNetworks(trial)
+        return nearest[0] == size || trial.HasStep
             ? null
             : $"{size.Setting} doesn't fit the built-in networks of task {trial.Task}, whose height and width must be at least {least}{sides}; "
                 + $"use {string.Join(" or ", nearest.Distinct().Select(one => one.Setting))}";
@@ -115,28 +115,12 @@ internal static class TaskRules
             yield return ("encoder", encoderError);
         }
 
-        if (trial.Model.LatentDim == 0 && (trial.Objective != "none" || !(isPix2Pix || trial.Model.HasGenerator)))
+        if (trial.Model.LatentDim == 0 && (trial.Objective != "none" || !isPix2Pix))
         {
             yield return (
                 "model.latent_dim",
                 "with 0, all images of a condition would be the same; "
-                    + "use 1 or more, or objective: none with model.architecture: pix2pix or your own generator"
-            );
-        }
-
-        if (trial.Task == Tasks.Unpaired && FieldConditions.OwnNetworks.Holds(trial))
-        {
-            yield return (
-                "model",
-                "task: unpaired takes no generator or discriminator of your own; train them with divco.recipes.Cycle, or write a step, as docs/steps.md shows"
-            );
-        }
-
-        if (trial.Task == Tasks.Paired && trial.Model.HasGenerator != trial.Model.HasDiscriminator)
-        {
-            yield return (
-                "model",
-                "task: paired needs both a generator and a discriminator of your own, or neither; name both files, or remove the one that is set"
+                    + "use 1 or more, or objective: none with model.architecture: pix2pix"
             );
         }
     }

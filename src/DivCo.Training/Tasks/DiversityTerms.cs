@@ -54,9 +54,6 @@ internal sealed class DiversityTerms : IDisposable
     /// <summary>True if a term needs a network that estimates latents from images.</summary>
     public bool EstimatesLatents => SummedTerms.Any(term => term.Objective.EstimatesLatents);
 
-    /// <summary>Returns true if a term needs the discriminator's features.</summary>
-    public bool NeedsTrunk(ModelConfig model) => EstimatesLatents || (Contrast is not null && model.Encoder is null);
-
     /// <summary>Number of elements in the result of <see cref="Sums"/>.</summary>
     public int Length => SummedTerms.Sum(term => term.Term.Length);
 

@@ -2,7 +2,6 @@ using DivCo.Collectives.Shards;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -209,34 +208,6 @@ internal abstract class GanTask : IDisposable
     /// <inheritdoc cref="InputFeed.GetOrCreate" path="/param"/>
     public Tensor DrawInput(object name, Func<int, Tensor> fill) =>
         Inputs.GetOrCreate(name, step => [fill(step)])[0].to(Type);
-
-    /// <summary>Returns the dropout masks and the noise for one call of an exported network by a shard, one tensor for each layer.</summary>
-    /// <param name="name">Identifies the call among the step's <see cref="Inputs"/>.</param>
-    /// <param name="time">Converts a step to the number of the call's batch since the start of the trial.</param>
-    /// <returns>Null if there are no layers.</returns>
-    public Tensor[]? DrawMasks(
-        object name,
-        IReadOnlyList<RandomLayer> layers,
-        StreamPurpose call,
-        int shard,
-        Func<int, int> time
-    )
-    {
-        return layers.Count == 0
-            ? null
-            : RandomLayer.Draw(layers, Device, Config.Seed, Inputs.GetOrCreate(name, CreateAddresses)[0]);
-
-        Tensor[] CreateAddresses(int step)
-        {
-            var rows = Latents.SamplesOf(Latents.RowsAt(step, shard), shard).Where(IsInCall);
-            return [RandomLayer.CreateAddresses(call, time(step), rows)];
-        }
-
-        bool IsInCall(SampleRow row) =>
-            call is StreamPurpose.GeneratorDropout or StreamPurpose.JudgementDropout
-            || row.Number == SampleRow.Query
-            || (row.Number == SampleRow.SecondCode && call == StreamPurpose.FakeDropout && Config.ExtraCode);
-    }
 
     /// <summary>Returns a condition as an image, [input channels, H, W] in [-1, 1]. Null if conditions aren't images.</summary>
     public Tensor? ConditionImage(int condition) => Dataset is LabelledImages ? null : UploadCondition(condition);

@@ -85,35 +85,6 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
         Span<float> Row(int row) => drawn.Values.Slice(row * _dim, _dim);
     }
 
-    /// <summary>
-    /// Returns, for each latent, the sample that it belongs to and its number within this sample. Both determine the random numbers that are used for
-    /// the latent's image, such as dropout masks.
-    /// </summary>
-    public IReadOnlyList<SampleRow> SamplesOf(LatentRows rows, int shard)
-    {
-        List<SampleRow> all = [];
-        if (rows.HoldsQueries)
-        {
-            Add(rows.Samples, SampleRow.Query);
-            Add(rows.Contrasted, SampleRow.Positive);
-        }
-
-        for (var i = 0; i < rows.Negatives; i++)
-        {
-            Add(rows.Contrasted, SampleRow.FirstNegative + (grid.NegativeOf(shard) * rows.Negatives) + i);
-        }
-
-        if (rows.HasSecondCodes)
-        {
-            Add(rows.Samples, SampleRow.SecondCode);
-        }
-
-        return all;
-
-        void Add(int count, int number) =>
-            all.AddRange(Enumerable.Range(FirstOf(shard), count).Select(sample => new SampleRow(sample, number)));
-    }
-
     /// <summary>Returns how many samples of each slice have a positive and negatives in a step. They are the first samples of the slice.</summary>
     /// <remarks>
     /// With <c>contrast_every: n</c>, each slice numbers its samples from the start of the trial, and counts the multiples of n. So all slices do the

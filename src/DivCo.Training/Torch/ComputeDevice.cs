@@ -28,8 +28,9 @@ public sealed class ComputeDevice(Device device, string description)
     /// <param name="number">The user's number of the GPU.</param>
     /// <param name="hardware">A description of the GPU and everything else that affects the bits of its results, except libtorch.</param>
     /// <param name="index">The GPU's number in libtorch, which differs if other GPUs are hidden. Null if it's the same.</param>
+    /// <param name="access">Lets child processes compute on the GPU too. Without it, they use the CPU.</param>
     /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
-    public static ComputeDevice OpenGpu(int number, string hardware, int? index = null)
+    public static ComputeDevice OpenGpu(int number, string hardware, int? index = null, GpuAccess? access = null)
     {
         TorchRuntime.Initialise();
         var libtorch = TorchInstallation.Current;
@@ -49,6 +50,7 @@ public sealed class ComputeDevice(Device device, string description)
         )
         {
             Name = $"cuda:{number}",
+            Access = access,
         };
         gpu.CheckShortages();
         return gpu;
@@ -62,6 +64,9 @@ public sealed class ComputeDevice(Device device, string description)
     public string HardwareClass => $"{description}; {KernelFingerprint.For(this)}";
 
     internal string Description => description;
+
+    /// <summary>Null for the CPU.</summary>
+    internal GpuAccess? Access { get; private init; }
 
     /// <summary>
     /// True if this is a GPU that has run short of memory in this process, even if no error was visible. Nothing that it computes from then on may be

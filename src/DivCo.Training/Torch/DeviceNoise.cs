@@ -12,12 +12,6 @@ internal static class DeviceNoise
     private const int WordBits = 32,
         MantissaBits = 52;
 
-    /// <summary>Number of words in one of Philox's blocks.</summary>
-    private const int BlockWords = 4;
-
-    /// <summary>The most blocks that a device computes at once. They take about 300 MB meanwhile.</summary>
-    private const int MaxBlocks = 1 << 22;
-
     private static readonly Scalar _one = 1.ToScalar();
     private static readonly Scalar _half = 0.5.ToScalar();
     private static readonly Scalar _scale = Math.ScaleB(1, 1 - MantissaBits).ToScalar();
@@ -63,67 +57,6 @@ internal static class DeviceNoise
         var normal = uniform.erfinv().mul(_sqrt2).to(float32);
         Free(c0, c1, c2, c3);
         return normal.flatten(2).narrow(2, 0, length).MoveToOuterDisposeScope();
-    }
-
-    /// <summary>Returns the addresses of random vectors for <see cref="DrawUniforms"/>: [vectors, 3], int64, in host memory.</summary>
-    /// <param name="vectors">With <paramref name="time"/>, each selects a vector, as in <see cref="PhiloxStream.Bits"/>.</param>
-    public static Tensor CreateAddresses(
-        StreamPurpose purpose,
-        int time,
-        params IReadOnlyList<(int Sample, int Index)> vectors
-    )
-    {
-        var words = vectors.SelectMany(one => (long[])[PhiloxStream.FirstIndex(purpose) + one.Index, one.Sample, time]);
-        return ComputeDevice.Cpu.From<long>([.. words], vectors.Count, BlockWords - 1);
-    }
-
-    /// <summary>Draws uniform numbers (k + 1/2) / 2^23 in (0, 1), each from one word of Philox. They have the same bits on all devices.</summary>
-    /// <param name="addresses">The result of <see cref="CreateAddresses"/>, on the device, so that every step runs the same kernels.</param>
-    /// <param name="length">A multiple of 4.</param>
-    /// <returns>[vectors, length], float32.</returns>
-    public static Tensor DrawUniforms(ComputeDevice device, ulong seed, Tensor addresses, int length)
-    {
-        var vectors = addresses.shape[0];
-        var drawn = device.Empty([vectors, length]);
-        if (!device.KeepsInputs)
-        {
-            foreach (var (i, words) in ComputeDevice.Read<long>(addresses).Chunk(BlockWords - 1).Index())
-            {
-                using var vector = drawn.select(0, i);
-                Philox.FillUniforms(
-                    (uint)words[0],
-                    (uint)words[1],
-                    (uint)words[2],
-                    seed,
-                    LibTorch.Elements<float>(vector)
-                );
-            }
-
-            return drawn;
-        }
-
-        using var scale = Philox.UniformScale.ToScalar();
-        var blocks = length / BlockWords;
-        var atOnce = Math.Max(1, MaxBlocks / Math.Max(1, vectors));
-        for (long first = 0; first < blocks; first += atOnce)
-        {
-            using var scope = NewDisposeScope();
-            using var start = first.ToScalar();
-            var count = Math.Min(atOnce, blocks - first);
-            var words = addresses.split(1, dim: 1);
-            var (x0, x1, x2, x3) = Encrypt(device.Range(count).add(start, _one), words[0], words[1], words[2], seed);
-            var bits = stack([x0, x1, x2, x3], -1).bitwise_right_shift_(Constant(Philox.DroppedBits));
-            drawn.narrow(1, first * BlockWords, count * BlockWords).copy_(bits.flatten(1));
-        }
-
-        return drawn.add_(_half, _one).mul_(scale);
-    }
-
-    /// <summary>Converts uniform numbers in (0, 1) to standard normal ones.</summary>
-    public static Tensor ToNormal(Tensor uniforms)
-    {
-        using var scope = NewDisposeScope();
-        return uniforms.add(uniforms, _one).sub_(_one).erfinv_().mul_(_sqrt2).MoveToOuterDisposeScope();
     }
 
     /// <summary>Computes <see cref="Philox.Block"/> for the words of many counters.</summary>

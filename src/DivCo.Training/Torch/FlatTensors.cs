@@ -90,7 +90,6 @@ internal sealed class FlatTensors : IDisposable
 internal enum InitialDistribution
 {
     Constant,
-    Given,
     Normal,
     Uniform,
 }

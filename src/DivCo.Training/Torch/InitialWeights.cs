@@ -32,7 +32,7 @@ internal static class InitialWeights
         foreach (var (tensor, start) in tensors.Layout.Tensors.Zip(tensors.Layout.Offsets))
         {
             var offset = start;
-            foreach (var piece in tensor.Initial.Values ?? DrawPieces(tensor, stream, buffer))
+            foreach (var piece in DrawPieces(tensor, stream, buffer))
             {
                 tensors.Write(offset, piece.Span);
                 offset += piece.Length;
@@ -70,7 +70,7 @@ internal static class InitialWeights
                 distribution == InitialDistribution.Normal
                     ? NormalDistribution.Quantile(uniforms[i])
                     : (2 * uniforms[i]) - 1;
-            values[i] = (float)(tensor.Initial.Mean + (parameter * unit));
+            values[i] = (float)(parameter * unit);
         }
     }
 

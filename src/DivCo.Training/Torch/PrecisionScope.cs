@@ -18,9 +18,6 @@ internal sealed unsafe class PrecisionScope : IDisposable
     [ThreadStatic]
     private static bool _isHeld;
 
-    [ThreadStatic]
-    private static DeviceType? _autocastDevice;
-
     private static long _readsWhileHeld;
 
     /// <summary>
@@ -94,25 +91,6 @@ internal sealed unsafe class PrecisionScope : IDisposable
         }
     }
 
-    /// <summary>Launches kernels in the types of their inputs, even during a forward pass in bfloat16.</summary>
-    public static T WithoutAutocast<T>(Func<T> kernels)
-    {
-        if (_autocastDevice is not { } device)
-        {
-            return kernels();
-        }
-
-        SetAutocast(device, false);
-        try
-        {
-            return kernels();
-        }
-        finally
-        {
-            SetAutocast(device, true);
-        }
-    }
-
     /// <summary>Counts a read from a device if this thread has set a precision.</summary>
     internal static void CountRead()
     {
@@ -153,7 +131,6 @@ internal sealed unsafe class PrecisionScope : IDisposable
 
     private static void SetAutocast(DeviceType device, bool enabled)
     {
-        _autocastDevice = enabled ? device : null;
         (
             (delegate* unmanaged<sbyte, sbyte, void>)
                 LibTorch.Symbol("_ZN2at8autocast18set_autocast_dtypeEN3c1010DeviceTypeENS1_10ScalarTypeE")

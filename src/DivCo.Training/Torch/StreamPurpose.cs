@@ -22,9 +22,4 @@ internal enum StreamPurpose : byte
     OtherDomain = 41,
     RealVariation = 50,
     GeneratedVariation = 51,
-    GeneratorDropout = 60,
-    RealDropout = 61,
-    FakeDropout = 62,
-    JudgementDropout = 63,
-    EvaluationNoise = 64,
 }

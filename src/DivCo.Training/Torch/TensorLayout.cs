@@ -31,7 +31,7 @@ internal sealed class TensorLayout
                 ? (int)end
                 : throw new TrainingConfigException(
                     FormattableString.Invariant(
-                        $"trial.model: the network with the tensor {Tensors[0].Name} has {Parameters:N0} weights; the maximum is {MaxLength:N0}. Lower trial.model.width, or export a smaller network."
+                        $"trial.model: the network with the tensor {Tensors[0].Name} has {Parameters:N0} weights; the maximum is {MaxLength:N0}. Lower trial.model.width."
                     )
                 );
     }

@@ -20,7 +20,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
 
     private const string Main = "libtorch_cpu.so";
     private const string Advice = "run 'divco install-torch', which installs PyTorch 2.10 only for divco";
-    private const string FindTorchScript =
+    private const string FindTorchCode =
         "import importlib.util as u; s = u.find_spec('torch'); print(s.submodule_search_locations[0] if s else '')";
     private const int BindLater = 1,
         BindNow = 2;
@@ -356,7 +356,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
         try
         {
             using var process = Process.Start(
-                new ProcessStartInfo("python3", ["-c", FindTorchScript])
+                new ProcessStartInfo("python3", ["-c", FindTorchCode])
                 {
                     RedirectStandardOutput = true,
                     RedirectStandardError = true,

@@ -73,16 +73,6 @@ public static partial class TorchRuntime
     internal static string Host =>
         $"{(Avx2.IsSupported && Fma.IsSupported ? "avx2" : "baseline")}; libc {Marshal.PtrToStringAnsi(LibcVersion())}";
 
-    /// <summary>
-    /// libtorch's process-wide switch for profiling compiled functions. If it is on, libtorch watches a function's first calls and then compiles it
-    /// again, with different arithmetic. The number of calls until then can differ between workers, so their results would differ too.
-    /// </summary>
-    internal static unsafe bool ProfilesFunctions
-    {
-        get => *ProfilingMode() != 0;
-        set => *ProfilingMode() = (byte)(value ? 1 : 0);
-    }
-
     /// <summary>True if the user has enabled libtorch's expandable segments for GPU memory.</summary>
     internal static bool HasExpandableSegments { get; } =
         ((string[])["PYTORCH_ALLOC_CONF", "PYTORCH_CUDA_ALLOC_CONF"]).Any(name =>
@@ -136,7 +126,6 @@ public static partial class TorchRuntime
         }
 
         UseDeterministicAlgorithms();
-        ProfilesFunctions = false;
 
         // Only change oneDNN's cache sizes in the version of libtorch that this build was made for. Other versions could store the sizes elsewhere.
         // With them, the real sizes belong to the hardware class: a fingerprint has too few shapes to show every effect of the sizes.
@@ -194,9 +183,6 @@ public static partial class TorchRuntime
         // Deterministic mode also fills every new tensor, in case uninitialised memory is read. On a GPU, that nearly doubles the number of kernels.
         Set("_ZN2at7Context39setDeterministicFillUninitializedMemoryEb", false);
     }
-
-    private static unsafe byte* ProfilingMode() =>
-        (byte*)((delegate* unmanaged<nint>)LibTorch.Symbol("_ZN5torch3jit16getProfilingModeEv"))();
 
     [LibraryImport("libc", EntryPoint = "mallopt")]
     private static partial int SetAllocator(int parameter, int value);

@@ -41,7 +41,7 @@ from ._program import Json
 from .data import Data
 from .steps import Update
 
-_MAX_BYTES = 4 << 30  # NetworkFields.MaxFileBytes
+_MAX_BYTES = 4 << 30  # UploadFields.MaxFileBytes
 _COMPARED_ROWS = 32
 _REPEATED_ROWS = 8
 _STARTED = time.time()
@@ -76,6 +76,7 @@ class Request:
             the identity, because the step isn't constructed with them here.
         data: The Dataset or divco.Data that goes into the bundle.
         loads_data: True if the trials call the step's method load_data.
+        is_step: False for a metric or a network for features, which is packed in the same way.
     """
 
     step: Any
@@ -83,6 +84,7 @@ class Request:
     named_files: Sequence[str] = ()
     data: Any = None
     loads_data: bool = False
+    is_step: bool = True
 
 
 def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packed:
@@ -126,7 +128,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "version": bundle.VERSION,
         "name": name,
         "identity": _hash([bundle.VERSION, name, parts]),
-        **_describe_goal(step, name),
+        **(_describe_goal(step, name) if request.is_step else {"directions": {}, "metric": None}),
     }
     contents = {"python": bundle.PYTHON, "folder": folder, "path": path, "module": module, "attribute": attribute}
     if imported_files is None:  # otherwise, no code of a caller has run

@@ -54,7 +54,7 @@ def run(
     generator: Module | tuple[Module, Module] | None = None,
     discriminator: Module | tuple[Module, Module] | None = None,
     encoder: Module | str | None = None,
-    metrics: Mapping[str, Module] | None = None,
+    metrics: Mapping[str, Module | str] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
     goal: str | Sequence[str] | None = None,
@@ -152,7 +152,7 @@ def run(
     directions = {key: getattr(metric, "goal", None) for key, metric in (metrics or {}).items()}
     given = {"name": name, "arguments": arguments, "parameters": parameters, "limits.max_trials": trials}
     changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
-    changes += [(f"metrics.{key}", metric) for key, metric in (metrics or {}).items()]
+    changes += [(f"metrics.{key}", _pack_metric(key, metric)) for key, metric in (metrics or {}).items()]
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
     planned = [*sweep, *to_options(for_run=results if server is None else None)]
     if step is not None:
@@ -222,14 +222,27 @@ def _pack_networks(
         return sizes | {"step": _pack(Request(builder, **shapes["step"]))}
 
 
-def _pack(request: Request) -> str:
+def _pack_metric(name: str, metric: Module | str) -> str:
+    """Returns the value of the field metrics.NAME. Ours go by their names, so that every server runs them."""
+    if isinstance(metric, str):
+        return metric
+
+    from ._packing import Request
+    from .metrics import PSNR, SSIM
+
+    if type(metric) in (PSNR, SSIM):
+        return f"divco.metrics:{type(metric).__name__}"
+    return _pack(Request(metric, is_step=False), f"trial.metrics.{name}")
+
+
+def _pack(request: Request, field: str = "trial.step") -> str:
     from ._child.errors import StepError
     from ._packing import pack
 
     try:
         packed = pack(request)
     except StepError as error:
-        raise InputError(str(error), [Message("error", str(error), "trial.step")]) from error.__cause__
+        raise InputError(str(error), [Message("error", str(error), field)]) from error.__cause__
     if packed.remark:
         write_remark(packed.remark)
     return packed.value

@@ -4,20 +4,26 @@ your images.
     python -m divco.features --inception pt_inception-2015-12-05-6726825d.pth --lpips alexnet-owt-7be5be79.pth alex.pth
     python -m divco.features --classifier photos/train
 
-Writes inception.pt2, lpips.pt2 or classifier.pt2 into the current folder. The weights are yours to download.
-Needs torch and torchvision.
+Writes inception.safetensors, lpips.safetensors or classifier.safetensors into the current folder. These files have no
+code, so every server accepts them. The published weights are yours to download. Needs torch and torchvision.
 """
 
 import argparse
 import collections
 import hashlib
 import io
+import json
 import pathlib
+import struct
 
 import torch
 from torch import nn
-from torch.export import Dim
 from torch.nn import functional
+
+from ._child import tensors
+
+_HEADER_LENGTH = struct.Struct("<Q")
+_LONGEST_HEADER = 1 << 20
 
 # The SHA-256 and the source of each file.
 # Files that only look like them give other values: torchvision's InceptionV3, or LPIPS 0.0.
@@ -40,23 +46,19 @@ PUBLISHED = {
 class InceptionV3(nn.Module):
     """Returns the 2,048 features on which FID is defined, for colour images in [-1, 1] of any size.
 
-    `weights` is the state_dict of TensorFlow's Inception of 2015-12-05 with torchvision's names, as pytorch-fid
-    publishes it (pt_inception-2015-12-05).
-    That network differs from torchvision's in its pooling branches: averages ignore the padding, and the last block
+    This is TensorFlow's Inception of 2015-12-05.
+    It differs from torchvision's in its pooling branches: averages ignore the padding, and the last block
     takes the maximum.
     """
 
     SIZE = (299, 299)  # of the images on which the weights were trained
 
-    def __init__(self, weights):
+    def __init__(self):
         super().__init__()
         import torchvision
 
         network = torchvision.models.inception_v3(aux_logits=False, init_weights=False)
         network.dropout = network.fc = nn.Identity()
-        network.load_state_dict(
-            {name: value for name, value in weights.items() if not name.startswith(("fc.", "AuxLogits."))}
-        )
         self.blocks = nn.Sequential(collections.OrderedDict(network.named_children()))
         for block in self.blocks:
             if hasattr(block, "branch_pool"):
@@ -66,6 +68,12 @@ class InceptionV3(nn.Module):
                     else nn.AvgPool2d(3, 1, 1, count_include_pad=False)
                 )
                 _pool_with(block, pool)
+
+    def load_published(self, weights):
+        """Takes the state_dict that pytorch-fid publishes (pt_inception-2015-12-05). Returns this network."""
+        kept = {name: value for name, value in weights.items() if not name.startswith(("fc.", "AuxLogits."))}
+        self.blocks.load_state_dict(kept)
+        return self
 
     def forward(self, images):
         images = functional.interpolate(images, self.SIZE, mode="bilinear", align_corners=False)
@@ -83,25 +91,30 @@ class Lpips(nn.Module):
     """Returns a vector for each image.
 
     The squared distance between two vectors is LPIPS 0.1 with AlexNet (Zhang et al., CVPR 2018).
-
-    `alexnet` is the state_dict of torchvision's AlexNet, and `linear` that of the authors' weights/v0.1/alex.pth.
     """
 
     CONVOLUTIONS = (0, 3, 6, 8, 10)  # positions in torchvision's AlexNet; a ReLU follows each
 
-    def __init__(self, alexnet, linear):
+    def __init__(self):
         super().__init__()
         import torchvision
 
         self.layers = torchvision.models.alexnet().features[:-1]
-        self.layers.load_state_dict(
-            {name.split(".", 1)[1]: value for name, value in alexnet.items() if name.startswith("features.")}
-        )
         self.channel_weights = nn.ParameterList(
-            linear[f"lin{layer}.model.1.weight"] for layer in range(len(self.CONVOLUTIONS))
+            torch.ones(1, self.layers[position].out_channels, 1, 1) for position in self.CONVOLUTIONS
         )
         self.register_buffer("mean", torch.tensor([-0.030, -0.088, -0.188]).view(3, 1, 1))  # of ImageNet, in [-1, 1]
         self.register_buffer("deviation", torch.tensor([0.458, 0.448, 0.450]).view(3, 1, 1))
+
+    def load_published(self, alexnet, linear):
+        """Takes the state_dicts of torchvision's AlexNet and of the authors' v0.1/alex.pth. Returns this network."""
+        self.layers.load_state_dict(
+            {name.split(".", 1)[1]: value for name, value in alexnet.items() if name.startswith("features.")}
+        )
+        self.channel_weights.load_state_dict(
+            {f"{layer}": linear[f"lin{layer}.model.1.weight"] for layer in range(len(self.CONVOLUTIONS))}
+        )
+        return self
 
     def forward(self, images):
         x = (images - self.mean) / self.deviation
@@ -117,57 +130,62 @@ class Lpips(nn.Module):
         """LPIPS weights the squared differences and averages them over positions, so the vector has the square roots of
         both factors.
         """
-        positions = torch.ones_like(x[:, :1]).sum((2, 3), keepdim=True)  # a tensor, because height and width stay free
+        positions = x.shape[2] * x.shape[3]
         unit = x / (x.square().sum(1, keepdim=True).sqrt() + 1e-10)
         return (unit * (weight / positions).sqrt()).flatten(1)
 
 
 class Classifier(nn.Module):
-    """Returns the 128 features of a small classifier, which it first trains. It scales images to 32 x 32 pixels.
-
-    `images` is uint8, [count, 3, 32, 32], and `labels` has their classes. 1,000 steps take about half a minute on one
-    core.
-    """
+    """Returns the 128 features of a small classifier. It scales images to 32 x 32 pixels."""
 
     SIZE = (32, 32)
 
-    def __init__(self, images, labels, steps=3000, seed=0):
+    def __init__(self):
         super().__init__()
-        with torch.random.fork_rng(devices=[]):
-            torch.manual_seed(seed)
-            stages = [
-                (nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU())
-                for a, b in ((3, 16), (16, 32), (32, 64))
-            ]
-            self.layers = nn.Sequential(*sum(stages, ()), nn.Flatten(), nn.Linear(64 * 4 * 4, 128), nn.ReLU())
-            network = nn.Sequential(self.layers, nn.Linear(128, int(labels.max()) + 1)).to(
-                memory_format=torch.channels_last
-            )
-            optimizer = torch.optim.Adam(network.parameters())
-            schedule = torch.optim.lr_scheduler.OneCycleLR(optimizer, 4e-3, total_steps=steps)
-            right = collections.deque(maxlen=100)
-            for step in range(1, steps + 1):
-                batch = torch.randint(len(images), (64,))
-                logits = network(images[batch] / 127.5 - 1)
-                optimizer.zero_grad()
-                functional.cross_entropy(logits, labels[batch]).backward()
-                optimizer.step()
-                schedule.step()
-                right.append((logits.argmax(1) == labels[batch]).float().mean().item())
-                if step % 500 == 0 or step == steps:
-                    print(
-                        f"step {step} of {steps}: "
-                        f"{sum(right) / len(right):.0%} of the training images are classified correctly",
-                        flush=True,
-                    )
-        self.to(memory_format=torch.contiguous_format)
+        stages = [
+            (nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU())
+            for a, b in ((3, 16), (16, 32), (32, 64))
+        ]
+        self.layers = nn.Sequential(*sum(stages, ()), nn.Flatten(), nn.Linear(64 * 4 * 4, 128), nn.ReLU())
 
     def forward(self, images):
         return self.layers(functional.interpolate(images, self.SIZE, mode="bilinear", align_corners=False))
 
 
+_NETWORKS = {f"divco.features:{network.__name__}": network for network in (InceptionV3, Lpips, Classifier)}
+
+
+def train_classifier(images, labels, steps=3000, seed=0):
+    """Returns a trained `Classifier`. 1,000 steps take about half a minute on one core.
+
+    `images` is uint8, [count, 3, 32, 32], and `labels` has their classes.
+    """
+    with torch.random.fork_rng(devices=[]):
+        torch.manual_seed(seed)
+        classifier = Classifier()
+        network = nn.Sequential(classifier.layers, nn.Linear(128, int(labels.max()) + 1))
+        network.to(memory_format=torch.channels_last)
+        optimizer = torch.optim.Adam(network.parameters())
+        schedule = torch.optim.lr_scheduler.OneCycleLR(optimizer, 4e-3, total_steps=steps)
+        right = collections.deque(maxlen=100)
+        for step in range(1, steps + 1):
+            batch = torch.randint(len(images), (64,))
+            logits = network(images[batch] / 127.5 - 1)
+            optimizer.zero_grad()
+            functional.cross_entropy(logits, labels[batch]).backward()
+            optimizer.step()
+            schedule.step()
+            right.append((logits.argmax(1) == labels[batch]).float().mean().item())
+            if step % 500 == 0 or step == steps:
+                share = sum(right) / len(right)
+                print(
+                    f"step {step} of {steps}: {share:.0%} of the training images are classified correctly", flush=True
+                )
+    return classifier.to(memory_format=torch.contiguous_format)
+
+
 def read_classes(folder):
-    """Returns the images and labels for `Classifier` from a folder with a subfolder for each class."""
+    """Returns the images and labels for `train_classifier` from a folder with a subfolder for each class."""
     import torchvision
 
     def shrink(image):
@@ -197,10 +215,56 @@ def read_published(name, file):
     return torch.load(io.BytesIO(content), "cpu", weights_only=True)
 
 
-def save(network, file):
-    """Writes a network that takes colour images of any size, [rows, 3, height, width] in [-1, 1], to a .pt2 file."""
-    free = {axis: Dim.DYNAMIC for axis in (0, 2, 3)}
-    torch.export.save(torch.export.export(network.eval(), (torch.zeros(2, 3, 96, 128),), dynamic_shapes=(free,)), file)
+def save(network, path):
+    """Writes the weights of an InceptionV3, an Lpips or a Classifier to a safetensors file, with the class's name."""
+    name = f"divco.features:{type(network).__name__}"
+    if name not in _NETWORKS:
+        raise ValueError(f"{type(network).__name__} isn't one of ours; name its code instead: networks.py:Features")
+    header = json.dumps({"__metadata__": {"network": name}, **_lay_out(network)}).encode()
+    header += b" " * (-len(header) % _HEADER_LENGTH.size)
+    with open(path, "wb") as file:
+        file.write(_HEADER_LENGTH.pack(len(header)) + header)
+        for tensor in network.state_dict().values():
+            dense = tensor.cpu().contiguous()
+            file.write(tensors.view_memory(dense))
+
+
+def read(file):
+    """Returns the network in an open file that `save` has written. A stranger's file can't make it run other code.
+
+    Raises ValueError for any other file, or if torchvision is missing.
+    """
+    advice = "write it with python -m divco.features"
+    try:
+        file.seek(0)
+        (length,) = _HEADER_LENGTH.unpack(file.read(_HEADER_LENGTH.size))
+        header = json.loads(file.read(min(length, _LONGEST_HEADER)))
+        name = header.pop("__metadata__")["network"]
+        create = _NETWORKS[name]
+    except (struct.error, ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+        raise ValueError(f"it names none of {', '.join(_NETWORKS)}; {advice}") from error
+
+    try:
+        network = create()
+    except ModuleNotFoundError as error:
+        raise ValueError(f"{name} needs {error.name}; install it, or set DIVCO_PYTHON to a Python with it") from error
+    if header != _lay_out(network):
+        raise ValueError(f"its tensors aren't those of {name}; {advice}")
+    for key, tensor in network.state_dict().items():
+        if file.readinto(tensors.view_memory(tensor)) != tensor.nbytes:
+            raise ValueError(f"it ends inside {key}; {advice}")
+    return network.eval()
+
+
+def _lay_out(network):
+    """Returns the entries of a safetensors header for a network's state_dict, in its order."""
+    entries = {}
+    end = 0
+    for name, tensor in network.state_dict().items():
+        entries[name] = tensors.describe(name, tensor) | {"data_offsets": [end, end + tensor.nbytes]}
+        del entries[name]["name"]
+        end += tensor.nbytes
+    return entries
 
 
 def main():
@@ -223,18 +287,18 @@ def main():
     networks = {}
     try:
         if given.inception:
-            networks["inception.pt2"] = InceptionV3(read_published("InceptionV3", given.inception))
+            networks["inception"] = InceptionV3().load_published(read_published("InceptionV3", given.inception))
         if given.lpips:
-            networks["lpips.pt2"] = Lpips(*map(read_published, ("AlexNet", "LPIPS 0.1"), given.lpips))
+            networks["lpips"] = Lpips().load_published(*map(read_published, ("AlexNet", "LPIPS 0.1"), given.lpips))
         if given.classifier:
-            networks["classifier.pt2"] = Classifier(*read_classes(given.classifier))
+            networks["classifier"] = train_classifier(*read_classes(given.classifier))
     except (OSError, ValueError) as error:
         parser.error(str(error))
     if not networks:
         parser.error("give --inception, --lpips or --classifier")
-    for file, network in networks.items():
-        save(network, file)
-        print(f"wrote {file}")
+    for name, network in networks.items():
+        save(network, f"{name}.safetensors")
+        print(f"wrote {name}.safetensors")
 
 
 if __name__ == "__main__":

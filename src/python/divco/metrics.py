@@ -1,80 +1,8 @@
-"""Metrics of single images, and `save_metric`, which exports any. docs/own-metrics.md describes them."""
-
-import inspect
-import os
-from typing import Any
+"""Metrics of single images. A sweep names them as divco.metrics:PSNR and divco.metrics:SSIM."""
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
-from torch.utils._pytree import tree_leaves
-
-from . import _parity, networks
-
-INPUTS = ("generated", "real", "condition", "latents")
-
-
-def save_metric(metric: nn.Module, file: str | os.PathLike[str], /, **examples: Any) -> None:
-    """Writes a metric to the path `file`.
-
-    The parameters of `metric.forward` say what it takes, and must be among INPUTS or have a default.
-    It returns one number for each row, [rows].
-    It runs as after eval(), and its own weights and buffers never change.
-
-    `examples` are example inputs with 2 rows or more, by name. Those that `forward` doesn't take are ignored.
-
-    Raises ValueError if the module doesn't have this form, and ExportError if the saved metric differs from the module.
-    """
-    module, inputs = _prepare(metric, examples)
-    if _parity.mixes_rows(module, ((inputs,), {})):
-        raise ValueError(
-            f"{type(metric).__name__} mixes the rows of a batch, but a metric gets one row at a time; "
-            "compute each row's number from that row alone"
-        )
-    networks._save(module, (inputs,), file, {"inputs": list(inputs)})
-
-
-def _prepare(metric: nn.Module, examples: dict[str, Any]) -> tuple[nn.Module, dict[str, Any]]:
-    """Checks that a module has the form of a metric. Returns the module to export, and the examples that it takes."""
-    name = type(metric).__name__
-    parameters = inspect.signature(metric.forward).parameters
-    taken = [one.name for one in parameters.values() if one.name in INPUTS or one.default is one.empty] or list(
-        parameters
-    )
-    if unknown := [one for one in [*taken, *examples] if one not in INPUTS]:
-        raise ValueError(f"{name}: {unknown[0]} is not an input of metrics; use only {', '.join(INPUTS)}")
-    if missing := [one for one in taken if examples.get(one) is None]:
-        raise ValueError(f"{name} takes {missing[0]}; pass an example, as in save_metric(..., {missing[0]}=...)")
-
-    module = _Evaluating(metric)
-    inputs = {one: examples[one] for one in taken}
-    values = _parity.try_out(module, ((inputs,), {}))
-    if not isinstance(values, Tensor) or values.shape != tree_leaves(inputs)[0].shape[:1]:
-        found = f"the shape {list(values.shape)}" if isinstance(values, Tensor) else f"a {type(values).__name__}"
-        raise ValueError(
-            f"{name} returns {found}; expected one number for each row, so use reduction='none' and .flatten(1).mean(1)"
-        )
-    if changed := _parity.find_changed_buffers(module, ((inputs,), {})):
-        raise networks.ExportError(
-            f"{name} changes its buffer {', '.join(one.removeprefix('metric.') for one in changed)}, "
-            "but a metric starts every call with the saved buffers; "
-            "compute it from its inputs alone"
-        )
-    return module, inputs
-
-
-class _Evaluating(nn.Module):
-    """Calls a metric with named inputs, and keeps it in evaluation mode."""
-
-    def __init__(self, metric: nn.Module) -> None:
-        super().__init__()
-        self.metric = metric
-
-    def train(self, mode: bool = True) -> "_Evaluating":
-        return super().train(False)
-
-    def forward(self, inputs: dict[str, Any]) -> Tensor:
-        return self.metric(**inputs)
 
 
 class PSNR(nn.Module):

@@ -131,7 +131,7 @@ public sealed class SweepDownloadTests : IDisposable
     {
         var names = Enumerable
             .Range(0, 3)
-            .Select(i => $"{Convert.ToHexStringLower(SHA256.HashData([(byte)i]))}.pt2")
+            .Select(i => $"{Convert.ToHexStringLower(SHA256.HashData([(byte)i]))}.bundle")
             .ToList();
         Directory.CreateDirectory(_sweep.Results.Uploads);
         File.WriteAllBytes(_sweep.Results.GetUpload(names[0]), [0]);

@@ -37,9 +37,9 @@ public sealed class TrialsCsvTests
     [Fact]
     public void A_searched_file_has_its_name_in_the_table_and_in_other_tools()
     {
-        var file = Value.ForString($"wide/unet.pt2@sha256:{new string('a', 64)}");
-        var trial = new Trial { Id = "a/0", Parameters = { ["model.generator"] = file } };
-        Assert.Contains(",wide/unet.pt2,", TrialsCsv.Write([trial]), StringComparison.Ordinal);
-        Assert.Equal("wide/unet.pt2", TrialExport.ToObject(file));
+        var file = Value.ForString($"wide/unet.safetensors@sha256:{new string('a', 64)}");
+        var trial = new Trial { Id = "a/0", Parameters = { ["evaluation.features"] = file } };
+        Assert.Contains(",wide/unet.safetensors,", TrialsCsv.Write([trial]), StringComparison.Ordinal);
+        Assert.Equal("wide/unet.safetensors", TrialExport.ToObject(file));
     }
 }

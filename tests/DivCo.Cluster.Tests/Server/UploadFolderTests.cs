@@ -24,10 +24,10 @@ public sealed class UploadFolderTests : IDisposable
     public async Task Old_files_go_unless_a_sweep_uses_them_or_they_are_arriving(string mention)
     {
         var pack = Add(".pack");
-        var network = Add(".pt2");
+        var network = Add(".bundle");
         var arriving = Add(".pack.9.part");
         string[] kept = [pack, network, arriving, AddList(pack), Add(".notes"), Add(".pack", days: 0)];
-        _ = (AddList(Add(".pack")), Add(".pt2"), Add(".pack.9.part"), Add(".pack.lock"));
+        _ = (AddList(Add(".pack")), Add(".safetensors"), Add(".pack.9.part"), Add(".pack.lock"));
         Write(
             Path.Combine(_results.Path, "Renamed sweep", mention),
             $"/photos@sha256:{kept[3][..64]}\n\"{network[..64]}\""
@@ -76,7 +76,7 @@ public sealed class UploadFolderTests : IDisposable
     [Fact]
     public void A_part_reserves_the_room_for_its_whole_file()
     {
-        _ = (Add(".pack.1000.part"), Add(".pt2"));
+        _ = (Add(".pack.1000.part"), Add(".bundle"));
         Assert.Null(_uploads.FindShortage(limit: 1001, reserve: 0));
         Assert.NotNull(_uploads.FindShortage(limit: 1000, reserve: 0));
         Add(".pack.1000000000000000.part");

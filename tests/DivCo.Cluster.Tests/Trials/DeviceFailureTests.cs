@@ -12,9 +12,7 @@ public sealed class DeviceFailureTests
 {
     [Theory]
     [InlineData("allocator-out-of-memory", false, "256.00 GiB", "79.94 GiB", "80.00 GiB")]
-    [InlineData("out-of-memory-in-network", false, "1024.00 GiB")]
     [InlineData("runtime-out-of-memory", false, "CUDA error: out of memory")]
-    [InlineData("view-in-network", true, "view size")]
     [InlineData("no-derivative", true, "_cdist_backward")]
     [InlineData("invalid-argument", false, "CUDA error: invalid argument")]
     [InlineData("lost-in-cudnn", false, "engine")]

@@ -84,7 +84,7 @@ public sealed class ResultReuseTests
         Assert.False(
             Decide(Order(trial), earlier, data: _data with { Test = null }).Found!.Checkpoints[0].HasSampleMetrics
         );
-        trial.Metrics["psnr"] = new() { File = new string('a', 64) };
+        trial.Metrics["psnr"] = new string('a', 64);
         Assert.True(Choose(trial, Judged(100, "test images", ("recall", 0.5)))!.Checkpoints[0].HasSampleMetrics);
         Assert.False(Decide(Order(trial), Earlier(Trial(100), Checkpoint(100))).Found!.Checkpoints[0].HasSampleMetrics);
 

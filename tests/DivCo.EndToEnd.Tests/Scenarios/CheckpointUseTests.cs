@@ -234,7 +234,7 @@ public sealed class CheckpointUseTests
             "--output-dir",
             scenario.Results
         );
-        await Refused(scenario, "--features vgg: must be auto or FILE.pt2", 2, "evaluate", folder, "--features", "vgg");
+        await Refused(scenario, "--features vgg: must be auto", 2, "evaluate", folder, "--features", "vgg");
         await Refused(
             scenario,
             "metrics contains \"beauty\"; allowed: frechet_distance",
@@ -244,7 +244,17 @@ public sealed class CheckpointUseTests
             "--metrics",
             "beauty"
         );
-        await Refused(scenario, "nowhere.pt2", 1, "evaluate", folder, "--features", "nowhere.pt2", "--samples", "100");
+        await Refused(
+            scenario,
+            "nowhere.safetensors",
+            3,
+            "evaluate",
+            folder,
+            "--features",
+            "nowhere.safetensors",
+            "--samples",
+            "100"
+        );
         await Refused(scenario, "is not a checkpoint", 1, "export", scenario.Results);
 
         // If trial.json was changed, it no longer matches the weights.

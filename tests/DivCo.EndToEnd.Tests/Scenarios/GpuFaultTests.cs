@@ -5,11 +5,6 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>Commands on a machine whose GPUs others use too, and on GPUs that fail.</summary>
 public sealed class GpuFaultTests
 {
-    private static readonly string _networks = Path.Combine(
-        Installation.Repository,
-        "tests/DivCo.Training.Tests/Tasks/Exported/Networks"
-    );
-
     /// <summary>Only the graphs lack memory here, and the new process captures none.</summary>
     [Fact]
     public async Task A_run_opens_only_the_chosen_GPUs_and_continues_in_a_new_process_after_a_lack_of_memory()
@@ -30,52 +25,6 @@ public sealed class GpuFaultTests
         var log = scenario.GpuLog;
         Assert.Equal([1, 3], log.Contexts);
         Assert.Equal(2, log.Events.Where(one => one.Kind == "context").DistinctBy(one => one.Process).Count());
-    }
-
-    [Fact]
-    public async Task Validate_tries_networks_on_the_chosen_GPU()
-    {
-        await using var scenario = CreateScenario();
-        scenario.Write("sweep.yaml", WithLayer("write_through_view"));
-        var result = await scenario.Run("validate", "sweep.yaml", "--devices", "cuda:2");
-        result.MustEndWith(2);
-        Assert.Mentions(result.Errors, "trial.model.discriminator", "layers.py", "cuda:2");
-        Assert.Equal([2], scenario.GpuLog.Contexts);
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task Validate_warns_if_it_cannot_use_a_GPU_that_matters()
-    {
-        await using var scenario = CreateScenario();
-        scenario.Write("sweep.yaml", WithLayer("manhattan", "precision: bf16"));
-        Assert.Empty(await FindWarnings("--devices", "cpu"));
-        Assert.Mentions(Assert.Single(await FindWarnings("--devices", "cuda:0")), "cuda:0", "out of memory");
-        scenario.Environment["CUDA_VISIBLE_DEVICES"] = "-1";
-        Assert.Mentions(Assert.Single(await FindWarnings()), "GPU", "bf16");
-        Assert.Empty(scenario.GpuLog.Contexts);
-
-        async Task<List<string>> FindWarnings(params string[] options)
-        {
-            var result = await scenario.Run(["validate", "sweep.yaml", "--output", "json", .. options]);
-            result.MustSucceed();
-            return
-            [
-                .. result.Json.GetProperty("warnings").EnumerateArray().Select(one => $"{one.GetProperty("message")}"),
-            ];
-        }
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task A_server_tries_submitted_networks_on_its_own_GPU()
-    {
-        await using var scenario = CreateScenario();
-        await scenario.Server("north", options: ["--devices", "cuda:3"]);
-        var result = await scenario.Run("submit", scenario.Write("sweep.yaml", WithLayer("write_through_view")));
-        result.MustEndWith(2);
-        Assert.Mentions(result.Errors, "trial.model.discriminator", "layers.py", "cuda:3");
-        Assert.Equal([3], scenario.GpuLog.Contexts);
     }
 
     [Fact]
@@ -133,16 +82,4 @@ public sealed class GpuFaultTests
         scenario.Environment["LD_LIBRARY_PATH"] = scenario.Environment["LD_LIBRARY_PATH"].Split(':')[0];
         return scenario;
     }
-
-    private static string WithLayer(string name, string more = "") =>
-        $$"""
-            apiVersion: divco/v1
-            kind: Sweep
-            metadata: {name: layer}
-            spec:
-              trial:
-                dataset: {name: modes}
-                model: {width: 4, discriminator: {{_networks}}/layer-{{name}}.pt2}
-                {{more}}
-            """;
 }

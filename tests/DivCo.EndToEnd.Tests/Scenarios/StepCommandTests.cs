@@ -25,7 +25,7 @@ public sealed class StepCommandTests
         var refused = await scenario.Run("submit", "sweep.yaml");
         Assert.Equal(2, refused.ExitCode);
         Assert.Mentions(refused.Errors, "trial.step", "train.py:Step", "--allow-code");
-        Assert.Empty(Directory.GetFiles(Path.Combine(scenario.Results, ".uploads"), "*.pt2"));
+        Assert.Empty(Directory.GetFiles(Path.Combine(scenario.Results, ".uploads"), "*.bundle"));
 
         // Another server of the cluster admits the sweep, but only the strict one has a device.
         var open = await scenario.Server("open", devices: 0, options: "--allow-code");

@@ -299,7 +299,7 @@ public sealed class TransferTests
             new(header) { File = "a.sh" },
             new(header) { Size = 10_000_001 },
             new(header) { Size = ulong.MaxValue },
-            new(header) { File = "a.pt2", Size = 10_000_001 },
+            new(header) { File = "a.bundle", Size = 10_000_001 },
         ];
         foreach (var one in refused)
         {

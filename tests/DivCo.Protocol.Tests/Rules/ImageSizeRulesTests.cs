@@ -5,13 +5,10 @@ namespace DivCo.Protocol.Tests.Rules;
 
 public sealed class ImageSizeRulesTests
 {
-    private const string Own = """ "generator": "g.pt2", "discriminator": "d.pt2" """;
-
     [Theory]
     [InlineData("class_conditional", """ "image_size": 28""")]
     [InlineData("class_conditional", """ "image_size": [9, 1023], "channels": 256""")]
     [InlineData("paired", """ "image_size": [360, 640], "input_channels": 35""")]
-    [InlineData("paired", """ "image_size": [1, 5], "input_channels": 1,""" + Own)]
     [InlineData("unpaired", """ "image_size": [360, 640]""")]
     [InlineData("unpaired", """ "image_size": 1024, "channels": 32""")]
     public void Sizes_that_the_networks_take_are_allowed(string task, string model) =>

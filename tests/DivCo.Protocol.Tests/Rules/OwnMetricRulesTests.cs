@@ -10,41 +10,33 @@ public sealed class OwnMetricRulesTests
     private static readonly SweepSpec _spec = Specs.Of(
         """
         {"name": "n", "metric": {"name": "psnr", "goal": "maximize"},
-         "parameters": {"metrics.edge.file": {"values": ["b.pt2"]}, "tau": {"values": [1]}},
-         "trial": {"metrics": {"psnr": {"file": "c.pt2"}}}}
+         "parameters": {"metrics.edge": {"values": ["b.py:M"]}, "tau": {"values": [1]}},
+         "trial": {"metrics": {"psnr": "c.py:M"}}}
         """
     );
 
     [Fact]
-    public void Their_files_are_found_and_replaced_like_networks()
+    public void Their_modules_are_found_and_replaced()
     {
         Assert.Empty(SweepSpecRules.Check(_spec));
-        var found = NetworkFields.ValuesIn(NetworkFields.ReplaceValues(_spec, file => $"/{file}")).ToList();
-        Assert.Equal(
-            [("parameters.metrics.edge.file.values[0]", "/b.pt2"), ("trial.metrics.psnr.file", "/c.pt2")],
-            found
-        );
-        Assert.All(found, file => Assert.True(NetworkFields.Contains(file.Field)));
-        Assert.False(NetworkFields.Contains("trial.metrics.psnr"));
+        var found = UploadFields.ValuesIn(UploadFields.ReplaceValues(_spec, file => $"/{file}")).ToList();
+        Assert.Equal([("parameters.metrics.edge.values[0]", "/b.py:M"), ("trial.metrics.psnr", "/c.py:M")], found);
+        Assert.All(found, file => Assert.True(UploadFields.Contains(file.Field)));
     }
 
     [Fact]
     public void A_searched_file_reaches_the_trial_and_its_hash()
     {
-        var trial = SweepDefaults.Resolve(
-            SweepDefaults.Apply(_spec),
-            [new("metrics.edge.file", Value.ForString("b.pt2"))]
-        );
-        Assert.Equal("b.pt2", trial.Metrics["edge"].File);
-        Assert.Mentions(TrialHash.CanonicalText(trial), "metrics.edge.file", "b.pt2");
+        var trial = SweepDefaults.Resolve(SweepDefaults.Apply(_spec), [new("metrics.edge", Value.ForString("b.py:M"))]);
+        Assert.Equal("b.py:M", trial.Metrics["edge"]);
+        Assert.Mentions(TrialHash.CanonicalText(trial), "metrics.edge", "b.py:M");
     }
 
     [Theory]
-    [InlineData("""{"metrics": {"vgg": {}}}""", "trial.metrics.vgg")]
-    [InlineData("""{"metrics": {"a.b": {"file": "a"}}}""", "trial.metrics.a.b")]
-    [InlineData("""{"metrics": {"": {"file": "a"}}}""", "trial.metrics.")]
-    [InlineData("""{"metrics": {"diversity": {"file": "a"}}}""", "trial.metrics.diversity")]
-    [InlineData("""{"metrics": {"loss_x": {"file": "a"}}}""", "trial.metrics.loss_x")]
+    [InlineData("""{"metrics": {"a.b": "a"}}""", "trial.metrics.a.b")]
+    [InlineData("""{"metrics": {"": "a"}}""", "trial.metrics.")]
+    [InlineData("""{"metrics": {"diversity": "a"}}""", "trial.metrics.diversity")]
+    [InlineData("""{"metrics": {"loss_x": "a"}}""", "trial.metrics.loss_x")]
     public void A_mistake_is_reported_at_its_field(string trial, string field) =>
         Assert.Equal(
             field,
@@ -65,7 +57,7 @@ public sealed class OwnMetricRulesTests
     [InlineData(1000, 1)]
     public void The_number_of_metrics_is_limited(int count, int errors)
     {
-        var metrics = Enumerable.Range(0, count).ToDictionary(i => $"a{i}", _ => new MetricsSpec { File = "a.pt2" });
+        var metrics = Enumerable.Range(0, count).ToDictionary(i => $"a{i}", _ => "a.py:M");
         Assert.Equal(
             errors,
             SweepSpecRules

@@ -5,7 +5,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation;
@@ -49,8 +48,7 @@ public sealed class EvaluatorTests : IDisposable
     [Fact]
     public void A_damaged_cache_is_computed_again_with_the_same_bits_on_any_number_of_threads()
     {
-        var encoder = ExportedNetworks.PathOf("encoder.pt2");
-        var settings = _settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder, MostBins = 4 };
+        var settings = _settings with { MostBins = 4 };
         Evaluator(settings).Dispose();
         var files = Directory.GetFiles(_folder).ToDictionary(file => file, File.ReadAllBytes);
         Assert.Equal(4, files.Count); // features, two kinds of radii, and bins
@@ -130,21 +128,27 @@ public sealed class EvaluatorTests : IDisposable
     }
 
     [Fact]
-    public void Exported_networks_replace_the_filters()
+    [Trait("speed", "slow")]
+    public void A_named_network_replaces_the_filters_with_the_same_bits_on_any_number_of_threads()
     {
-        var encoder = ExportedNetworks.PathOf("encoder.pt2");
-        using var evaluator = Evaluator(_settings with { FeatureNetwork = encoder, PerceptualNetwork = encoder });
+        using var files = new TemporaryFolder();
+        var network = ModuleFiles.SaveClassifier(files);
+        var settings = _settings with { FeatureNetwork = network, PerceptualNetwork = network };
+        using var evaluator = Evaluator(settings);
         using var model = Model(TestTrials.Config());
         var generated = evaluator.Evaluate(model);
         var real = evaluator.EvaluateReal(model).Metrics;
 
         Assert.True(real[MetricNames.Frechet] < generated.Metrics[MetricNames.Frechet] / 10);
         Assert.True(real[MetricNames.Perceptual] > generated.Metrics[MetricNames.Perceptual] * 10);
-        Assert.Contains(
-            Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(encoder)))[..12],
+        Assert.Mentions(
             generated.Sets.Single(set => set.Metrics.ContainsKey(MetricNames.Frechet)).Net,
-            StringComparison.Ordinal
+            network.Name,
+            Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(network.Path!)))[..12]
         );
+
+        using var parallel = Evaluator(settings, threads: 2);
+        Assert.Equal(generated.Metrics, parallel.Evaluate(model).Metrics);
     }
 
     [Fact]

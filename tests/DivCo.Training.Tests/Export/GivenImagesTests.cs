@@ -6,7 +6,6 @@ using DivCo.Training.Tasks;
 using DivCo.Training.Tasks.Paired;
 using DivCo.Training.Tasks.Unpaired;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -23,8 +22,8 @@ public sealed class GivenImagesTests : IDisposable
         AssertSame(PairedTrials.Config(), PairedTrials.Waves, known: 0);
 
     [Fact]
-    public void A_sketch_is_translated_by_an_own_generator() =>
-        AssertSame(ExportedTrainingTests.Translating(PairedTrials.Config()), PairedTrials.Waves, known: 0);
+    public void A_sketch_is_translated_by_the_modulated_unet() =>
+        AssertSame(PairedTrials.Config().With(NetworkArchitecture.ModulatedUNet), PairedTrials.Waves, known: 0);
 
     [Theory]
     [InlineData(false)]

@@ -3,7 +3,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -132,104 +131,6 @@ public sealed class OnnxExportTests : IDisposable
             $"""check("{file}", {inputs})""",
             trial is "classes" or "projection" ? "" : $"""assert size_for("{file}", 36, 100) == (36, 100)""",
             ModelCardCode()
-        );
-    }
-
-    // Between them, these have batch and instance norm, attention, dropout, embeddings, and inputs as maps of one pixel.
-    [Theory]
-    [InlineData("dropout.pt2", "latents=latents, labels=numpy.eye(4, dtype='float32')[labels]")]
-    [InlineData("dcgan-generator.pt2", "latents=latents, labels=numpy.eye(4, dtype='float32')[labels]")]
-    [InlineData("published-resnet-generator.pt2", "latents=latents, numbers=labels")]
-    [InlineData(
-        "published-maps-generator.pt2",
-        "latents=latents[..., None, None], labels=numpy.eye(4, dtype='float32')[labels][..., None, None]"
-    )]
-    public void Own_generators_of_classes_generate_the_same_images(string file, string inputs)
-    {
-        var config = TestTrials.Config();
-        Export(
-            config with
-            {
-                Model = config.Model with { Generator = ExportedNetworks.PathOf(file) },
-            },
-            TestTrials.Modes
-        );
-        Run(Convert, $"""check("generator.onnx", {inputs})""");
-    }
-
-    [Fact]
-    public void A_generator_with_noise_keeps_its_noise()
-    {
-        using var source = new TemporaryFolder();
-        Export(NoiseTests.ExportModulated(source), TestTrials.Modes);
-        Run(
-            Convert,
-            """session = onnxruntime.InferenceSession("generator.onnx")""",
-            """one, other = (session.run(None, dict(z=latents[:1], labels=numpy.eye(4, dtype="float32")[:1]))[0] for _ in range(2))""",
-            "assert one.shape == (1, 1, 32, 32) and (one != other).any()"
-        );
-    }
-
-    [Fact]
-    public void An_own_generator_of_convolutions_takes_other_sizes()
-    {
-        var config = ExportedTrainingTests.Translating(PairedTrials.Config()).With(Terms.None);
-        var unet = config.Model with
-        {
-            Generator = ExportedNetworks.PathOf("published-unet-generator.pt2"),
-            LatentDim = 0,
-        };
-        Export(config with { Model = unet }, PairedTrials.Waves);
-        Run(
-            Convert,
-            """check("generator.onnx", image=image)""",
-            """assert size_for("generator.onnx", 16, 40) == (16, 40)"""
-        );
-    }
-
-    [Fact]
-    public void An_own_generator_that_reads_sizes_takes_other_sizes_only_with_its_class()
-    {
-        const string Translator = """
-            import torch
-            from torch import nn
-
-            class Translator(nn.Module):
-                def __init__(self):
-                    super().__init__()
-                    self.net = nn.Sequential(nn.utils.parametrizations.spectral_norm(nn.Conv2d(4, 1, 3, 1, 1)), nn.BatchNorm2d(1), nn.Tanh())
-
-                def forward(self, image, latents):
-                    return self.net(torch.cat([image, latents[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
-
-            """;
-        using var source = new TemporaryFolder();
-        Python.Run(
-            source,
-            Translator
-                + """
-                from divco.networks import save_network
-                torch.manual_seed(1)
-                save_network(Translator(), (torch.ones(2, 1, 32, 32), torch.ones(2, 3)), "translator.pt2")
-                """
-        );
-        var config = ExportedTrainingTests.Translating(PairedTrials.Config());
-        Export(
-            config with
-            {
-                Model = config.Model with { Generator = source.File("translator.pt2") },
-            },
-            PairedTrials.Waves
-        );
-        Run(
-            Translator,
-            "import divco.onnx",
-            """divco.onnx.export(".")""",
-            """check("generator.onnx", image=image, latents=latents)""",
-            """assert size_for("generator.onnx", 5, 7) == (32, 32)""",
-            """divco.onnx.export(".", Translator())""",
-            """check("generator.onnx", image=image, latents=latents)""",
-            """assert size_for("generator.onnx", 5, 7) == (5, 7)"""
         );
     }
 

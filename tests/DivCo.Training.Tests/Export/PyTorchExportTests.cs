@@ -4,9 +4,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -146,36 +144,12 @@ public sealed class PyTorchExportTests
         Assert.Mentions(File.ReadAllText(export.File("README.md")), "0", "cat, dog");
     }
 
-    [Fact]
-    public void The_built_in_generator_is_exported_beside_a_discriminator_from_PyTorch()
-    {
-        var path = ExportedNetworks.PathOf("dcgan-discriminator.pt2");
-        var config = TestTrials.Config(4, 2, Norm.Instance);
-        config = config with { Model = config.Model with { Discriminator = path } };
-        using var replica = new BuiltInReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
-        using var export = new TemporaryFolder();
-        var files = PyTorchExport.Write(config, copy.ToSnapshot(), export);
-        string[] expected = ["generator.safetensors", "generator.py", "discriminator.safetensors", "README.md"];
-        Assert.Empty(expected.Except(files));
-
-        // The discriminator's tensors keep the names from the user's PyTorch class.
-        var names = ExportedArchive.Read(path).Tensors.Keys;
-        var written = File.ReadAllText(export.File("discriminator.safetensors"));
-        Assert.All(names, name => Assert.Contains($"\"{name}\":", written, StringComparison.Ordinal));
-        Assert.Contains("(discriminator)", File.ReadAllText(export.File("README.md")), StringComparison.Ordinal);
-    }
-
     [Theory]
     [InlineData(8, "N(0, 1)", "torch.randn(4, 8)")]
     [InlineData(0, "no latents", "torch.empty(4, 0)")]
     public void The_model_card_asks_for_latents_only_if_there_are_some(int latents, string text, string code)
     {
-        var card = ModelCard.Create(
-            new ExportedModel("paired", 5, "instance", [32, 32], 1, 1, latents, null, null),
-            []
-        );
+        var card = ModelCard.Create(new ExportedModel("paired", 5, "instance", [32, 32], 1, 1, latents, null, null));
         Assert.Contains(text, card, StringComparison.Ordinal);
         Assert.Contains(code, card, StringComparison.Ordinal);
         Assert.Equal(latents > 0, card.Contains("randn", StringComparison.Ordinal));

@@ -25,7 +25,6 @@ public sealed class RecordedWeightsTests
             ["classes"] = "85ab9097236d61787d6ad69ab700f3d39784a7116ca7e67a606eb5994448c0c3",
             ["pairs"] = "0c3209471ddc8eb83c2db1c559a1496c4d3b0e00417294bceaee4e61328da1d3",
             ["domains"] = "13aff42b55962bd4191421faaab9017d227aa436c48db8c1e582940abd1faab4",
-            ["own-networks"] = "8f449245ea60b2c8dcc982b3512e739865cfd91d97eac04aef2d76d6d95fd3d5",
         }
     );
 
@@ -37,7 +36,6 @@ public sealed class RecordedWeightsTests
             ["classes"] = "85ab9097236d61787d6ad69ab700f3d39784a7116ca7e67a606eb5994448c0c3",
             ["pairs"] = "d491373d33913f8c617ea2cf1e9928345625eb857e09029805c8ac918b5a48ce",
             ["domains"] = "2a08c3938790d3cbe2d8016c3c384b71237c24dada2936b30ff5707897ec7fa0",
-            ["own-networks"] = "127838f854b544e0ecc8abd8764bc5e43eeba47951d68733fa6085a43cce7013",
         }
     );
 
@@ -45,7 +43,6 @@ public sealed class RecordedWeightsTests
     [InlineData("classes")]
     [InlineData("pairs")]
     [InlineData("domains")]
-    [InlineData("own-networks")]
     public void A_trial_trains_the_recorded_weights(string name)
     {
         // Equal fingerprints promise equal weights. Another fingerprint may come from kernels that these small trials don't use.

@@ -4,7 +4,6 @@ using DivCo.Collectives.Exchange;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -36,19 +35,14 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
                 },
                 TestTrials.Modes
             ),
-            "own networks" => (
+            "norms" => (
                 classes with
                 {
-                    // The generator has batch norm and dropout, the discriminator batch norm and spectral norm.
-                    Model = classes.Model with
-                    {
-                        Generator = ExportedNetworks.PathOf("dropout.pt2"),
-                        Discriminator = ExportedNetworks.PathOf("discriminator.pt2"),
-                    },
+                    Model = classes.Model with { Norm = Norm.Batch, SpectralNorm = true },
                 },
                 TestTrials.Modes
             ),
-            "penalty" => (classes with { R1 = 10, Metrics = [OwnMetricTests.File("psnr")] }, TestTrials.Modes),
+            "penalty" => (classes with { R1 = 10 }, TestTrials.Modes),
             "two optimizers" => (classes with { Optimizers = TestTrials.TwoOptimizers }, TestTrials.Modes),
             "paired" => (PairedTrials.Config(dataShards, negativeShards), PairedTrials.Waves),
             "unpaired" => (UnpairedTrials.Config(dataShards, negativeShards), UnpairedTrials.Waves),

@@ -9,8 +9,8 @@ namespace DivCo.Training.Tests.OnNullGpu;
 public sealed class MemoryShortageTests : NullGpuTest
 {
     [Theory]
-    [InlineData("own networks", 0)]
-    [InlineData("own networks", 1)]
+    [InlineData("norms", 0)]
+    [InlineData("norms", 1)]
     public void A_GPU_that_runs_short_in_a_step_saves_the_step_before(string name, int update)
     {
         var trial = GpuTrial.Create(name);

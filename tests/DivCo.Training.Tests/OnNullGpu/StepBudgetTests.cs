@@ -1,6 +1,5 @@
 using System.Diagnostics.Metrics;
 using DivCo.Training.Steps;
-using DivCo.Training.Tests.Tasks.Exported;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 
@@ -32,25 +31,6 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     [Trait("speed", "long")]
     public Task One_GPU_needs_few_launches_for_unpaired_images() =>
         One_GPU_needs_few_launches_and_hardly_waits("unpaired", launches: 19, kernels: 6300);
-
-    [Fact]
-    public async Task Dropout_and_noise_only_upload_their_addresses()
-    {
-        var plain = await CountWith("generator.pt2");
-        var random = await CountWith("dropout-and-noise.pt2");
-
-        // The generator gets at most 7 rows. Each has an address of 24 bytes, and one more address is for all of them.
-        Assert.InRange(random.UpPinned - plain.UpPinned, 1, 8 * 24 * Counted);
-        Assert.Equal(0, random.UpPageable);
-        Assert.Equal(plain.Launches + Counted, random.Launches);
-
-        async Task<NullGpuCounters> CountWith(string generator)
-        {
-            var trial = GpuTrial.Create("own networks");
-            var model = trial.Config.Model with { Generator = ExportedNetworks.PathOf(generator) };
-            return Assert.Single(await Count(trial with { Config = trial.Config with { Model = model } }, 1)).Counted;
-        }
-    }
 
     [Fact]
     public async Task Eight_GPUs_copy_at_the_same_time_and_no_more_than_a_ring()

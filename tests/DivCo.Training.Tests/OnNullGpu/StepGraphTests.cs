@@ -2,7 +2,6 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
@@ -30,7 +29,7 @@ public sealed class StepGraphTests : NullGpuTest
     }
 
     [Theory]
-    [InlineData("own networks")]
+    [InlineData("norms")]
     [InlineData("paired")]
     [InlineData("unpaired")]
     [Trait("speed", "long")]
@@ -44,20 +43,6 @@ public sealed class StepGraphTests : NullGpuTest
     {
         await Graphs_give_the_same_checkpoints_and_losses("penalty");
         await One_to_eight_GPUs_in_one_and_two_processes_give_the_same_results("penalty");
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task Graphs_get_new_noise_in_each_step()
-    {
-        using var folder = new TemporaryFolder();
-        var config = NoiseTests.ExportModulated(folder);
-        var trial = new GpuTrial(config with { Steps = 4, ReportEvery = 1 }, TestTrials.Modes);
-        var expected = await WithoutGraphs(trial);
-        var before = Counters(1);
-        Assert.Equal(expected, (await trial.Train(_ => Gpu(1), 1)).Results);
-        Assert.NotEqual(0, (Counters(1) - before).GraphLaunches);
-        Assert.Equal(0, PrecisionScope.ReadsWhileHeld);
     }
 
     /// <summary>Some ranks have only negatives, slices lie across processes, and the ranks disagree about graphs.</summary>
@@ -75,7 +60,7 @@ public sealed class StepGraphTests : NullGpuTest
 
     [Theory]
     [InlineData("classes")]
-    [InlineData("own networks")]
+    [InlineData("norms")]
     [InlineData("paired")]
     [InlineData("unpaired")]
     [Trait("speed", "long")]

@@ -2,7 +2,6 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Tasks;
-using DivCo.Training.Tests.Tasks.Exported;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Tests.Tasks.Unpaired;
 using DivCo.Training.Torch;
@@ -37,16 +36,6 @@ public sealed class UpdatesPerStepTests
             PairedTrials.Waves
         );
         Check(1, new() { Task = "paired", Model = new() }, PairedTrials.Config(), PairedTrials.Waves);
-        Check(
-            2,
-            new()
-            {
-                Task = "paired",
-                Model = new() { Generator = "translator.pt2", Discriminator = "patches.pt2" },
-            },
-            ExportedTrainingTests.Translating(PairedTrials.Config()),
-            PairedTrials.Waves
-        );
         Check(
             5,
             new()

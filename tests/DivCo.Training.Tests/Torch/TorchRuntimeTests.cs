@@ -49,7 +49,4 @@ public sealed class TorchRuntimeTests
         );
         Assert.All(ComputeDevice.Read<float>(sums.detach()), value => Assert.Equal(channels * maps * 16, value));
     }
-
-    [Fact]
-    public void Functions_are_not_recompiled_after_their_first_calls() => Assert.False(TorchRuntime.ProfilesFunctions);
 }

@@ -28,9 +28,7 @@ internal static class PlanCommand
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var written = source.Resolve().RequireTrust();
         var hasStep = StepFields.HasStep(written.Spec);
-        var file = hasStep
-            ? await new StepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written)
-            : await NetworkCheck.RunAsync(written, devices: null, cancel);
+        var file = await new StepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written);
         var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)

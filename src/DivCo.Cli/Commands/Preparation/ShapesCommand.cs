@@ -3,7 +3,6 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
@@ -14,12 +13,12 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco shapes</c>: shows the sizes of the tensors that a sweep's networks get, so that users and scripts can export networks that fit.</summary>
+/// <summary><c>divco shapes</c>: shows the sizes of the tensors that a sweep's step gets. <c>divco.run</c> asks it before it packs a step.</summary>
 internal static class ShapesCommand
 {
     public static readonly Option<string[]> Missing = new("--missing")
     {
-        Description = "Field of a network that you will export, such as model.generator; can be repeated",
+        Description = "Field of code that you will pack, such as step; can be repeated",
         HelpName = "field",
     };
 
@@ -31,12 +30,12 @@ internal static class ShapesCommand
 
     public static readonly Option<string?> ForRun = new("--for-run")
     {
-        Description = "Before you export, also check that divco run would get its devices and this results folder",
+        Description = "Before you pack, also check that divco run would get its devices and this results folder",
         HelpName = "folder",
     };
 
-    /// <summary>Stands for a network that doesn't exist yet. The rules take it for the hash of a file on a server.</summary>
-    private static readonly string _notExported = new('0', 64);
+    /// <summary>Stands for code that isn't packed yet. The rules take it for the hash of a file on a server.</summary>
+    private static readonly string _notPacked = new('0', 64);
 
     private static readonly string[] _sizes =
     [
@@ -53,7 +52,7 @@ internal static class ShapesCommand
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.ReadAsync(arguments, terminal, cancel);
         var draft = (arguments.GetValue(Missing) ?? []).Aggregate(source.Given, (given, field) =>
-            given.Change(FieldChanges.Create(field, _notExported))
+            given.Change(FieldChanges.Create(field, _notPacked))
         );
         var file = (source with { Given = draft }).Resolve();
         var hasStep = StepFields.HasStep(file.Spec);
@@ -63,15 +62,8 @@ internal static class ShapesCommand
             file = file with { Errors = [.. file.Errors.Where(error => !StepPacker.IsAboutGoal(error.Field))] };
         }
 
-        var searched =
-            from path in _sizes.Where(path => !hasStep && file.Spec.Parameters.ContainsKey(path))
-            select new Violation(
-                $"parameters.{path}",
-                "can't be searched, because a network is exported for one size of its inputs"
-            );
-
         // The command that trains the sweep prints the warnings.
-        var spec = SweepDefaults.Apply(SpecInput.Read(file.With(searched, []) with { Warnings = [] }, terminal));
+        var spec = SweepDefaults.Apply(SpecInput.Read(file with { Warnings = [] }, terminal));
         if (arguments.GetValue(ForRun) is { } results && SlurmJob.Current is null)
         {
             var machine = await LocalMachine.ResolveDevicesAsync(
@@ -84,7 +76,7 @@ internal static class ShapesCommand
             ResultsFolder.ThrowIfUsed(results);
         }
 
-        var first = NetworkComparison.SelectTrials(spec).First();
+        var first = CheckedTrials.Select(spec).First();
         if (StepFields.HasPythonData(first))
         {
             terminal.WriteResult(
@@ -127,7 +119,6 @@ internal static class ShapesCommand
                 model.InputChannels,
                 model.LatentDim,
                 labels,
-                compares_features = ComparesFeatures(spec),
                 given = _sizes.Where(draft.IsGiven),
                 step = hasStep ? StepPacker.DescribeTrials(spec) : null,
                 tensors,
@@ -168,12 +159,6 @@ internal static class ShapesCommand
             throw new CommandException(ExitCode.Usage, $"--examples: cannot write {path}: {e.Message}");
         }
     }
-
-    /// <summary>Returns true if a trial may need the features of the discriminator, besides its logits.</summary>
-    private static bool ComparesFeatures(SweepSpec spec) =>
-        spec.Parameters.Keys.Any(path => path is "objective" or "lambda_contra" or "lambda_z")
-        || spec.Trial.LambdaContra > 0
-        || spec.Trial.LambdaZ > 0;
 
     /// <summary>Returns the number of classes or attributes. Null if the conditions are images, or if only the servers have the folder.</summary>
     private static long? CountLabels(TrainingConfig config)

@@ -2,7 +2,6 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training;
@@ -61,10 +60,8 @@ internal static class StartCheck
             var spec = SweepDefaults.Apply(file.Spec);
             spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
             file = file.With(SweepSpecRules.Check(spec), []);
-            var isHere = NetworkFields
-                .ValuesIn(spec)
-                .All(one => !NetworkFields.IsUpload(one.Value) || StepStore.Find(one.Value) is not null);
-            var trials = NetworkComparison.SelectTrials(spec);
+            var isHere = StepFields.ListSteps(spec).All(one => StepStore.Find(one.Value) is not null);
+            var trials = CheckedTrials.Select(spec);
             var descriptions = StepFields.HasStep(spec)
                 ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
                 : trials.Select(trial => Describe(trial, source.Folder));

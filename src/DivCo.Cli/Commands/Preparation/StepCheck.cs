@@ -3,7 +3,6 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -17,8 +16,8 @@ using DivCo.Training.Torch;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// Checks a sweep's step as a worker will run it: a child Python creates it for the first trial, and calls each method once. <c>divco validate</c>,
-/// <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
+/// Checks a sweep's step as a worker will run it: a child Python creates it for the first trial, and calls each method once. Then
+/// <see cref="MetricCheck"/> follows. <c>divco validate</c>, <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
 /// </summary>
 /// <param name="devices">The step runs on the first of these devices.</param>
 internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)
@@ -33,10 +32,9 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
 
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
-    /// <summary>Returns the settings of a trial whose step this user trusts.</summary>
+    /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
     /// <exception cref="CommandException">The step's bundle is damaged.</exception>
-    public static TrainingConfig Parse(TrialSpec trial) =>
-        TrainingConfig.Parse(trial, step => StepStore.Locate(step, StepStore.Folder, trustsCode: false));
+    public static TrainingConfig Parse(TrialSpec trial) => TrainingConfig.Parse(trial, StepStore.LocateTrusted);
 
     /// <summary>Opens a trial's training rows. Null if they come from its step.</summary>
     /// <exception cref="DatasetException">This machine doesn't have them, or they are damaged.</exception>
@@ -54,7 +52,7 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
             return file;
         }
 
-        if (file.FindUntrustedSteps().ToList() is [_, ..] untrusted)
+        if (file.FindUntrustedCode().ToList() is [_, ..] untrusted)
         {
             return file.With(
                 [],
@@ -62,9 +60,15 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
             );
         }
 
+        file = StepFields.HasStep(file.Spec) ? await CheckStepsAsync(file) : file;
+        return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
+    }
+
+    private async Task<SweepFile> CheckStepsAsync(SweepFile file)
+    {
         var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, forSteps: true);
         var gpu = slots.Count > 0 ? slots[0].Gpu : null;
-        var trials = NetworkComparison.SelectTrials(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
+        var trials = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
         foreach (var trial in trials.ToList())
         {
             file = await Computation.RunAsync(() => Check(file, trial, gpu), cancel);

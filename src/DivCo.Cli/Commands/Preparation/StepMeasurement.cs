@@ -8,7 +8,6 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Steps;
@@ -55,7 +54,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         CancellationToken cancel
     )
     {
-        var parsed = trial.HasStep ? StepCheck.Parse(trial) : TrainingConfig.Parse(trial, path => path);
+        var parsed = StepCheck.Parse(trial);
         var config = parsed with
         {
             Steps = Math.Max(trial.Steps, FewestSteps),

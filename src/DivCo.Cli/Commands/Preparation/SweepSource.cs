@@ -36,17 +36,12 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     public static async Task<SweepSource> OpenAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var source = await ReadAsync(arguments, terminal, cancel);
-        if (!source.Given.IsGiven(StepFields.Path))
-        {
-            return source;
-        }
-
         var trustsCode = arguments.GetValue(Arguments.TrustCode);
         var packed = await StepPacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
         return source with { Given = packed };
     }
 
-    /// <summary>Like <see cref="OpenAsync"/>, but doesn't pack the sweep's step, and so runs none of its code.</summary>
+    /// <summary>Like <see cref="OpenAsync"/>, but doesn't pack the sweep's code, and so runs none of it.</summary>
     /// <inheritdoc cref="OpenAsync" path="/exception"/>
     public static async Task<SweepSource> ReadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {

@@ -14,7 +14,7 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco validate</c>: checks a sweep file, its images, and its networks or its step.</summary>
+/// <summary><c>divco validate</c>: checks a sweep file, its images, its step and its metrics.</summary>
 internal static class ValidateCommand
 {
     /// <summary>Memory from which on the estimate is shown. Smaller trials fit on any device.</summary>
@@ -31,9 +31,8 @@ internal static class ValidateCommand
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
         var device = arguments.GetValue(Arguments.OneDevice);
         var hasStep = StepFields.HasStep(written.Spec);
-        var tested = hasStep
-            ? await new StepCheck(device ?? DeviceChoice.All, terminal, cancel) { IsThorough = true }.RunAsync(written)
-            : await NetworkCheck.RunAsync(written, device, cancel);
+        var check = new StepCheck(device ?? DeviceChoice.All, terminal, cancel) { IsThorough = true };
+        var tested = await check.RunAsync(written);
         var (estimated, memory) = hasStep ? (tested, null) : EstimateMemory(tested);
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
@@ -41,7 +40,7 @@ internal static class ValidateCommand
             SpecInput.WriteFindings(file, terminal);
         }
 
-        // Check the images even if the networks have errors, to show all errors at once.
+        // Check the images even if the code has errors, to show all errors at once.
         var preview = arguments.GetValue(Preview) ? Path.GetFullPath($"{file.Spec.Name}-preview.png") : null;
         var (imageCheckCode, images) = written.HasUsableDataset
             ? await ImageCheck.RunAsync(

@@ -1,14 +1,15 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
+using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
+using DivCo.Cli.Spec;
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Rules;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -29,12 +30,13 @@ internal static class EvaluateCommand
     public static readonly Option<string?> Features = new("--features")
     {
         Description =
-            "auto (default), which is ResNet18 for photos; or FILE.pt2, an exported network such as InceptionV3",
+            "auto (default), which is ResNet18 for photos; a file from python -m divco.features, such as inception.safetensors; or your module, such as networks.py:Features",
         HelpName = "net",
     };
     public static readonly Option<string?> Perceptual = new("--perceptual")
     {
-        Description = "auto (default), or FILE.pt2, an exported network such as LPIPS",
+        Description =
+            "auto (default); lpips.safetensors from python -m divco.features; or your module, such as networks.py:Features",
         HelpName = "net",
     };
     public static readonly Option<string[]> Metrics = new("--metrics")
@@ -83,8 +85,8 @@ internal static class EvaluateCommand
         {
             Samples = arguments.GetValue(Samples),
             Metrics = arguments.GetValue(Metrics) is { Length: > 0 } some ? some : MetricNames.Evaluated,
-            FeatureNetwork = await TestNetworkAsync(Features, arguments, cancel),
-            PerceptualNetwork = await TestNetworkAsync(Perceptual, arguments, cancel),
+            FeatureNetwork = await FindNetworkAsync(Features, arguments, cancel),
+            PerceptualNetwork = await FindNetworkAsync(Perceptual, arguments, cancel),
             Against = against == Train ? Split.Train : Split.Test,
             Seed = arguments.GetValue(Seed) ?? 0,
         };
@@ -280,33 +282,36 @@ internal static class EvaluateCommand
         }
     }
 
-    /// <summary>Tests the network that an option names, and returns its path. Null for the built-in features, which need no file.</summary>
-    private static async Task<string?> TestNetworkAsync(
+    /// <summary>Returns the network that an option names, after packing the user's code. Null for the built-in features.</summary>
+    private static async Task<ModuleFile?> FindNetworkAsync(
         Option<string?> option,
         ParseResult arguments,
         CancellationToken cancel
     )
     {
-        if (arguments.GetValue(option) is not ({ } file and not NetworkFields.BuiltIn))
+        if (arguments.GetValue(option) is not ({ } value and not UploadFields.BuiltIn))
         {
             return null;
         }
 
-        if (!file.EndsWith(".pt2", StringComparison.Ordinal))
+        if (value.EndsWith(UploadFields.WeightsEnding, StringComparison.Ordinal))
+        {
+            return File.Exists(value)
+                ? ModuleFile.Parse(value, Path.GetFullPath)
+                : throw new CommandException(ExitCode.NotFound, $"{option.Name}: there is no file {value}");
+        }
+
+        if (!value.Contains(':', StringComparison.Ordinal))
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"{option.Name} {file}: must be {NetworkFields.BuiltIn} or FILE.pt2"
+                $"{option.Name} {value}: must be {UploadFields.BuiltIn}, a {UploadFields.WeightsEnding} file from python -m divco.features, or a module such as networks.py:Features"
             );
         }
 
-        var path = Path.GetFullPath(file);
-        return await new NetworkTest(path, NetworkUse.Evaluation).FindErrorAsync(cancel) is { } error
-            ? throw new CommandException(
-                ExitCode.Failed,
-                [.. error.Split('\n').Select(line => $"{option.Name} {file}: {line}")]
-            )
-            : path;
+        var answer = await StepPacker.PackAsync(option.Name, value, Environment.CurrentDirectory, new(), cancel);
+        var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{option.Name}: {answer.Error}");
+        return ModuleFile.Parse(packed, StepStore.LocateTrusted);
     }
 
     private static void Write(EvaluationResult result, string subject, string against, Terminal terminal)

@@ -4,13 +4,11 @@ using System.Runtime.InteropServices;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Export;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -67,20 +65,6 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
 
             var (device, runner) = OpenDeviceAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
             isOnGpu = device != ComputeDevice.Cpu;
-
-            // A checkpoint may come from anywhere, and libtorch aborts the process if it can't compile a network.
-            if (
-                checkpoint.Config.Model.Generator is { } file
-                && new NetworkTest(file, NetworkUse.Outline).FindErrorAsync(cancel).GetAwaiter().GetResult()
-                    is { } error
-            )
-            {
-                throw new CommandException(
-                    ExitCode.Failed,
-                    [.. error.Split('\n').Select(line => $"the generator {file} can't be used: {line}")]
-                );
-            }
-
             use(new Inference(checkpoint.LocateImages(arguments.GetValue(Arguments.Dataset)), device, runner));
         }
     }

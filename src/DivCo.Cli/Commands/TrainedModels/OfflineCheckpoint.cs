@@ -133,9 +133,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 throw new CommandException(ExitCode.Failed, [.. violations.Select(one => $"{file} is invalid: {one}")]);
             }
 
-            var config = TrainingConfig.Parse(trial, network =>
-                Path.Combine(folder, CheckpointFolder.NetworkFile(network))
-            );
+            // A checkpoint has no code. See LocateCode.
+            var config = TrainingConfig.Parse(trial, locate: _ => "");
 
             // Read and write images as in training, even if the image folder or the pack is gone.
             var dataset = config.Dataset with

@@ -1,6 +1,4 @@
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
@@ -21,32 +19,22 @@ internal sealed class SweepAdmission(
     TimeProvider time
 )
 {
-    /// <summary>Time limit for checking the data and the networks of a sweep. Clients wait longer than this for an answer.</summary>
+    /// <summary>Time limit for checking the data of a sweep. Clients wait longer than this for an answer.</summary>
     private static readonly TimeSpan _checkTimeout = TimeSpan.FromSeconds(20);
 
     /// <summary>The same for the data of a sweep that has succeeded. No trial will compare them, so this check must finish.</summary>
     private static readonly TimeSpan _comparisonTimeout = TimeSpan.FromSeconds(100);
 
-    /// <summary>Checks the settings, the permission to run code, the caller's right to read the images, the data and the networks, in this order.</summary>
+    /// <summary>Checks the settings, the permission to run code, the caller's right to read the images, the uploads and the data, in this order.</summary>
     /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
     /// <param name="spec">The complete spec of the new trials.</param>
     /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
-    /// <returns>The spec to store. For images that have moved, it has the path under which the sweep knows them. Also the warnings about the networks.</returns>
+    /// <returns>The spec to store. For images that have moved, it has the path under which the sweep knows them.</returns>
     /// <exception cref="RpcException">A check failed.</exception>
-    public async Task<(SweepSpec Known, IReadOnlyList<string> Warnings)> Check(
-        string id,
-        SweepSpec spec,
-        Sweep? existing,
-        ServerCallContext context
-    )
+    public async Task<SweepSpec> Check(string id, SweepSpec spec, Sweep? existing, ServerCallContext context)
     {
         Refuse(SweepSpecRules.Check(spec));
-        Refuse([
-            .. from step in StepFields.ListSteps(spec)
-            let refusal = options.FindCodeRefusal(step.Value)
-            where refusal is not null
-            select new Violation(step.Field, refusal),
-        ]);
+        Refuse(options.CheckCode(spec));
         await CheckDevices(spec);
 
         // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.
@@ -56,11 +44,9 @@ internal sealed class SweepAdmission(
             .. DatasetBounds.Check(spec, isOwner).Except(admitted),
             .. await RenewUploads(spec, context.CancellationToken),
         ]);
-        Refuse([.. CheckKinds(spec)]);
 
         try
         {
-            var began = time.GetTimestamp();
             var places = new DatasetPlaces(options.GetSweepFolder(id));
             var mustFinish = existing is null && await HasSucceeded(id);
             if (await CheckDataWhereItIs(id, spec, mustFinish) is { } fault)
@@ -68,14 +54,7 @@ internal sealed class SweepAdmission(
                 throw new DatasetException(fault);
             }
 
-            var located = spec.Clone();
-            DatasetFields.Replace(located, (_, path) => places.List(path, options.DataRoot)[0]);
-            var warnings = await CheckNetworks(
-                located,
-                _checkTimeout - time.GetElapsedTime(began),
-                context.CancellationToken
-            );
-            return (places.WithKnownPaths(spec), warnings);
+            return places.WithKnownPaths(spec);
         }
         catch (DatasetException e)
         {
@@ -99,38 +78,6 @@ internal sealed class SweepAdmission(
         )
         {
             throw ApiErrors.Refused($"a trial without trial.step needs libtorch, but {reason}");
-        }
-    }
-
-    /// <summary>Returns why a file is no bundle of a step. Null if it is one. Runs none of the bundle's code.</summary>
-    /// <param name="step">The step's name and hash.</param>
-    public static string? FindStepError(string step, string path)
-    {
-        try
-        {
-            _ = StepBundle.Read(path);
-            return null;
-        }
-        catch (InvalidDataException e)
-        {
-            return $"{Violation.Shorten(UploadName.Split(step).Name)} cannot be used: {e.Message}";
-        }
-    }
-
-    /// <summary>Checks that steps are bundles, and that networks aren't: the upload of a bundle skips the tests of a network.</summary>
-    private IEnumerable<Violation> CheckKinds(SweepSpec spec)
-    {
-        foreach (var (field, value) in NetworkFields.ValuesIn(spec))
-        {
-            var path = options.NetworkFile(value);
-            if (StepFields.IsStepField(field) && FindStepError(value, path) is { } error)
-            {
-                yield return new(field, error);
-            }
-            else if (!StepFields.IsStepField(field) && StepBundle.IsBundle(path))
-            {
-                yield return new(field, "is a step, not a network; name it in trial.step");
-            }
         }
     }
 
@@ -258,58 +205,6 @@ internal sealed class SweepAdmission(
             await timeout.CancelAsync();
         }
     }
-
-    /// <summary>
-    /// Reports networks that don't fit the sweep's trials before any trial starts. If the check takes longer than <paramref name="timeout"/>,
-    /// the trials report such networks when they start.
-    /// </summary>
-    /// <returns>Warnings about networks that can be trained. Each starts with the name of the field.</returns>
-    private async Task<IReadOnlyList<string>> CheckNetworks(SweepSpec spec, TimeSpan timeout, CancellationToken call)
-    {
-        const string Unchecked =
-            "trial.model: the server couldn't finish its check of the networks; to see their warnings, run divco validate";
-        if (StepFields.HasStep(spec) || !NetworkFields.ValuesIn(spec).Any())
-        {
-            return [];
-        }
-
-        if (timeout <= TimeSpan.Zero)
-        {
-            return [Unchecked];
-        }
-
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(call);
-        limit.CancelAfter(timeout);
-        try
-        {
-            // If the comparison itself fails, the trials report the problems when they start.
-            var comparison = new NetworkComparison(spec, FindWorkingGpu(), options.DataRoot)
-            {
-                Locate = options.NetworkFile,
-            };
-            var (_, found, failure) = await NetworkChecks.Run(
-                () => NetworkInspection.RunAsync([], comparison, limit.Token),
-                limit.Token
-            );
-            Refuse([
-                .. found
-                    .Where(finding => finding.IsError)
-                    .Select(finding => new Violation(finding.Field, finding.Message)),
-            ]);
-            return failure is null ? [.. found.Select(one => $"{one.Field}: {one.Message}")] : [Unchecked];
-        }
-        catch (OperationCanceledException) when (!call.IsCancellationRequested)
-        {
-            return [Unchecked];
-        }
-    }
-
-    /// <summary>Returns the first GPU of this server that no fault has set aside. Null if there is none.</summary>
-    private Gpu? FindWorkingGpu() =>
-        options
-            .Devices.Select(slot => slot.Gpu)
-            .OfType<Gpu>()
-            .FirstOrDefault(gpu => GpuHistory.Read(options.Layout, gpu.Id).SetAside is null);
 }
 
 /// <summary>The grain that checks a sweep's data on a worker's server, for a gateway. Its key is the id of a device.</summary>

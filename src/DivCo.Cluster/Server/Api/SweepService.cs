@@ -35,7 +35,7 @@ internal sealed class SweepService(
 
         var id = request.Id != "" ? request.Id : SweepId.Create(spec.Name);
         var source = await _sources.SetOrigin(id, spec);
-        var (known, warnings) = await _admission.Check(id, spec, existing: null, context);
+        var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         await RefuseIfTrainedElsewhere(id);
         var submitted = await GetCoordinator(id)
@@ -54,7 +54,6 @@ internal sealed class SweepService(
 
         // The coordinator may hand out the same object again.
         var answer = (await Get(id)).Clone();
-        answer.SubmitWarnings.AddRange(warnings);
         answer.SubmitRemark = submitted.Remark ?? "";
         return answer;
     }
@@ -192,7 +191,7 @@ internal sealed class SweepService(
             await _sources.SetOrigin(sweep.Id, spec);
         }
 
-        var (known, _) = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
+        var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
         request.Spec = spec is null ? null : known;
         return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Extend(request))).Sweep!;
@@ -212,7 +211,7 @@ internal sealed class SweepService(
         var spec = from is null
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
-        var (known, _) = await _admission.Check(sweep.Id, spec, sweep, context);
+        var known = await _admission.Check(sweep.Id, spec, sweep, context);
         await GetCoordinator(sweep.Id).SavePlaces(spec);
         if (!known.Equals(spec))
         {

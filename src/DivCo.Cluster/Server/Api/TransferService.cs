@@ -1,4 +1,3 @@
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
@@ -7,12 +6,11 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Rules;
-using DivCo.Training.Tasks.Exported;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
 
-/// <summary>The gRPC service that receives networks and images, and sends results.</summary>
+/// <summary>The gRPC service that receives code, weights and images, and sends results.</summary>
 internal sealed class TransferService(
     IGrainFactory grains,
     ServerOptions options,
@@ -34,7 +32,9 @@ internal sealed class TransferService(
         var shown = Violation.Shorten(header.File);
         if (!UploadFolder.IsName(name) || header.Size == 0)
         {
-            throw ApiErrors.Refused($"'{shown}' needs a size, a SHA-256, and the ending .pt2, .pack or .images");
+            throw ApiErrors.Refused(
+                $"'{shown}' needs a size, a SHA-256, and the ending .bundle, .safetensors, .pack or .images"
+            );
         }
 
         try
@@ -99,7 +99,8 @@ internal sealed class TransferService(
         {
             // The checkpoint of a step can't generate without the step's code.
             var own = StepFields.HasStep(sweep.Spec) ? uploads.FindUsed([options.GetSweepFolder(id).Root]) : [];
-            await Send(download.ListUploads(own.Where(name => Path.GetExtension(name) == ".pt2"), mayReadUploads));
+            var bundles = own.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
+            await Send(download.ListUploads(bundles, mayReadUploads));
             return;
         }
 
@@ -171,7 +172,7 @@ internal sealed class TransferService(
         {
             UploadedImages.PackEnding => options.UploadBytes,
             UploadedImages.Ending => UploadedImages.MaxBytes,
-            _ => NetworkFields.MaxFileBytes,
+            _ => UploadFields.MaxFileBytes,
         };
         if (header.Size > (ulong)most)
         {
@@ -198,7 +199,7 @@ internal sealed class TransferService(
                 throw ApiErrors.Refused("a pack of the list is missing; send the packs first");
             }
 
-            if (!isPack && !isList && await FindError(path, header, cancel) is { } problem)
+            if (ending == UploadFields.BundleEnding && CheckBundle(path, header) is { } problem)
             {
                 throw ApiErrors.Refused(problem);
             }
@@ -214,20 +215,25 @@ internal sealed class TransferService(
         }
     }
 
-    /// <summary>Tests a network in a child process. Of a step, it only checks the form, because anything else would run the step's code.</summary>
-    private async Task<string?> FindError(string path, FileChunk header, CancellationToken cancel)
+    /// <summary>Checks the permission for a bundle, and its form. Anything else would run its code.</summary>
+    private string? CheckBundle(string path, FileChunk header)
     {
-        if (StepBundle.IsBundle(path))
-        {
-            var step = UploadName.Join(Path.GetFileNameWithoutExtension(header.File), header.Sha256);
-            return options.FindCodeRefusal(step) ?? SweepAdmission.FindStepError(step, path);
-        }
+        var name = Path.GetFileNameWithoutExtension(header.File);
+        return options.FindCodeRefusal(UploadName.Join(name, header.Sha256)) ?? FindBundleError(name, path);
+    }
 
-        var test = new NetworkTest(path, header.OnlyEvaluates ? NetworkUse.Evaluation : NetworkUse.Training);
-        var reasons = await NetworkChecks.Run(() => test.FindErrorAsync(cancel), cancel);
-        return reasons is null
-            ? null
-            : $"{Violation.Shorten(header.File)} cannot be used: {reasons.Replace("\n", "; also, ", StringComparison.Ordinal)}";
+    /// <summary>Returns why a file is no bundle. Null if it is one.</summary>
+    internal static string? FindBundleError(string name, string path)
+    {
+        try
+        {
+            _ = StepBundle.Read(path);
+            return null;
+        }
+        catch (InvalidDataException e)
+        {
+            return $"{Violation.Shorten(name)} cannot be used: {e.Message}";
+        }
     }
 
     private async Task MakeRoom(long reserve, CancellationToken cancel)
@@ -242,30 +248,6 @@ internal sealed class TransferService(
             throw ApiErrors.Refused(
                 $"the cluster has no room: {shortage}; delete sweeps that you no longer need (their uploads stay for {UploadFolder.LeastAge.TotalMinutes} minutes after they were last submitted)"
             );
-        }
-    }
-}
-
-/// <summary>
-/// A queue for the checks of networks that API callers request. Only one check runs at a time, because each starts a process with its own
-/// libtorch, which needs memory.
-/// </summary>
-internal static class NetworkChecks
-{
-    private static readonly SemaphoreSlim _turn = new(1);
-
-    /// <summary>Runs a check after all checks that were requested earlier.</summary>
-    /// <exception cref="OperationCanceledException">The caller has stopped waiting.</exception>
-    public static async Task<T> Run<T>(Func<Task<T>> check, CancellationToken cancel)
-    {
-        await _turn.WaitAsync(cancel);
-        try
-        {
-            return await check();
-        }
-        finally
-        {
-            _turn.Release();
         }
     }
 }

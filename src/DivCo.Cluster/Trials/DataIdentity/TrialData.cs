@@ -36,7 +36,7 @@ public sealed record TrialData(string? Train, string? Test)
         );
         try
         {
-            var config = TrainingConfig.Parse(trial, options.NetworkFile);
+            var config = TrainingConfig.Parse(trial, options.LocateUpload);
             var train = record.Open(config, Split.Train);
             return new TrialData(train.Sha256, record.OpenHeldOut(config)?.PixelsSha256)
             {

@@ -40,7 +40,7 @@ internal static class ResultReuse
         training.ClearStartFrom();
         training.ClearSteps();
         training.Dataset?.ClearPath();
-        return NetworkFields.ReplaceValues(new SweepSpec { Trial = training }, NetworkFields.HashOf).Trial;
+        return UploadFields.ReplaceValues(new SweepSpec { Trial = training }, UploadFields.HashOf).Trial;
     }
 
     /// <summary>Tells users how a trial can continue from one whose results it can't reuse.</summary>

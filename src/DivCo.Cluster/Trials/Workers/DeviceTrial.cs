@@ -357,7 +357,12 @@ internal abstract class DeviceTrial<TReplica>(
     {
         if (Replica is null)
         {
-            var config = TrainingConfig.Parse(Ticket.Trial, options.NetworkFile);
+            if (options.CheckCode(new() { Trial = Ticket.Trial }) is [var refusal, ..])
+            {
+                throw new TrainingConfigException($"{refusal}");
+            }
+
+            var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
             CheckMemory(config, workers: 1);
             Replica = CreateReplica(config, _images.Open(config, cancel), cancel);
         }

@@ -67,11 +67,6 @@ internal sealed class PythonTrial(
 
     protected override PythonReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel)
     {
-        if (Options.FindCodeRefusal(Ticket.Trial.Step) is { } refusal)
-        {
-            throw new TrainingConfigException($"trial.step: {refusal}");
-        }
-
         // The child of Preload has hung.
         if (_hang is { } hang)
         {

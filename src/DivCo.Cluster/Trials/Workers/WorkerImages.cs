@@ -80,7 +80,7 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
                 ticket.Trial,
                 () => _data.Open(config, Split.Test),
                 options.FeatureNets,
-                options.NetworkFile
+                options.LocateUpload
             );
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)

@@ -37,13 +37,10 @@ internal static class ImageFolder
 
     /// <summary>Returns the shape of a condition, [classes] or [C, H, W], without reading the images.</summary>
     /// <inheritdoc cref="Find"/>
-    public static (long[] Shape, bool HasAttributes) DescribeCondition(DatasetRequest request)
+    public static long[] GetConditionShape(DatasetRequest request)
     {
         var labels = request.Kind == DatasetKind.ImagePairs ? null : Find(request).Description;
-        return (
-            labels is null ? request.ImageSize.Shape(request.InputChannels) : [labels.ElementNames.Count],
-            labels?.Attributes is not null
-        );
+        return labels is null ? request.ImageSize.Shape(request.InputChannels) : [labels.ElementNames.Count];
     }
 
     private static string RootOf(DatasetRequest request)

@@ -1,5 +1,3 @@
-using static TorchSharp.torch;
-
 namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>A frozen network that turns images into feature vectors, so that images and their distributions can be compared.</summary>
@@ -11,16 +9,10 @@ internal interface IFeatureNet : IDisposable
     /// <summary>Number of features, F.</summary>
     int Length { get; }
 
-    /// <summary>Computes the features of images.</summary>
+    /// <summary>Computes the features of images. Any thread may call this. The same images in one call always give the same bits.</summary>
     /// <param name="images">[images, C, H, W] in [-1, 1].</param>
-    /// <returns>[images, F], float32.</returns>
-    Tensor Features(Tensor images);
-}
-
-/// <summary>A network that also describes where things are in an image.</summary>
-internal interface ILayoutNet : IFeatureNet
-{
-    /// <summary>Returns the features, [images, F], and values that keep their positions, [images, L]. Needs a dispose scope.</summary>
-    /// <param name="images">[images, C, H, W] in [-1, 1].</param>
-    (Tensor Features, Tensor Layout) Describe(Tensor images);
+    /// <returns>[images, F].</returns>
+    /// <exception cref="EvaluationException">The user's network has failed.</exception>
+    /// <exception cref="PythonSteps.StepException">The network's child has ended, or its device has failed.</exception>
+    float[] ComputeFeatures(float[] images);
 }

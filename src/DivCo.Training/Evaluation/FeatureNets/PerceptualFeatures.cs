@@ -6,9 +6,9 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>
 /// The normalised maps of three stages of <see cref="ResNet18"/>. Their squared distance is like LPIPS (Zhang et al., CVPR 2018), without its
-/// learned weights.
+/// learned weights. After a change, change _child/features.py too.
 /// </summary>
-internal sealed class PerceptualFeatures(ImageSize size, ComputeDevice device) : IFeatureNet
+internal sealed class PerceptualFeatures(ImageSize size, ComputeDevice device) : ITensorNet
 {
     private readonly ResNet18 _net = new(ResNet18.Widths.Count, device);
 

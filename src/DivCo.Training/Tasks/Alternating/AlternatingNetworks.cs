@@ -1,19 +1,16 @@
 using DivCo.Training.Config;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks.Alternating;
 
-/// <summary>A network that generates images from latents and conditions: the task's own, or one exported from PyTorch.</summary>
+/// <summary>A network that generates images from latents and conditions.</summary>
 internal interface IGenerator
 {
     TensorLayout Parameters { get; }
 
     /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
     TensorLayout Statistics { get; }
-
-    IReadOnlyList<RandomLayer> RandomLayers => [];
 
     /// <inheritdoc cref="GanTask.InputSides"/>
     (int Least, int Multiple)? InputSides => null;
@@ -29,15 +26,13 @@ internal interface IGenerator
     );
 }
 
-/// <summary>A discriminator that gets each image with its condition: the task's own, or one exported from PyTorch.</summary>
+/// <summary>A discriminator that gets each image with its condition.</summary>
 internal interface IDiscriminator
 {
     TensorLayout Parameters { get; }
 
     /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
     TensorLayout Statistics { get; }
-
-    IReadOnlyList<RandomLayer> RandomLayers => [];
 
     /// <summary>Shape of <see cref="DiscriminatorOutput.Trunk"/> for one image, [C, H, W].</summary>
     long[] TrunkShape { get; }
@@ -54,15 +49,15 @@ internal interface IDiscriminator
 }
 
 /// <summary>A discriminator's output for a batch of images.</summary>
-/// <param name="Trunk">The last feature maps before the logits, [rows, C, H, W], for all images. Null if the discriminator returns none.</param>
+/// <param name="Trunk">The last feature maps before the logits, [rows, C, H, W], for all images.</param>
 /// <param name="ForRows">
 /// Judges selected images. Its argument gets a tensor with one row for each image of the batch, and returns the rows of the selected ones.
 /// </param>
-internal sealed record DiscriminatorOutput(Tensor? Trunk, Func<Func<Tensor, Tensor>, Judgement> ForRows);
+internal sealed record DiscriminatorOutput(Tensor Trunk, Func<Func<Tensor, Tensor>, Judgement> ForRows);
 
 /// <summary>A discriminator's outputs for selected images.</summary>
 /// <param name="Logits">[rows], or one map for each image.</param>
-internal sealed record Judgement(Tensor Logits, Tensor? Trunk);
+internal sealed record Judgement(Tensor Logits, Tensor Trunk);
 
 /// <summary>The networks of an <see cref="AlternatingTask"/> and their tensors.</summary>
 internal sealed class AlternatingNetworks
@@ -70,39 +65,21 @@ internal sealed class AlternatingNetworks
     public AlternatingNetworks(GanTask task)
     {
         var model = task.Config.Model;
-        var condition = task.Dataset.ConditionShape;
-        var device = task.Device;
-        Generator = model.Generator is { } generator
-            ? new ExportedGenerator(generator, model, condition, device)
-            : CreateGenerator(model, (int)condition[0]);
-        Discriminator = model.Discriminator is { } discriminator
-            ? new ExportedDiscriminator(discriminator, task.Config, condition, device).RequireFeatures(
-                task.Terms.NeedsTrunk(model)
-            )
-            : CreateDiscriminator(model, (int)condition[0]);
-        (Generator as ExportedGenerator)?.Network.CheckLabels("trial.model.generator", task.HasAttributes);
-        (Discriminator as ExportedDiscriminator)?.Network.CheckLabels("trial.model.discriminator", task.HasAttributes);
-
-        Encoder =
-            task.Terms.Contrast is not null && model.Encoder is { } encoder
-                ? new ExportedEncoder(encoder, model, device)
-                : null;
-        Heads = new FeatureHeads(model, Discriminator.TrunkShape, task.Config.EncoderHead, Encoder?.FeatureShape);
+        var classes = (int)task.Dataset.ConditionShape[0];
+        Generator = CreateGenerator(model, classes);
+        Discriminator = CreateDiscriminator(model, classes);
+        Heads = new FeatureHeads(model, Discriminator.TrunkShape, task.Config.EncoderHead);
         GeneratorParameters = task.Allocate(Generator.Parameters);
         GeneratorStatistics = task.AllocateIfAny(Generator.Statistics);
         DiscriminatorParameters = task.Allocate(Discriminator.Parameters);
         DiscriminatorStatistics = task.AllocateIfAny(Discriminator.Statistics);
         FrozenHead = task.AllocateIfAny(Heads.Frozen);
         LatentHead = task.AllocateIfAny(task.Terms.EstimatesLatents ? Heads.LatentHeadParameters : null);
-        EncoderState = (task.AllocateIfAny(Encoder?.Network.Parameters), task.AllocateIfAny(Encoder?.Network.Buffers));
     }
 
     public IGenerator Generator { get; }
 
     public IDiscriminator Discriminator { get; }
-
-    /// <summary>The network whose features the contrastive term compares. Null if the term compares features of the discriminator.</summary>
-    public ExportedEncoder? Encoder { get; }
 
     public FeatureHeads Heads { get; }
 
@@ -114,22 +91,19 @@ internal sealed class AlternatingNetworks
 
     public FlatTensors? DiscriminatorStatistics { get; }
 
-    /// <summary>Parameters and buffers of <see cref="Encoder"/>. They are never trained.</summary>
-    public (FlatTensors? Parameters, FlatTensors? Buffers) EncoderState { get; }
-
     /// <summary>Weights of the random projection of the compared features. They are never trained. Null if features aren't projected.</summary>
     public FlatTensors? FrozenHead { get; }
 
     /// <summary>Weights of the layer that estimates latents from the discriminator's last feature maps. Null if no loss term needs it.</summary>
     public FlatTensors? LatentHead { get; }
 
-    /// <summary>Creates the built-in generator. Networks for pairs ignore the number of classes.</summary>
+    /// <summary>Creates the generator. Networks for pairs ignore the number of classes.</summary>
     public static IGenerator CreateGenerator(ModelConfig model, int classes) =>
         model.Architecture == NetworkArchitecture.ModulatedUNet
             ? new ModulatedUNet(model)
             : new DcganGenerator(model, classes);
 
-    /// <summary>Creates the built-in discriminator. Networks for pairs ignore the number of classes.</summary>
+    /// <summary>Creates the discriminator. Networks for pairs ignore the number of classes.</summary>
     public static IDiscriminator CreateDiscriminator(ModelConfig model, int classes) =>
         model.Architecture == NetworkArchitecture.ModulatedUNet
             ? new TargetDiscriminator(model)

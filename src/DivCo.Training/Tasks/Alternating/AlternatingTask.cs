@@ -8,7 +8,7 @@ namespace DivCo.Training.Tasks.Alternating;
 
 /// <summary>
 /// Updates one discriminator and one generator in turns. With classes and DCGAN, this is the first task of the DivCo paper (Liu et al., CVPR 2021).
-/// With image pairs, the training is that of pix2pix (Isola et al., CVPR 2017). The networks are built in, or exported from PyTorch.
+/// With image pairs, the training is that of pix2pix (Isola et al., CVPR 2017).
 /// </summary>
 internal sealed class AlternatingTask : GanTask
 {
@@ -58,7 +58,7 @@ internal sealed class AlternatingTask : GanTask
     ) =>
         _networks.Generator.Forward(
             Find(state, _networks.Generator.Parameters)!.Constants,
-            new CallBuffers(Find(state, _networks.Generator.Statistics), Result: null, Latents: latents),
+            new CallBuffers(Find(state, _networks.Generator.Statistics), Result: null),
             Device.Upload(latents),
             LatentRows.Repeat(input, latents.shape[0] / input.shape[0])
         );

@@ -11,19 +11,14 @@ namespace DivCo.Training.Tasks.Alternating;
 /// and the estimate are each computed by one convolution over the whole trunk.
 /// </summary>
 /// <param name="trunk">Shape of one image's trunk, [C, H, W].</param>
-/// <param name="encoded">
-/// Shape of one image's features, [C, H, W], if a separate encoder computes them for the contrastive term. Null if the term compares trunks.
-/// </param>
-internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead head, long[]? encoded = null)
+internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead head)
 {
     private const string Projection = "discriminator.encoder_head";
     private const string LatentHead = "discriminator.latent_head";
 
     /// <summary>Layout of the projection's weights. They are drawn once and never trained, so weight decay doesn't change them either.</summary>
     public TensorLayout Frozen { get; } =
-        new(
-            head == EncoderHead.None ? [] : Convolution.Parameters(Projection, [model.FeatureDim, .. encoded ?? trunk])
-        );
+        new(head == EncoderHead.None ? [] : Convolution.Parameters(Projection, [model.FeatureDim, .. trunk]));
 
     /// <summary>
     /// Layout of the weights that estimate latents. They are trained with the generator. The weights of the trunk get no gradient from the estimate.
@@ -34,11 +29,7 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
     /// <summary>F: number of features of an image.</summary>
     public int FeatureLength =>
         checked(
-            (int)(
-                Frozen.Tensors.Count == 0
-                    ? (encoded ?? trunk).Aggregate(1L, (product, size) => product * size)
-                    : model.FeatureDim
-            )
+            (int)(Frozen.Tensors.Count == 0 ? trunk.Aggregate(1L, (product, size) => product * size) : model.FeatureDim)
         );
 
     /// <summary>Returns the features that the contrastive term compares.</summary>

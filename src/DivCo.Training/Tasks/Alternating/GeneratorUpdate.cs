@@ -33,10 +33,10 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var output = networks.Encoder is null || tensors.Rows.HoldsQueries ? Discriminate(tensors) : null;
+        var output = Discriminate(tensors);
         return new ShardOutput(
-            tensors.Rows.HoldsQueries ? Statistics(tensors, output!) : null,
-            tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(Compared(tensors, output))) : null,
+            tensors.Rows.HoldsQueries ? Statistics(tensors, output) : null,
+            tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(output.Trunk)) : null,
             [.. new[] { tensors.GeneratorStatistics }.OfType<FlatTensors>()]
         );
     }
@@ -56,7 +56,7 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         var augmentation = tensors.DrawAugmentation(real: false);
         return networks.Discriminator.Forward(
             networks.DiscriminatorParameters.Constants,
-            tensors.NewCall(StreamPurpose.JudgementDropout),
+            tensors.NewCall(),
             augmentation.Apply(tensors.Images, tensors.Rows),
             tensors.Rows.Expand(augmentation.ApplyToConditions(tensors.Conditions))
         );
@@ -75,7 +75,7 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
             new ShardSamples(
                 codes,
                 code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
-                () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk!), codes)
+                () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk), codes)
             )
         );
         Tensor?[] parts =
@@ -86,10 +86,6 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         ];
         return parts.OfType<Tensor>().ToArray() is [var only] ? only : cat([.. parts.OfType<Tensor>()]);
     }
-
-    /// <summary>Returns the features that the contrastive term compares, [rows, C, H, W].</summary>
-    private Tensor Compared(ShardTensors tensors, DiscriminatorOutput? output) =>
-        networks.Encoder?.Features(networks.EncoderState, tensors.Images) ?? output!.Trunk!;
 
     private Tensor Features(Tensor trunk) =>
         Normalize(networks.Heads.Features(networks.FrozenHead?.Constants ?? new Dictionary<string, Tensor>(), trunk));

@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using DivCo.Training.Tasks.Exported;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -69,17 +68,9 @@ internal sealed class ShardTensors : IDisposable
     /// <inheritdoc cref="GanTask.DrawAugmentation" path="/summary"/>
     public ShardAugmentation DrawAugmentation(bool real) => _task.DrawAugmentation(_shard, real, _batch);
 
-    /// <summary>Creates the statistics buffers and dropout masks for a call of the discriminator.</summary>
-    /// <param name="purpose">Distinguishes the call from the shard's other calls.</param>
-    public CallBuffers NewCall(StreamPurpose purpose) =>
-        new(
-            _networks.DiscriminatorStatistics,
-            NewBatchStatistics(_networks.Discriminator.Statistics),
-            DrawMasks(purpose, _networks.Discriminator.RandomLayers)
-        );
-
-    private Tensor[]? DrawMasks(StreamPurpose call, IReadOnlyList<RandomLayer> layers) =>
-        _task.DrawMasks((call, _shard, _batch), layers, call, _shard, step => _task.Time(step, _batch));
+    /// <summary>Creates the statistics buffers for a call of the discriminator.</summary>
+    public CallBuffers NewCall() =>
+        new(_networks.DiscriminatorStatistics, NewBatchStatistics(_networks.Discriminator.Statistics));
 
     /// <summary>
     /// Creates the buffer for a network call's batch statistics. The buffer is disposed with this object. Null if the network has no such statistics.
@@ -110,11 +101,7 @@ internal sealed class ShardTensors : IDisposable
         _images = generator
             .Forward(
                 _networks.GeneratorParameters.Leaves,
-                new CallBuffers(
-                    _networks.GeneratorStatistics,
-                    _generatorStatistics,
-                    DrawMasks(StreamPurpose.GeneratorDropout, generator.RandomLayers)
-                ),
+                new CallBuffers(_networks.GeneratorStatistics, _generatorStatistics),
                 Latents,
                 Rows.Expand(Conditions)
             )

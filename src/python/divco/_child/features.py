@@ -1,6 +1,6 @@
-"""The networks of the default metric, for a step's images.
+"""The built-in networks of the metrics, for a step's images.
 
-They compute what PhotoFeatures.cs and FixedFilters.cs compute for built-in trials, and those files explain them.
+They compute the same as PhotoFeatures.cs, PerceptualFeatures.cs and FixedFilters.cs, which explain them.
 After a change, change the C# too and raise the metrics' version. ChildFeaturesTests compares the two.
 """
 
@@ -18,29 +18,36 @@ _THUMBNAIL_SIDE = 16
 
 
 class PhotoFeatures:
-    """The responses of ResNet18's second stage, for grey or colour images. `weights` is the file resnet18.weights."""
+    """The responses of ResNet18 from its second stage on, for grey or colour images.
+
+    `weights` is the file resnet18.weights.
+    """
 
     _MOST_PIXELS = 64 * 64
 
-    def __init__(self, weights: pathlib.Path, device: str = "cpu"):
-        self._network = ResNet18(stages=2, path=weights).to(device, torch.float32, memory_format=torch.channels_last)
+    def __init__(self, weights: pathlib.Path, device: str = "cpu", stages: int = 2):
+        self._network = ResNet18(stages, weights).to(device, torch.float32, memory_format=torch.channels_last)
 
     def describe(self, images: Tensor) -> tuple[Tensor, Tensor]:
         """Returns the features and the layout of images [N, 1 or 3, H, W] in [-1, 1]."""
+        maps = self._network(self._shrink(images))
+        parts = [stage.mean((2, 3)) for stage in maps[1:]]
+        if images.shape[2] * images.shape[3] > self._MOST_PIXELS:
+            patches = [patch for strip in _cut(images, dimension=2) for patch in _cut(strip, dimension=3)]
+            responses = self._network(torch.cat(patches))[1].mean((2, 3))
+            parts.append(responses.unflatten(0, (len(patches), -1)).mean(0))
+        return torch.cat(parts, 1), _normalise(maps[1])
+
+    def compute_perceptual(self, images: Tensor) -> Tensor:
+        """Returns vectors whose squared distance is the perceptual distance of their images."""
+        return torch.cat([_normalise(stage) for stage in self._network(self._shrink(images))], 1)
+
+    def _shrink(self, images: Tensor) -> Tensor:
         height, width = images.shape[2:]
         if height * width <= self._MOST_PIXELS:
-            maps = self._respond(images)
-            return maps.mean((2, 3)), _normalise(maps)
-
+            return images
         scale = math.sqrt(self._MOST_PIXELS / (height * width))
-        size = [max(1, round(side * scale)) for side in (height, width)]
-        maps = self._respond(F.adaptive_avg_pool2d(images, size))
-        patches = [patch for strip in _cut(images, dimension=2) for patch in _cut(strip, dimension=3)]
-        details = self._respond(torch.cat(patches)).mean((2, 3)).unflatten(0, (len(patches), -1)).mean(0)
-        return torch.cat([maps.mean((2, 3)), details], 1), _normalise(maps)
-
-    def _respond(self, images: Tensor) -> Tensor:
-        return self._network(images)[1]
+        return F.adaptive_avg_pool2d(images, [max(1, round(side * scale)) for side in (height, width)])
 
 
 class FixedFilters:
@@ -51,7 +58,8 @@ class FixedFilters:
     _TEXTURE_WEIGHT = 8
     _SATURATION_WEIGHT = 2
 
-    def __init__(self, channels: int, device: str = "cpu"):
+    def __init__(self, channels: int, device: str = "cpu", regions: int = 1):
+        self._regions = regions
         inputs = (channels, *self._WIDTHS)
         drawn = [_draw_filters(layer, inputs[layer], width) for layer, width in enumerate(self._WIDTHS)]
         self._filters = [filters.to(device) for filters in drawn]
@@ -72,7 +80,8 @@ class FixedFilters:
         for scaled in scales:
             patches = [patch for strip in _spread(scaled, dimension=2) for patch in _spread(strip, dimension=3)]
             maps = self._respond(torch.cat(patches))
-            responses = torch.cat([layer.mean((2, 3)) for layer in maps], 1)
+            regions = self._regions if len(patches) == 1 else 1
+            responses = torch.cat([F.adaptive_avg_pool2d(layer, regions) for layer in maps], 1).flatten(1)
             texture = responses.unflatten(0, (len(patches), -1)).mean(0).sqrt()
             parts.append((texture, self._TEXTURE_WEIGHT / math.sqrt(len(scales))))
 

@@ -23,6 +23,7 @@ from .data import Request, Rows
 from .errors import StepError, format_traceback
 from .gpu import Device
 from .losses import Losses
+from .modules import Module
 from .optimizers import Optimizers
 from .sampling import Checkpoint, Session, copy_buffers
 from .seeds import Generators
@@ -102,6 +103,23 @@ class Worker:
         """Raises an error unless the GPU computes. The server sends no other message to such a child."""
         self.device = Device("cuda")
         self.device.start(is_exact=False)
+
+    def load_module(self, *file: int, name: str | None, is_code: bool, device: str) -> None:
+        """Makes this the child of a metric or of a network for features. It only gets the next four messages."""
+        self.device = Device(device)
+        self._module = Module(file[0] if file else None, name, is_code, self.device)
+
+    def open_features(self, **fields: Any) -> None:
+        self._module.open_features(**fields)
+
+    def compute_features(self, file: int, results: int, *, images: Json) -> Json:
+        return {"length": self._module.compute_features(file, results, images)}
+
+    def open_metric(self) -> None:
+        self._module.open_metric()
+
+    def measure_rows(self, file: int, *, entries: list[Json]) -> list[float]:
+        return self._module.measure_rows(file, entries)
 
     def write_row_weights(self, file: int) -> None:
         """Writes the weight of each row of the Dataset, as float64."""

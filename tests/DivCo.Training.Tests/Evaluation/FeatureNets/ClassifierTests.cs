@@ -1,7 +1,3 @@
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
-
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
 /// <summary>Tests the network from <c>python -m divco.features --classifier</c>.</summary>
@@ -21,18 +17,14 @@ public sealed class ClassifierTests
                 pathlib.Path("train", name).mkdir(parents=True)
                 for i in range(20):
                     PIL.Image.new("L", (40, 24), level + i).save(f"train/{name}/{i}.png")
-            divco.features.Classifier.__init__ = functools.partialmethod(divco.features.Classifier.__init__, steps=40)
+            divco.features.train_classifier = functools.partial(divco.features.train_classifier, steps=40)
             sys.argv[1:] = ["--classifier", "train"]
             divco.features.main()
             """
         );
-        using var net = new ExportedFeatures(folder.File("classifier.pt2"), 1, 16, ComputeDevice.Cpu);
-        using var scope = NewDisposeScope();
+        using var net = ModuleFiles.OpenNetwork(folder.File("classifier.safetensors"), 1, 16);
         float[] images = [.. ((float[])[-0.7f, -0.65f, 0.6f]).SelectMany(grey => Enumerable.Repeat(grey, 16 * 16))];
-        var rows = ComputeDevice
-            .Read<float>(net.Features(TensorMemory.Float32(images, 3, 1, 16, 16)))
-            .Chunk(128)
-            .ToList();
+        var rows = net.ComputeFeatures(images).Chunk(128).ToList();
         Assert.True(RandomRows.SquaredDistance(rows[0], rows[2]) > 10 * RandomRows.SquaredDistance(rows[0], rows[1]));
     }
 }

@@ -1,7 +1,4 @@
 using System.Text.Json;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
@@ -9,7 +6,7 @@ namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 [Trait("speed", "long")]
 public sealed class InceptionV3Tests
 {
-    private const int Side = 107; // the last blocks get 2 x 2 pixels, so that their kinds of pooling differ
+    private const int Side = 299;
 
     [Fact]
     public void Its_features_are_those_of_the_published_architecture()
@@ -20,9 +17,6 @@ public sealed class InceptionV3Tests
             folder,
             $"""
             import hashlib, json, pathlib, sys, torch, torchvision, divco.features, plain_features
-            assert divco.features.InceptionV3.SIZE == (299, 299)
-            divco.features.InceptionV3.SIZE = ({Side}, {Side})
-
             torch.manual_seed(1)
             weights = torchvision.models.inception_v3(num_classes=1008, init_weights=False).state_dict()
             for name, value in weights.items():
@@ -38,7 +32,7 @@ public sealed class InceptionV3Tests
                 divco.features.main()
             except SystemExit as refusal:
                 assert refusal.code == 2
-            assert not pathlib.Path("inception.pt2").exists(), "weights that only look like the published ones were accepted"
+            assert not pathlib.Path("inception.safetensors").exists(), "weights that only look like the published ones were accepted"
 
             divco.features.PUBLISHED["InceptionV3"] = (hashlib.sha256(pathlib.Path("weights.pth").read_bytes()).hexdigest(), "")
             divco.features.main()
@@ -48,10 +42,9 @@ public sealed class InceptionV3Tests
             pathlib.Path("features.json").write_text(json.dumps(plain_features.inception(weights, image)[0].tolist()))
             """
         );
-        using var net = new ExportedFeatures(folder.File("inception.pt2"), 3, Side, ComputeDevice.Cpu);
+        using var net = ModuleFiles.OpenNetwork(folder.File("inception.safetensors"), 3, Side);
         var image = JsonSerializer.Deserialize<float[]>(File.ReadAllText(folder.File("image.json")))!;
-        using var scope = NewDisposeScope();
-        var found = TensorMemory.Floats(net.Features(TensorMemory.Float32(image, 1, 3, Side, Side))).ToArray();
+        var found = net.ComputeFeatures(image);
 
         var expected = JsonSerializer.Deserialize<double[]>(File.ReadAllText(folder.File("features.json")))!;
         Assert.Equal(2048, expected.Length);

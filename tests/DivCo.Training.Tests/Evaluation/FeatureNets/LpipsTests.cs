@@ -1,7 +1,4 @@
 using System.Text.Json;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
@@ -38,24 +35,18 @@ public sealed class LpipsTests
             pathlib.Path("distance").write_text(str(plain_features.lpips(weights, images)))
             """
         );
-        using var net = new ExportedFeatures(folder.File("lpips.pt2"), 3, Side, ComputeDevice.Cpu);
+        using var net = ModuleFiles.OpenNetwork(folder.File("lpips.safetensors"), 3, Side);
         var images = JsonSerializer.Deserialize<float[][]>(File.ReadAllText(folder.File("images.json")))!;
-        using var scope = NewDisposeScope();
-        var found = RandomRows.SquaredDistance(
-            ComputeDevice.Read<float>(net.Features(TensorMemory.Float32(images[0], 1, 3, Side, Side))),
-            ComputeDevice.Read<float>(net.Features(TensorMemory.Float32(images[1], 1, 3, Side, Side)))
-        );
+        var found = RandomRows.SquaredDistance(net.ComputeFeatures(images[0]), net.ComputeFeatures(images[1]));
 
         var expected = double.Parse(File.ReadAllText(folder.File("distance")));
         Assert.True(expected > 0.01);
         Assert.Equal(expected, found, 1e-4 * expected);
 
         // The same file takes grey images of another size.
-        using var small = new ExportedFeatures(folder.File("lpips.pt2"), 1, 32, ComputeDevice.Cpu);
-        var grey = TensorMemory.Float32(images[0].AsSpan(0, 32 * 32), 1, 1, 32, 32);
-        Assert.Equal(
-            ComputeDevice.Read<float>(net.Features(grey.repeat(1, 3, 1, 1))),
-            ComputeDevice.Read<float>(small.Features(grey))
-        );
+        using var small = ModuleFiles.OpenNetwork(folder.File("lpips.safetensors"), 1, 32);
+        using var colour = ModuleFiles.OpenNetwork(folder.File("lpips.safetensors"), 3, 32);
+        var grey = images[0][..(32 * 32)];
+        Assert.Equal(colour.ComputeFeatures([.. grey, .. grey, .. grey]), small.ComputeFeatures(grey));
     }
 }

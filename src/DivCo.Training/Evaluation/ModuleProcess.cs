@@ -1,0 +1,95 @@
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.PythonSteps;
+using DivCo.Training.Rules;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Evaluation;
+
+/// <summary>
+/// A child Python with one metric, or one network for features: see <c>divco/_child/modules.py</c>. It starts at the first call, and again after a
+/// failure. One thread at a time may use it.
+/// </summary>
+/// <param name="subject">The start of error messages.</param>
+/// <param name="module">Null for a built-in network.</param>
+/// <param name="opening">The message that prepares the module after it's loaded.</param>
+/// <param name="openingFields">The arguments of that message.</param>
+internal sealed class ModuleProcess(
+    string subject,
+    ModuleFile? module,
+    StepHost host,
+    string opening,
+    object openingFields
+) : IDisposable
+{
+    private StepProcess? _child;
+
+    /// <summary>Sends a message, and waits for its result. Cancelling kills the child.</summary>
+    /// <exception cref="EvaluationException">The module can't be loaded, or has failed. A new child would do the same.</exception>
+    /// <exception cref="StepException">The child has ended, or its device has failed.</exception>
+    /// <exception cref="StoredFileException">The module's stored file is missing or damaged.</exception>
+    public T Call<T>(string kind, object fields, CancellationToken cancel, params ReadOnlySpan<SafeFileHandle> files)
+        where T : class
+    {
+        try
+        {
+            _child ??= Start(cancel);
+            using var onCancel = cancel.Register(_child.Kill);
+            return _child.Call<T>(kind, fields, files);
+        }
+        catch (StepException e)
+        {
+            Dispose();
+            cancel.ThrowIfCancellationRequested();
+            if (e.Fault == StepFault.Refused)
+            {
+                throw new EvaluationException($"{subject}: {e.Message}", e);
+            }
+
+            throw new StepException(e.Fault, $"{subject}: {e.Message}", e);
+        }
+    }
+
+    public void Dispose()
+    {
+        _child?.Dispose();
+        _child = null;
+    }
+
+    private StepProcess Start(CancellationToken cancel)
+    {
+        using var file = module?.Path is { } path ? Copy(path) : null;
+        var request = new
+        {
+            module?.Name,
+            IsCode = module?.Path is not null && !UploadFields.IsWeights(module.Path),
+            Device = host.Gpu is null ? "cpu" : "cuda",
+        };
+        var child = StepProcess.Start(host, cancel);
+        try
+        {
+            using var onCancel = cancel.Register(child.Kill);
+            child.Call("load_module", request, file is null ? [] : [file.Handle]);
+            child.Call(opening, openingFields);
+            return child;
+        }
+        catch
+        {
+            child.Dispose();
+            throw;
+        }
+    }
+
+    private SharedFile Copy(string path)
+    {
+        try
+        {
+            using var stored = StoredFile.OpenRead(path);
+            return SharedFile.CopyFrom(stored, stored.Length);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new EvaluationException($"{subject}: {e.Message}", e);
+        }
+    }
+}

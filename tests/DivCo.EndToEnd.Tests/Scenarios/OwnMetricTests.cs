@@ -1,0 +1,117 @@
+using System.Security.Cryptography;
+using DivCo.Protocol.V1;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Built-in tasks with metrics and networks for features that run in a child Python.</summary>
+[Trait("speed", "long")]
+public sealed class OwnMetricTests
+{
+    private const string Code = """
+        from torch import nn
+
+        class Error(nn.Module):
+            def forward(self, generated, real):
+                return (generated - real).abs().flatten(1).mean(1)
+
+        class Map(nn.Module):
+            def forward(self, generated):
+                return generated
+
+        class Thumbnail(nn.AdaptiveAvgPool2d):
+            def __init__(self):
+                super().__init__(4)
+        """;
+
+    private static CancellationToken Cancel => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task A_run_ranks_by_an_own_metric_and_evaluates_as_divco_evaluate_does()
+    {
+        await using var scenario = CreateScenario();
+        var spec = CreateSweep(
+            "metrics: {error: mine.py:Error}, evaluation: {samples: 200, features: mine.py:Thumbnail}",
+            "metric: {name: error, goal: maximize}, parameters: {seed: {values: [1, 2]}}, method: grid,"
+        );
+        var unfit = await scenario.Run("validate", scenario.Write("unfit.yaml", spec.Replace(":Error", ":Map")));
+        unfit.MustEndWith(2);
+        Assert.Mentions(unfit.Errors, "trial.metrics.error", "mine.py:Map", "one number");
+
+        var run = await scenario.Run("run", scenario.Write("sweep.yaml", spec), "--devices", "cpu:1", "-o", "json");
+        run.MustSucceed();
+        var status = run.Json.GetProperty("status");
+        var trials = status.GetProperty("trials").EnumerateArray().ToList();
+        var best = trials.MaxBy(trial => Read(trial, "error"));
+        Assert.NotEqual(Read(trials[0], "error"), Read(trials[1], "error"));
+        Assert.Equal(best.GetProperty("id").GetString(), status.GetProperty("best").GetString());
+
+        var checkpoint = best.GetProperty("checkpoint").GetProperty("path").GetString()!;
+        string[] options = ["--samples", "200", "--features", "mine.py:Thumbnail", "-o", "json"];
+        var evaluated = await scenario.Run(["evaluate", checkpoint, .. options]);
+        evaluated.MustSucceed();
+        var frechet = evaluated.Json.GetProperty("figures").GetProperty("frechet_distance").GetDouble();
+        Assert.Equal(Read(best, "frechet_distance"), frechet);
+
+        static double Read(System.Text.Json.JsonElement trial, string metric) =>
+            trial.GetProperty("checkpoint").GetProperty("metrics").GetProperty(metric).GetDouble();
+    }
+
+    [Fact]
+    public async Task Only_the_users_code_needs_the_permission_and_a_submission_repairs_damaged_weights()
+    {
+        await using var scenario = CreateScenario();
+        Python.Run(scenario.Folder, "from divco import features as f; f.save(f.Classifier(), 'net.safetensors')");
+        await scenario.Server("gateway", devices: 0);
+        var own = CreateSweep("metrics: {error: mine.py:Error}");
+        var refused = await scenario.Run("submit", scenario.Write("own.yaml", own));
+        refused.MustEndWith(2);
+        Assert.Mentions(refused.Errors, "trial.metrics.error", "mine.py:Error", "--allow-code");
+
+        var spec = CreateSweep(
+            "metrics: {psnr: divco.metrics:PSNR}, evaluation: {samples: 200, features: net.safetensors}"
+        );
+        var sweep = await scenario.Submit(spec, "--id", "named");
+        var weights = await File.ReadAllBytesAsync(Path.Combine(scenario.Folder, "net.safetensors"), Cancel);
+        var name = $"{Convert.ToHexStringLower(SHA256.HashData(weights))}.safetensors";
+        var stored = Path.Combine(scenario.Results, ".uploads", name);
+        await File.WriteAllBytesAsync(stored, [.. weights[..8192], .. new byte[4096], .. weights[12288..]], Cancel);
+
+        await scenario.Server("north");
+        var failed = Assert.Single((await sweep.WaitForEnd(State.Failed)).Status.Trials);
+        Assert.Mentions(failed.Reason, stored, "damaged", "submit", "divco resume");
+
+        await scenario.Submit(spec, "--id", "named");
+        await sweep.Resume();
+        var metrics = (await sweep.WaitForSuccess()).Status.Trials.Single().Checkpoint.Metrics;
+        Assert.InRange(metrics["psnr"], 1, 30);
+        Assert.True(metrics["frechet_distance"] > 0);
+    }
+
+    [Fact]
+    public async Task A_built_in_task_without_them_needs_no_Python()
+    {
+        await using var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = "/nowhere/python" } };
+        var file = scenario.Write("sweep.yaml", CreateSweep("evaluation: {samples: 200}"));
+        (await scenario.Run("run", file, "--devices", "cpu:1")).MustSucceed();
+
+        var refused = await scenario.Run("validate", file, "--set", "metrics.psnr=divco.metrics:PSNR");
+        refused.MustEndWith(2);
+        Assert.Mentions(refused.Errors, "trial.metrics.psnr", "/nowhere/python", "DIVCO_PYTHON");
+    }
+
+    private static Scenario CreateScenario()
+    {
+        Python.Require("torch");
+        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+        scenario.Write("mine.py", Code);
+        return scenario;
+    }
+
+    private static string CreateSweep(string trial, string sweep = "") =>
+        $$"""
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: judged}
+            spec: { {{sweep}} trial: {dataset: {name: modes}, model: {width: 4}, batch_size: 8, steps: 2, {{trial}} } }
+            """;
+}

@@ -1,0 +1,117 @@
+using DivCo.Training.Config;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.PythonSteps;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Tests.Evaluation.FeatureNets;
+
+/// <summary>Networks for features that run in a child.</summary>
+[Trait("speed", "long")]
+public sealed class FeatureNetTests : IDisposable
+{
+    private const string Networks = """
+        class Means(nn.Module):
+            def __init__(self):
+                super().__init__()
+                self.norm = nn.BatchNorm2d(2, eps=1e-12)
+
+            def forward(self, images):
+                if images.max() > 5:
+                    os._exit(3)
+                return self.norm(images).mean(3)
+
+        class Pair(nn.Module):
+            def forward(self, images):
+                return images, images
+
+        class Wide(nn.Module):
+            def forward(self, images):
+                return images.new_zeros(len(images), 4097)
+        """;
+
+    private readonly TemporaryFolder _folder = new();
+
+    public void Dispose() => _folder.Dispose();
+
+    [Theory]
+    [InlineData(false, 3, true)]
+    [InlineData(true, 1, true)]
+    [InlineData(false, 5, false)]
+    public void A_child_computes_the_built_in_features_within_rounding(bool isPerceptual, int channels, bool arePhotos)
+    {
+        Python.Require("torch");
+        var use = isPerceptual ? FeatureUse.Perceptual : FeatureUse.Distribution;
+        var form = new ImageForm(channels, new(70, 97), arePhotos);
+        float[] images = [.. Enumerable.Range(0, 2 * channels * form.Size.Pixels).Select(i => MathF.Sin(i * i / 9e4f))];
+        using var here = FeatureNet.Open(use, file: null, form, ComputeDevice.Cpu, ModuleFiles.Host);
+        using var child = FeatureNet.Open(use, file: null, form, device: null, ModuleFiles.Host);
+
+        var expected = here.ComputeFeatures(images);
+        var tolerance = 1e-3f * expected.Max(Math.Abs);
+        Assert.Equal((here.Name, here.Length), (child.Name, child.Length));
+        Assert.Equal(expected, child.ComputeFeatures(images), (one, other) => Math.Abs(one - other) <= tolerance);
+    }
+
+    [Fact]
+    public void An_own_network_runs_as_after_eval_survives_a_crash_and_must_return_one_short_vector()
+    {
+        var modules = ModuleFiles.Pack(_folder, Networks);
+        using var net = Open(modules["Means"]);
+        float[] image = [0, 1, 1, 1, -1, 0, -1, 1];
+        Assert.Equal([0.5f, 1, -0.5f, 0], net.ComputeFeatures(image));
+
+        var crash = Assert.Throws<StepException>(() => net.ComputeFeatures([9, .. image[1..]]));
+        Assert.Mentions(crash.Message, "mine.py:Means", "3");
+        Assert.Equal([0.5f, 1, -0.5f, 0], net.ComputeFeatures(image));
+
+        Assert.Mentions(Refuse(modules["Pair"]), "mine.py:Pair", "tuple", "[rows, ...]");
+        Assert.Mentions(Refuse(modules["Wide"]), "mine.py:Wide", "4097", "4096");
+    }
+
+    [Fact]
+    public void A_bundle_with_the_name_of_weights_is_never_run()
+    {
+        var bundle = ModuleFiles.Pack(_folder, Networks)["Means"];
+        File.Copy(bundle.Path!, _folder.File("fake.safetensors"));
+        Assert.Mentions(
+            Refuse(new("fake.safetensors", _folder.File("fake.safetensors"))),
+            "fake.safetensors",
+            "divco.features"
+        );
+    }
+
+    [Fact]
+    public void Weights_that_are_damaged_or_name_other_code_are_refused()
+    {
+        ModuleFiles.SaveClassifier(_folder);
+        Python.Run(
+            _folder,
+            """
+            import io, pathlib, torch
+            from divco import features
+            valid = pathlib.Path("classifier.safetensors").read_bytes()
+            torch.manual_seed(1)
+            expected = features.Classifier().state_dict()
+            torch.testing.assert_close(features.read(io.BytesIO(valid)).state_dict(), expected, rtol=0, atol=0)
+            for content in (
+                b"",
+                valid[:-1],
+                b"\xff" * 8 + valid[8:],
+                valid.replace(b"divco.features:Classifier", b"subprocess:Popen".ljust(25)),
+                valid.replace(b"[16, 3, 3, 3]", b"[99, 9, 9, 9]"),
+            ):
+                try:
+                    features.read(io.BytesIO(content))
+                except ValueError:
+                    continue
+                raise AssertionError(content[:99])
+            """
+        );
+    }
+
+    private static IFeatureNet Open(ModuleFile module) =>
+        FeatureNet.Open(FeatureUse.Distribution, module, new(2, 2, ArePhotos: false), device: null, ModuleFiles.Host);
+
+    private static string Refuse(ModuleFile module) => Assert.Throws<EvaluationException>(() => Open(module)).Message;
+}
