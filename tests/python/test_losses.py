@@ -308,6 +308,7 @@ class RecipeParts(Seeded):
     def test_mistakes_are_refused(self):
         self.assertRaisesRegex(ValueError, "l1", recipes.Pairs, None, None, losses={"l1": F.l1_loss})
         self.assertRaisesRegex(ValueError, "latent_dim", recipes.Pairs, None, None, contrastive=losses.Contrastive())
+        self.assertRaisesRegex(ValueError, "G, D.*generator", recipes.Pairs, None, None, calls={"generator": None})
         self.assertRaisesRegex(ValueError, "tau=0, negatives=0", losses.Contrastive, tau=0, negatives=0)
         images = torch.zeros(2, 1, 4, 4)
         two_scales = recipes.SuperResolution(nn.Identity(), lambda x: [x, F.avg_pool2d(x, 2)])

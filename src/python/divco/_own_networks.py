@@ -143,7 +143,7 @@ class RecipeBuilder:
             usual = 0.01 if task == PAIRS else 1.0
             weights["ms"] = usual if lambda_ms is None else lambda_ms
 
-        networks = [self._get_network(name, width) for name in _list_names(task, "G") + _list_names(task, "D")]
+        networks = [self._get_network(name, width) for name in _RECIPES[task].network_names]
         if task == CLASSES:
             recipe = recipes.Classes(*networks, self.sizes.classes, **options)
         elif task == PAIRS:
@@ -295,9 +295,7 @@ def _read_sizes(shapes: Json, settings: Settings) -> Sizes:
 
 
 def _list_names(task: str, network: str) -> list[str]:
-    if task != DOMAINS:
-        return [network]
-    return ["G.a_to_b", "G.b_to_a"] if network == "G" else ["D.a", "D.b"]
+    return [name for name in _RECIPES[task].network_names if name.startswith(network)]
 
 
 def _name_networks(role: str, given: Any, task: str) -> dict[str, nn.Module]:
@@ -395,7 +393,7 @@ def _check_use(
         unused["arguments.lambda_l1"] = "images of classes have no target"
     if sizes.task != DOMAINS:
         unused["arguments.pool_size"] = "only two domains have a pool of earlier images"
-    if len(builder.networks) == 2 * len(_list_names(sizes.task, "G")):
+    if len(builder.networks) == len(_RECIPES[sizes.task].network_names):
         unused["arguments.width"] = "all networks are your own"
     for path in sorted(unused.keys() & given):
         yield path.removeprefix("arguments."), f"would do nothing, because {unused[path]}"

@@ -282,7 +282,7 @@ class _WatchedBatch(Batch):
         self._used: set[str] = set()
         self.sized: set[str] = set()
 
-        # TorchScript uses a tensor without a call in Python.
+        # A scripted module uses a tensor without a call in Python.
         if not any(isinstance(layer, torch.jit.ScriptModule) for layer in step.module.modules()):
             for name, value in batch.items():
                 if type(value) is Tensor and name != "step":

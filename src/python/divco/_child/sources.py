@@ -69,7 +69,7 @@ def replace_texts(read: Callable[[str], bytes | None]) -> None:
 
 
 def remember_lines(file: str, text: str) -> None:
-    """Makes tracebacks, inspect and TorchScript use a text, whatever the file contains now."""
+    """Makes tracebacks, inspect and torch.jit use a text, whatever the file contains now."""
     linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # None: never compare with the disk
 
 

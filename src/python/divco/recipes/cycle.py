@@ -14,8 +14,6 @@ from divco.recipes.gan import Gan
 class Cycle(Gan):
     """A step for batches with unpaired images `a` and `b`. Each term is the sum over both directions.
 
-    Its networks are `G.a_to_b`, `G.b_to_a`, `D.a` and `D.b`.
-
     Args:
         a_to_b, b_to_a: The generators. They take images, and latents [rows, latent_dim] unless `latent_dim` is 0.
             The way back and the identity loss use latent 0.
@@ -28,6 +26,7 @@ class Cycle(Gan):
 
     weights = {"real": 0.5, "fake": 0.5, "cycle": 10}
     own_terms = ("cycle", "identity")
+    network_names = ("G.a_to_b", "G.b_to_a", "D.a", "D.b")
 
     def __init__(
         self,

@@ -30,6 +30,7 @@ class Gan(nn.Module):
 
     weights = {}
     own_terms = ()
+    network_names = ("G", "D")
 
     def __init__(
         self,
@@ -52,6 +53,8 @@ class Gan(nn.Module):
             raise ValueError("features and encoder are for the contrastive term; add contrastive=Contrastive()")
         if features is not None and encoder is not None:
             raise ValueError("features and encoder both say what the contrastive term compares; remove one of them")
+        if unknown := sorted((calls or {}).keys() - set(self.network_names)):
+            raise ValueError(f"calls: expected names among {', '.join(self.network_names)}; found {unknown[0]!r}")
         self.latent_dim = latent_dim
         self.adversarial = Adversarial(adversarial)
         self.losses = OwnLosses(losses, taken=["contra", "ms", "r1", *self.own_terms])
