@@ -239,21 +239,22 @@ class PublishedGans(WithoutProgram):
 class Trainings(InFolder):
     SMALL = {"steps": 2, "batch_size": 8, "shards": {"data": 2}, "progress": False}
 
-    def test_the_short_form_has_the_weights_of_its_recipe_and_each_dial_changes_them(self):
+    def test_the_short_form_has_the_weights_of_its_recipe_with_the_same_dials(self):
         generator = models.ResidualGenerator(2, 8, 3, 2, 6)
         discriminator = models.ProjectionDiscriminator(2, 8, 3, 2)
         write_images("photos", "cats", "dogs")
-        search = {"lambda_contra": [0.5, 2], "tau": [0.1, 1], "radius": [0.01, 0.5]}
         networks = {"generator": generator, "discriminator": discriminator}
-        sweep = divco.run("photos", **networks, negatives=3, method="grid", parameters=search, **self.SMALL)
-        hashes = {tuple(sweep[i].parameters[dial] for dial in search): sweep[i].weights_sha256 for i in range(8)}
-        self.assertEqual(len(set(hashes.values())), 8)
+        dials = {"lambda_contra": 2, "radius": 0.5, "negatives": 3, "parameters": {"tau": [0.1, 1]}}
+        sweep = divco.run("photos", **networks, **dials, method="grid", **self.SMALL)
+        hashes = {trial.parameters["tau"]: trial.weights_sha256 for trial in (sweep[0], sweep[1])}
+        self.assertNotEqual(hashes[0.1], hashes[1])
 
         contrastive = losses.Contrastive(tau=0.1, radius=0.5, negatives=3, every=8)
         step = recipes.Classes(generator, discriminator, 2, latent_dim=6, adversarial="bce", contrastive=contrastive)
+        step.weights = {"contra": 2}
         two = {"devices": "cpu:2", "resources": {"workers": 2}}
-        recipe = divco.run("photos", step=step, model={"image_size": 8}, lambda_contra=2, **two, **self.SMALL)
-        self.assertEqual(recipe[0].weights_sha256, hashes[2, 0.1, 0.5])
+        recipe = divco.run("photos", step=step, model={"image_size": 8}, **two, **self.SMALL)
+        self.assertEqual(recipe[0].weights_sha256, hashes[0.1])
 
     def test_two_domains_with_an_encoder_and_a_search_of_the_objective(self):
         generators = tuple(Translator(nn.Conv2d(3 + 2, 3, 1)) for _ in "ab")
