@@ -29,13 +29,9 @@ import numpy as np
 import PIL.Image
 import torch
 from divco import _program
-from divco.metrics import save_metric
-from divco.networks import save_network
 from torch import nn
 
 SIDE = 32
-IMAGES = torch.linspace(-1, 1, 4 * SIDE * SIDE).view(4, 1, SIDE, SIDE)
-LABELS = torch.eye(4)
 TRIAL = {"steps": 2, "batch_size": 4, "shards.data": 1, "model.channels": 1, "model.image_size": SIDE}
 CLASSES = TRIAL | {"model.width": 2, "model.latent_dim": 4, "model.feature_dim": 4, "negatives": 2, "contrast_every": 1}
 MODES = CLASSES | {"dataset.name": "modes"}
@@ -64,17 +60,6 @@ class Generator(nn.Module):
 
     def forward(self, z, y):
         return self.linear(torch.cat([z, y], 1)).view(-1, 1, SIDE, SIDE).tanh()
-
-
-class Discriminator(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.first = nn.Linear(SIDE * SIDE + 4, 4)
-        self.last = nn.Linear(4, 1)
-
-    def forward(self, x, y):
-        features = self.first(torch.cat([x.flatten(1), y], 1))
-        return self.last(features)[:, 0], features
 
 
 class Distance(nn.Module):
@@ -112,26 +97,23 @@ def write_step(path, variant):
     path.write_text(STEP_SOURCE.replace("VARIANT", "-1" if variant else "+1"))
 
 
-def create_features():
-    return nn.Sequential(nn.Conv2d(1, 1, 16, 16), nn.Flatten())
+MODULE_SOURCE = """
+from torch import nn
 
 
-@functools.cache
-def export(create, inputs, variant):
-    """Returns the file of a network or a metric. Its two variants differ in their weights."""
-    examples = {"latents": (LABELS - 0.5, LABELS), "labelled": (IMAGES, LABELS), "images": (IMAGES,)}
-    torch.manual_seed(variant)
-    with tempfile.TemporaryDirectory() as folder:
-        file = pathlib.Path(folder, "network.pt2")
-        if inputs == "generated":
-            save_metric(create(), file, generated=IMAGES)
-        else:
-            save_network(create(), examples[inputs], file)
-        return file.read_bytes()
+class Features(nn.Module):
+    def forward(self, images):
+        return nn.functional.avg_pool2d((images VARIANT 0.5).square(), 16).flatten(1)
 
 
-def network(create, inputs):
-    return lambda path, variant: path.write_bytes(export(create, inputs, variant))
+class Metric(nn.Module):
+    def forward(self, generated):
+        return (generated VARIANT 0.5).square().mean((1, 2, 3))
+"""
+
+
+def write_modules(path, variant):
+    path.write_text(MODULE_SOURCE.replace("VARIANT", "-" if variant else "+"))
 
 
 def draw(seed):
@@ -240,12 +222,9 @@ CASES = {
     "pack": Case("dataset.path", "photos.pack", write_pack, FOLDER),
     "label_in_a_pack": Case("dataset.path", "packs", write_labelled_packs, FOLDER),
     "damaged_pack": Case("dataset.path", "photos.pack", write_damaged_pack, FOLDER, is_damage=True),
-    "generator": Case("model.generator", "g.pt2", network(Generator, "latents"), MODES),
-    "discriminator": Case("model.discriminator", "d.pt2", network(Discriminator, "labelled"), MODES),
-    "encoder": Case("model.encoder", "e.pt2", network(create_features, "images"), MODES),
-    "features": Case("evaluation.features", "f.pt2", network(create_features, "images"), MODES | EVALUATED),
-    "perceptual": Case("evaluation.perceptual", "p.pt2", network(create_features, "images"), MODES | EVALUATED),
-    "metric": Case("metrics.mine.file", "metric.pt2", network(Distance, "generated"), MODES | EVALUATED),
+    "features": Case("evaluation.features", "own.py", write_modules, MODES | EVALUATED, suffix=":Features"),
+    "perceptual": Case("evaluation.perceptual", "own.py", write_modules, MODES | EVALUATED, suffix=":Features"),
+    "metric": Case("metrics.mine", "own.py", write_modules, MODES | EVALUATED, suffix=":Metric"),
     "step": STEP,
     "held_out_row": Case("dataset.path", "photos", SPLIT, TRIAL | {"dataset.name": "image-folder"}, (STEP,)),
 }
@@ -532,7 +511,7 @@ class Python(Inputs, unittest.TestCase):
 
     def test_modules(self):
         def train(**modules):
-            return self.call({"trial": nest(MODES)}, **modules)
+            return self.call({"trial": nest(TRIAL | {"dataset.name": "modes"})}, model={"width": 2}, **modules)
 
         torch.manual_seed(0)
         generator = Generator()
@@ -543,12 +522,9 @@ class Python(Inputs, unittest.TestCase):
         second = train(generator=generator, metrics={"mine": metric})
         self.assertNotEqual(self.read_results(second), self.read_results(first))
 
-        # Another network has taken the place of the generator's export.
-        [exported] = pathlib.Path("results").glob(".divco/python/*/generator.pt2")
-        exported.write_bytes(export(Generator, "latents", 1))
-        self.assertEqual(
-            self.read_results(train(generator=generator, metrics={"mine": metric})), self.read_results(second)
-        )
+        nn.init.zeros_(generator.linear.bias)
+        third = train(generator=generator, metrics={"mine": metric})
+        self.assertNotEqual(self.read_results(third)[0][0], self.read_results(second)[0][0])
 
 
 class PythonAndSend(Python):

@@ -180,14 +180,6 @@ class Errors(InFolder):
         with self.assertRaisesRegex(ValueError, r"trial\.negatives"):
             divco.run(write_images("photos", "cats", "dogs"), objective="none", negatives=4)
 
-    def test_a_metric_that_mixes_rows(self):
-        class Spread(nn.Module):
-            def forward(self, generated):
-                return (generated - generated.mean(0)).abs().mean((1, 2, 3))
-
-        with self.assertRaisesRegex(ValueError, "Spread mixes"):
-            divco.run({"trial": {"dataset": {"name": "modes"}}}, metrics={"spread": Spread()})
-
     def test_missing_things(self):
         self.assertRaises(FileNotFoundError, divco.run, "photos")
         self.assertRaises(FileNotFoundError, divco.Sweep, "results/absent")

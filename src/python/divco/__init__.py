@@ -19,7 +19,6 @@ from .data import Data
 
 __all__ = [
     "Data",
-    "ExportError",
     "InputError",
     "Message",
     "Picture",
@@ -38,7 +37,6 @@ __all__ = [
 ]
 
 _IMPORTED_LATER = {
-    "ExportError": ".networks",
     "after": ".steps",
     "number": ".steps",
     "update": ".steps",
@@ -47,7 +45,6 @@ _IMPORTED_LATER = {
 }
 
 if typing.TYPE_CHECKING:
-    from .networks import ExportError
     from .packs import write_pack, write_tensor_pack
     from .steps import after, number, update
 else:
