@@ -14,7 +14,7 @@ import textwrap
 import unittest
 
 import divco
-from divco._identity import Identity
+from divco._packing.identity import Identity
 
 PROJECT = {
     "train.py": """
@@ -190,7 +190,7 @@ class InProject(unittest.TestCase):
 
     def pack(self, **arguments):
         request = {"step": f"{self.project}/train.py:Step", "arguments": arguments, "loads_data": True}
-        return self.python("-m", "divco._packing", input=json.dumps(request))
+        return self.python("-c", "from divco import _packing; _packing.main()", input=json.dumps(request))
 
     def edit(self, name, old, new):
         file = self.project / name

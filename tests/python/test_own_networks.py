@@ -12,7 +12,8 @@ import divco
 import numpy as np
 import published
 import torch
-from divco import _calls, _own_networks, losses, models, recipes
+from divco import losses, models, recipes
+from divco._client import calls, own_networks
 from stand_in import Trial
 from test_run import Discriminator, Generator, InFolder, Network, translator, write_images
 from torch import nn
@@ -33,7 +34,7 @@ class WithoutProgram(unittest.TestCase):
     def prepare(self, task="class_conditional", data=None, inputs=None, features=None, parameters=None, **settings):
         """Returns the step and the changed sizes, by default for three classes of colour images of 32 x 32."""
         modules = {role: settings.pop(role) for role in ("generator", "discriminator", "encoder") if role in settings}
-        own = _own_networks.Settings.translate(settings, parameters or {})
+        own = own_networks.Settings.translate(settings, parameters or {})
         shapes = {
             "task": task,
             "image_size": [32, 32],
@@ -43,7 +44,7 @@ class WithoutProgram(unittest.TestCase):
             "given": [path for path in own.fixed if path.startswith("model.")],
             "step": {"arguments": {}},
         }
-        return _own_networks.prepare(modules, inputs or {}, features, shapes | (data or {}), own)
+        return own_networks.prepare(modules, inputs or {}, features, shapes | (data or {}), own)
 
 
 class Calls(WithoutProgram):
@@ -116,7 +117,7 @@ class Calls(WithoutProgram):
         }
         for names, expected in orders.items():
             module = type("Judge", (nn.Module,), {"forward": eval(f"lambda self, {names}: None")})()
-            self.assertIs(_calls.takes_condition_first(module), expected, names)
+            self.assertIs(calls.takes_condition_first(module), expected, names)
 
     def test_features_are_activations_and_not_labels(self):
         networks = {"generator": Generator(), "discriminator": Discriminator()}
@@ -157,7 +158,7 @@ class Settings(WithoutProgram):
 
     def test_fields_of_the_built_in_tasks_become_arguments(self):
         given = {"tau": 0.1, "negatives": 4, "model": {"latent_dim": 8, "image_size": 16}, "arguments": {"r1": 1}}
-        own = _own_networks.Settings.translate(given, {"objective": ["divco", "none"], "radius": [0.1]})
+        own = own_networks.Settings.translate(given, {"objective": ["divco", "none"], "radius": [0.1]})
         arguments = {"arguments.negatives": 4, "arguments.latent_dim": 8, "arguments.r1": 1}
         self.assertEqual(own.fixed, {"tau": 0.1, "model.image_size": 16, **arguments})
         self.assertEqual(list(own.searched), ["arguments.objective", "radius"])

@@ -17,7 +17,8 @@ import divco
 import numpy as np
 import PIL.Image
 import torch
-from divco import _program, _weights
+from divco import _program
+from divco._client.weights import _read_file
 from test_inputs import write_project
 from test_run import PNG, InFolder, write_images
 from torch import nn
@@ -303,7 +304,7 @@ class Commands(InFolder):
         self.assertLessEqual({"level", "image_distance", "diversity"}, metrics.keys())
 
         best.export("exported")
-        stored = _weights._read_file(pathlib.Path("exported/G.safetensors"))
+        stored = _read_file(pathlib.Path("exported/G.safetensors"))
         self.assertEqual(
             {name: one.dtype for name, one in stored.items()}, dict.fromkeys(("gain", "tied"), torch.bfloat16)
         )

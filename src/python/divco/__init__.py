@@ -1,8 +1,12 @@
-"""Trains and tunes conditional GANs. docs/python.md is the guide.
+"""Trains and tunes generative models, with the same weights for any number of workers and after any failure.
+
+There are two ways to train: DivCo's built-in GANs, or a step in PyTorch. docs/python.md is the guide.
 
     import divco
 
-    sweep = divco.run("photos", generator=G, discriminator=D, parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)
+    sweep = divco.run("photos", parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)  # a built-in GAN
+    sweep = divco.run("photos", step=MyStep)                                               # your step
+    sweep = divco.run("photos", generator=G, discriminator=D)           # your networks in a step of divco.recipes
     sweep.best.load_into(G)
 
 The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs
@@ -12,9 +16,9 @@ them.
 import importlib
 import typing
 
+from ._client.run import int_log_uniform, int_uniform, log_uniform, run, uniform
+from ._client.sweep import Picture, Sweep, Trial
 from ._program import InputError, Message
-from ._run import int_log_uniform, int_uniform, log_uniform, run, uniform
-from ._sweep import Picture, Sweep, Trial
 from .data import Data
 
 __all__ = [

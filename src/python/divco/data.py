@@ -4,6 +4,8 @@ import dataclasses
 from collections.abc import Callable, Sequence
 from typing import Any
 
+__all__ = ["Data"]
+
 
 @dataclasses.dataclass(frozen=True)
 class Data:

@@ -22,6 +22,8 @@ from torch.nn import functional
 
 from ._child import tensors
 
+__all__ = ["Classifier", "InceptionV3", "Lpips", "read_classes", "read_published", "save", "train_classifier"]
+
 _HEADER_LENGTH = struct.Struct("<Q")
 _LONGEST_HEADER = 1 << 20
 

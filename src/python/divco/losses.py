@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from ._resnet import ResNet18
+from ._child.resnet import ResNet18
 from .steps import number
 
 __all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "mode_seeking", "squared_gradient"]

@@ -4,6 +4,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+__all__ = ["PSNR", "SSIM"]
+
 
 class PSNR(nn.Module):
     """The peak signal-to-noise ratio in decibels, at most 100. Higher is better."""

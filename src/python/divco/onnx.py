@@ -22,7 +22,7 @@ import onnxruntime
 import torch
 from torch.utils._pytree import tree_leaves
 
-from ._borrowing import borrow
+from ._client.borrowing import borrow
 
 __all__ = ["export", "export_network"]
 

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 if TYPE_CHECKING:
     from torch import Tensor
 
+__all__ = ["after", "number", "update"]
+
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 trial_numbers: dict[str, float] = {}

@@ -50,6 +50,13 @@ public sealed class PythonPackageTests
     }
 
     [Fact]
+    public async Task The_public_names_of_the_package_are_those_of_a_list()
+    {
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_surface.py");
+    }
+
+    [Fact]
     public async Task A_first_call_trains_an_own_step()
     {
         await using var scenario = new Scenario();

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from .._resnet import ResNet18
+from .resnet import ResNet18
 
 _PATCH = 32
 _THUMBNAIL_SIDE = 16

@@ -134,7 +134,7 @@ public sealed class TensorPackTests : IDisposable
                 file.seek(9)
                 file.write(b"?")
             divco.write_tensor_pack("test.pack", [{"x": [1.0, 2.0, 3.0]}])
-            divco._tensor_packs.check_floats = lambda name, array: array
+            divco.packs._tensors.check_floats = lambda name, array: array
             divco.write_tensor_pack("nan.pack", [{"x": np.float16([np.nan, 0, 0])}], crop={"x": 1})
             """
         );

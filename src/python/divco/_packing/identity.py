@@ -24,8 +24,8 @@ from torch import Tensor, nn
 from torch.nn.utils import parametrize
 from torch.utils.hooks import RemovableHandle
 
-from ._child.sources import is_own
-from ._own_modules import DYNAMIC_IMPORTS
+from .._child.sources import is_own
+from .own_modules import DYNAMIC_IMPORTS
 
 _ATOMS = {type(None), bool, int, float, complex, str, bytes, range, slice, type(...), torch.dtype, torch.device}
 _MOST_HASHED_BYTES = 256 << 20

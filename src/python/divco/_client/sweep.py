@@ -9,8 +9,8 @@ import pathlib
 import tempfile
 from typing import TYPE_CHECKING, Any
 
-from ._program import AnyPath, Json, call, execute, to_changes, to_options
-from ._progress import Progress, read_index, read_parameters, read_state, render_table
+from .._program import AnyPath, Json, call, execute, to_changes, to_options
+from .progress import Progress, read_index, read_parameters, read_state, render_table
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -261,7 +261,7 @@ class Trial:
 
         Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
         """
-        from ._weights import load_export
+        from .weights import load_export
 
         if hasattr(step, "state_dict"):
             raise TypeError(

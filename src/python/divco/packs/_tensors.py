@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sized
 
 import numpy as np
 
-from ._pack_file import PackFile, check_floats, check_range
+from ._file import PackFile, check_floats, check_range
 
 _TYPES = ("uint8", "int8", "uint16", "int16", "int32", "int64", "float16", "float32")
 _STORED_AS = {"bool": "uint8", "uint32": "int64", "float64": "float32"}

@@ -14,7 +14,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from ._borrowing import borrow
+from .borrowing import borrow
 
 CLASSES = "class_conditional"
 PAIRS = "paired"

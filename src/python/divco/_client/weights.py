@@ -10,10 +10,10 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from ._child import tensors
-from ._child.errors import format_names
-from ._program import Json
-from .steps import Update
+from .._child import tensors
+from .._child.errors import format_names
+from .._program import Json
+from ..steps import Update
 
 _OWN_TENSORS = "step.own"
 _FROZEN = "frozen.json"

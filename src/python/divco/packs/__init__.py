@@ -16,8 +16,8 @@ import re
 
 import numpy as np
 
-from ._pack_file import PackFile, check_floats, check_range
-from ._tensor_packs import Rows, write_tensors
+from ._file import PackFile, check_floats, check_range
+from ._tensors import Rows, write_tensors
 
 __all__ = ["write_pack", "write_tensor_pack"]
 

@@ -11,16 +11,16 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
-from ._sweep import Sweep, follow
+from .._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
+from .sweep import Sweep, follow
 
 if TYPE_CHECKING:
     from torch.nn import Module
     from torch.utils.data import Dataset
 
-    from ._own_networks import Settings
-    from ._packing import Request
-    from .data import Data
+    from .._packing import Request
+    from ..data import Data
+    from .own_networks import Settings
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
 
@@ -140,7 +140,7 @@ def run(
     if not networks and (inputs or features):
         raise ValueError("inputs= and features= describe generator= and discriminator=; give these, or remove them")
     if networks:
-        from ._own_networks import Settings
+        from .own_networks import Settings
 
         own = Settings.translate(settings | _drop_none({"arguments": arguments}), parameters or {})
         settings = own.fixed
@@ -191,7 +191,7 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
 
     from torch.nn import Module
 
-    from ._packing import Request
+    from .._packing import Request
 
     if isinstance(step, str):
         file, _, attribute = step.rpartition(":")
@@ -212,9 +212,9 @@ def _pack_networks(
     networks: Json, inputs: Mapping[str, Any], features: str | None, settings: Settings, sweep: list[str]
 ) -> Json:
     """Returns the field `step` for the user's networks, and the sizes that their generator needs."""
-    from ._borrowing import borrow
-    from ._own_networks import prepare
-    from ._packing import Request
+    from .._packing import Request
+    from .borrowing import borrow
+    from .own_networks import prepare
 
     shapes = call("shapes", *sweep, *to_options(missing=["step"]))
     builder, sizes = prepare(networks, inputs, features, shapes, settings)
@@ -227,8 +227,8 @@ def _pack_metric(name: str, metric: Module | str) -> str:
     if isinstance(metric, str):
         return metric
 
-    from ._packing import Request
-    from .metrics import PSNR, SSIM
+    from .._packing import Request
+    from ..metrics import PSNR, SSIM
 
     if type(metric) in (PSNR, SSIM):
         return f"divco.metrics:{type(metric).__name__}"
@@ -236,8 +236,8 @@ def _pack_metric(name: str, metric: Module | str) -> str:
 
 
 def _pack(request: Request, field: str = "trial.step") -> str:
-    from ._child.errors import StepError
-    from ._packing import pack
+    from .._child.errors import StepError
+    from .._packing import pack
 
     try:
         packed = pack(request)

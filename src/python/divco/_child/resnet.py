@@ -7,7 +7,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from ._program import find_program
+from .._program import find_program
 
 _SHA256 = "90720d879a1bbe51b17869fd0c3f8a97eda70af9e908bcc6ba68af985dea802b"
 

@@ -12,12 +12,26 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from . import _calls, models, recipes
-from ._borrowing import borrow
-from ._calls import CLASSES, DOMAINS, PAIRS, Call, Sizes, Verdict
-from ._program import InputError, Json, Message, write_remark
-from .losses import Contrastive
-from .recipes.arguments import logits_of, watch_input
+from .. import models, recipes
+from .._program import InputError, Json, Message, write_remark
+from ..losses import Contrastive
+from ..recipes.arguments import logits_of, watch_input
+from .borrowing import borrow
+from .calls import (
+    CLASSES,
+    DOMAINS,
+    IMAGES,
+    LABELS,
+    PAIRS,
+    Call,
+    Sizes,
+    Verdict,
+    find_discriminator_call,
+    find_generator_call,
+    get_usual_latent_dim,
+    inspect_discriminator,
+    takes_condition_first,
+)
 
 _ARGUMENTS = (
     "objective",
@@ -216,19 +230,19 @@ def prepare(
     calls = {}
     for name, network in generators.items():
         is_size_given = "model.image_size" in shapes["given"] or bool(calls)
-        call, shape = _calls.find_generator_call("generator", network, sizes, inputs.get("generator"), is_size_given)
+        call, shape = find_generator_call("generator", network, sizes, inputs.get("generator"), is_size_given)
         sizes = _fit(call.sizes, shape, shapes["given"])
         calls[name] = call
         _report("generator", network, call)
     if sizes.latent_dim is None:
-        sizes = dataclasses.replace(sizes, latent_dim=_calls.get_usual_latent_dim(sizes.task))
+        sizes = dataclasses.replace(sizes, latent_dim=get_usual_latent_dim(sizes.task))
 
     verdicts = {}
     for name, network in discriminators.items():
-        call, outputs = _calls.find_discriminator_call("discriminator", network, sizes, inputs.get("discriminator"))
+        call, outputs = find_discriminator_call("discriminator", network, sizes, inputs.get("discriminator"))
         logits_of(outputs)
         calls[name] = call
-        verdicts[name] = _calls.inspect_discriminator(network, call)
+        verdicts[name] = inspect_discriminator(network, call)
         _report("discriminator", network, call)
     for role in sorted({"generator", "discriminator"} - modules.keys()):
         write_remark(f"{role}: you gave none, so it comes from divco.models; model={{'width': 32}} sets its size")
@@ -344,10 +358,10 @@ def _list_changed_sizes(before: Sizes, after: Sizes) -> Json:
 
 def _report(role: str, network: nn.Module, call: Call) -> None:
     write_remark(f"{role}: {call.describe(network)}")
-    if call.sizes.classes > 1 and not call.takes(_calls.LABELS):
+    if call.sizes.classes > 1 and not call.takes(LABELS):
         write_remark(f"warning: {role}: it takes no labels, so it ignores the {call.sizes.classes} classes")
     takes_pair = role == "discriminator" and call.sizes.task == PAIRS and len(call.arguments) == 2
-    if takes_pair and _calls.takes_condition_first(network) is None:
+    if takes_pair and takes_condition_first(network) is None:
         write_remark(f"{role}: that order is a guess; for the other one, name its arguments (condition, image)")
 
 
@@ -414,7 +428,7 @@ def _check_use(
 def _check_encoder(encoder: Any, sizes: Sizes) -> None:
     if not isinstance(encoder, nn.Module):
         raise TypeError(f"encoder: expected an instance of torch.nn.Module, found {encoder!r}")
-    images = sizes.create_example(_calls.IMAGES)
+    images = sizes.create_example(IMAGES)
     with borrow(encoder), torch.enable_grad():
         images = images.clone().requires_grad_()
         features = encoder.eval()(images.clone())

@@ -15,8 +15,8 @@ import sys
 import warnings
 from collections.abc import Iterable, Iterator
 
-from ._child.sources import is_own
-from ._program import Json
+from .._child.sources import is_own
+from .._program import Json
 
 DYNAMIC_IMPORTS = {"import_module", "__import__", "walk_packages", "iter_modules", "spec_from_file_location", "locate"}
 _DOTTED_NAME = re.compile(r"[A-Za-z_]\w*(\.\w+)*")
@@ -150,8 +150,9 @@ def read_version(library: str) -> str | None:
     if library in sys.stdlib_module_names:
         return None
     if library == "divco":
-        package = pathlib.Path(__file__).parent
+        package = pathlib.Path(__file__).parents[1]
         files = [package / "losses.py", package / "models.py", *sorted(package.glob("recipes/*.py"))]
+        files += [package / "_client/own_networks.py", package / "_client/calls.py"]
         return hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
     with contextlib.suppress(importlib.metadata.PackageNotFoundError):
         return importlib.metadata.version(library)

@@ -1,7 +1,7 @@
 """Packs a step into a bundle, which `divco._child.bundle` opens, and keeps it in the user's store.
 
 The store has one bundle for each identity. So the same step always has the same bytes, by which the program finds its
-sweep, although its pickle or its comments may differ. The program runs this module to pack a step such as
+sweep, although its pickle or its comments may differ. The program calls `main` to pack a step such as
 train.py:Step. It reads one request from its standard input, and writes the answer to its standard output.
 """
 
@@ -32,14 +32,14 @@ import torch
 from torch import nn
 from torch.nn.utils import parametrize
 
-from ._child import bundle, sources
-from ._child.errors import StepError, format_names
-from ._child.variables import describe_variables
-from ._identity import Identity, list_hooks, stamp_files
-from ._own_modules import OwnModules, read_version
-from ._program import Json
-from .data import Data
-from .steps import Update
+from .._child import bundle, sources
+from .._child.errors import StepError, format_names
+from .._child.variables import describe_variables
+from .._program import Json
+from ..data import Data
+from ..steps import Update
+from .identity import Identity, list_hooks, stamp_files
+from .own_modules import OwnModules, read_version
 
 _MAX_BYTES = 4 << 30  # UploadFields.MaxFileBytes
 _COMPARED_ROWS = 32
@@ -184,7 +184,7 @@ def _list_search_path() -> list[str]:
     """Returns the entries of sys.path that another process of this Python may lack."""
     folders = [os.path.abspath(entry) for entry in sys.path if isinstance(entry, str)]
     standard = (sys.prefix + "/lib", sys.base_prefix + "/lib")
-    package_root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+    package_root = str(pathlib.Path(os.path.abspath(__file__)).parents[2])
     return [
         folder
         for folder in dict.fromkeys(folders)
@@ -517,7 +517,3 @@ def main() -> None:
         json.dump(answer, answers)
     sys.stdout.flush()
     os._exit(0)  # the user's code may have started threads
-
-
-if __name__ == "__main__":
-    main()
