@@ -19,7 +19,7 @@ spec:
     shards: {data: 1}                 # batch norm sees the whole batch
     precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 15620}
-    evaluation: {every: 62480, samples: 10000, images_per_step: 500}
+    evaluation: {every: 62480, samples: 10000}
     adversarial: bce
     extra_code: true
     negatives: 10

@@ -20,7 +20,7 @@ spec:
     optimizer: {lr: 2e-4, weight_decay: 0, schedule: linear, decay_from: 40000}
     precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 4000}
-    evaluation: {every: 20000, samples: 1000, images_per_step: 100}
+    evaluation: {every: 20000, samples: 1000}
     adversarial: lsgan
     extra_code: false
     lambda_l1: 10

@@ -22,7 +22,7 @@ spec:
     optimizers: {D_content: {lr: 4e-5, clip: 5}}
     precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 8000}
-    evaluation: {every: 80000, samples: 1000, images_per_step: 100}
+    evaluation: {every: 80000, samples: 1000}
     adversarial: bce
     extra_code: false
     lambda_l1: 10

@@ -4,7 +4,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
-    public const int Version = 6;
+    public const int Version = 7;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>
     public const string LossPrefix = "loss_";
@@ -45,7 +45,7 @@ public static class MetricNames
     /// <summary>Frechet distance between the features of a few generated and real images, divided by the variance of the real ones.</summary>
     public const string RealismGap = "realism_gap";
 
-    /// <summary>Mismatch between images and their conditions: 0 at best, and about 1 if the generator ignores them.</summary>
+    /// <summary>Mismatch between images and their conditions: 0 at best, and about 1 if the generator ignores them. Left out if there are none.</summary>
     public const string FitGap = "fit_gap";
 
     /// <summary>Share of generated images that copy a training image. Only for small data sets.</summary>
@@ -59,7 +59,7 @@ public static class MetricNames
 
     /// <summary>
     /// Variance of each pixel over the generated images of one condition, averaged over the pixels. The metric is the value of the condition with the
-    /// lowest variance. Computed at checkpoints.
+    /// lowest variance. Computed at checkpoints, if samples are random.
     /// </summary>
     public const string SampleVariance = "sample_variance";
 
@@ -96,10 +96,10 @@ public static class MetricNames
     /// <summary>Share of generated images that belong to a mode. Only for synthetic data sets.</summary>
     public const string ModeHits = "mode_hits";
 
-    /// <summary>Mean L1 distance between a generated image and the target of its condition. Only for task paired.</summary>
+    /// <summary>Mean L1 distance between a generated image and the target of its condition. Only for pairs.</summary>
     public const string TargetError = "l1_error";
 
-    /// <summary>L1 distance between a target and the nearest of 20 images that are generated for its condition. Only for task paired.</summary>
+    /// <summary>L1 distance between a target and the nearest of 20 images that are generated for its condition. Only for pairs.</summary>
     public const string NearestError = "l1_best_of_20";
 
     /// <summary>Ending that turns the name of a metric into the name of its standard error.</summary>

@@ -2,6 +2,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Export;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 
@@ -11,7 +12,6 @@ namespace DivCo.Training;
 public sealed class BuiltInReplica : Replica
 {
     private readonly TrainingState _state;
-    private ReplicaEvaluation? _evaluation;
 
     /// <summary>False until the tensors were drawn, loaded or received. Until then, their values mean nothing.</summary>
     private bool _isFilled;
@@ -87,22 +87,38 @@ public sealed class BuiltInReplica : Replica
         return copy;
     }
 
-    internal override ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel) =>
-        new GanSamples(run, _state.Task, heldOut, cancel);
-
-    /// <exception cref="EvaluationException">A setting is out of range, or a file doesn't contain the expected weights.</exception>
-    internal override ShardedEvaluation? OpenEvaluation(TrainingRun run, CheckpointResults? results)
+    /// <remarks>The weights of a checkpoint take up the device's memory only during this call.</remarks>
+    internal override T UseSampler<T>(
+        WrittenCheckpoint? checkpoint,
+        DataRow example,
+        Func<Sampler, T> use,
+        CancellationToken abort
+    )
     {
-        if (run.Evaluation is not { } wanted)
+        var task = _state.Task;
+        if (checkpoint is null)
         {
-            return null;
+            return ComputeResult(() => use(new BuiltInSampler(task, State.Generating)));
         }
 
-        return Device.ComputeExactly(() =>
+        List<FlatTensors> weights = [];
+        try
         {
-            _evaluation ??= new ReplicaEvaluation(wanted, Config, Dataset, Device); // later runs reuse it
-            return new ShardedEvaluation(_evaluation, State, run.Communicator, results);
-        });
+            weights.AddRange(task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
+            var file = new CanonicalFile(weights);
+            CheckpointReader.ReadInto(
+                file,
+                checkpoint.Path,
+                CheckpointReader.WeightsFile,
+                checkpoint.Manifest,
+                averaged: true
+            );
+            return use(new BuiltInSampler(task, weights));
+        }
+        finally
+        {
+            weights.ForEach(tensors => tensors.Dispose());
+        }
     }
 
     internal override T ComputeResult<T>(Func<T> compute)
@@ -151,7 +167,6 @@ public sealed class BuiltInReplica : Replica
 
     private protected override void FreeDevice()
     {
-        _evaluation?.Dispose();
         _state.Dispose();
         Device.ReleaseMemory();
     }

@@ -1,7 +1,8 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Torch;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Export;
 using Figures = (
     System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
     System.Collections.Generic.IReadOnlyDictionary<string, string> LeftOut
@@ -20,10 +21,14 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 {
     private readonly JobThread _thread = new("checkpoint results");
     private readonly CancellationTokenSource _leaving = new();
-    private ICheckpointSamples? _samples;
+    private Judge? _judge;
+    private OwnMetrics? _ownMetrics;
 
     /// <summary>Total time that the training thread has spent in <see cref="Wait"/>.</summary>
     public TimeSpan Waited { get; private set; }
+
+    /// <inheritdoc cref="TrainingRun.NotEvaluated"/>
+    public string? NotEvaluated { get; set; } = run.NotEvaluated;
 
     /// <summary>Adds the picture and the sample metrics to a checkpoint if it lacks them, and reports the checkpoint.</summary>
     /// <param name="saved">Completes when the checkpoint is on disk.</param>
@@ -35,7 +40,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
                 checkpoint = WriteSamples(checkpoint);
             }
 
-            return run.NotEvaluated is { } reason && checkpoint.Evaluation is null
+            return NotEvaluated is { } reason && checkpoint.Evaluation is null
                 ? WriteEvaluation(
                     checkpoint,
                     (new Dictionary<string, double>(), new Dictionary<string, string> { ["evaluation"] = reason })
@@ -67,19 +72,9 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     {
         Cancel();
         _thread.Dispose();
-        _samples?.Dispose();
+        _ownMetrics?.Dispose();
         _leaving.Dispose();
     }
-
-    /// <summary>Copies the weights that generate a checkpoint's images from disk into <paramref name="tensors"/>.</summary>
-    public static void Load(WrittenCheckpoint checkpoint, IEnumerable<FlatTensors> tensors) =>
-        CheckpointReader.ReadInto(
-            new CanonicalFile(tensors),
-            checkpoint.Path,
-            CheckpointReader.WeightsFile,
-            checkpoint.Manifest,
-            averaged: true
-        );
 
     /// <summary>Queues a job that adds a result. It returns null if the checkpoint is gone or damaged.</summary>
     private Task<WrittenCheckpoint?> Enqueue(
@@ -114,7 +109,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
                 checkpoint,
                 figures.Metrics,
                 figures.LeftOut,
-                run.Evaluation?.Test.PixelsSha256,
+                run.Evaluation?.Test?.PixelsSha256,
                 run.Checkpoints.Claim
             )
         );
@@ -122,13 +117,39 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
     {
         var test = run.GetHeldOut(_leaving.Token);
-        _samples ??= run.Replica.OpenSamples(run, test, _leaving.Token);
-        var (png, metrics) = _samples.Compute(checkpoint);
+        if (_judge is null)
+        {
+            var (training, heldOut) = run.Replica.OpenRows(test);
+            _judge = new Judge(training, heldOut, _leaving.Token);
+        }
+
+        var finish = run.Replica.UseSampler(checkpoint, _judge.Example, MakeSamples, _leaving.Token);
+        var (png, metrics) = finish();
         return Write(() =>
         {
             WritePicture(PicturePath(checkpoint), png);
             return CheckpointFolder.AddSampleMetrics(checkpoint, metrics, test?.PixelsSha256, run.Checkpoints.Claim);
         });
+    }
+
+    /// <summary>Returns a function that finishes the picture and the metrics without the sampler, so that a Python step can train meanwhile.</summary>
+    private Func<(byte[] Png, Dictionary<string, double> Metrics)> MakeSamples(Sampler sampler)
+    {
+        var config = run.Replica.Config;
+        var draw = _judge!.PreparePicture(sampler, config);
+        var judge = _judge.PrepareMetrics(sampler, seed: 0);
+        Dictionary<string, double> own = [];
+        if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
+        {
+            _ownMetrics ??= new(config.Metrics, sampler.Host);
+            own = _judge.MeasureOwn(sampler, _ownMetrics);
+        }
+
+        return () =>
+        {
+            var (png, diversity) = draw();
+            return (png, own.Concat(MetricSet.Merge(judge())).Concat(diversity).ToDictionary());
+        };
     }
 
     /// <summary>Writes a result unless the run has ended or the GPU has run short of memory. If the disk is full, retries only the write.</summary>

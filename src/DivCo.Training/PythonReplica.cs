@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
@@ -67,7 +68,7 @@ public sealed class PythonReplica : Replica
     /// <returns>False if the state is lost, because the memory ran out while it changed.</returns>
     public bool TryPark()
     {
-        ReplaceResults(null);
+        EndResults();
         return _state.TryPark();
     }
 
@@ -87,13 +88,14 @@ public sealed class PythonReplica : Replica
 
     /// <summary>Calls the step's methods <c>sample</c> and <c>measure</c> once, with the current weights. The state stays the same.</summary>
     /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>
-    /// <returns>The findings, and a warning if <c>measure</c> gets training rows.</returns>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     /// <exception cref="DatasetException">The first row is damaged.</exception>
-    public (StepProbe Probe, string? Warning) CheckSamples(Dataset? heldOut, CancellationToken cancel)
+    public SampleCheck CheckSamples(Dataset? heldOut, CancellationToken cancel)
     {
-        using var samples = new StepSamples(this, heldOut, cancel);
-        return samples.Check();
+        var (training, test) = OpenRows(heldOut);
+        var example = (test ?? training).Get(0);
+        var probe = TrainedStep.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step => step.Probe);
+        return SampleCheck.Create(Config, probe, training, test);
     }
 
     internal override IStepRunner OpenSteps(TrainingRun run) => new PythonStepRunner(_state, run.Communicator);
@@ -106,14 +108,32 @@ public sealed class PythonReplica : Replica
         return new Content(Step, files, outline);
     }
 
-    internal override ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel) =>
-        new StepSamples(this, heldOut, cancel);
+    internal override (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut)
+    {
+        return Dataset is null ? (Find(areHeldOut: false)!, Find(areHeldOut: true)) : base.OpenRows(heldOut);
+
+        DataRows? Find(bool areHeldOut) => DataRows.Find(() => Python, areHeldOut, _host.Kill);
+    }
+
+    /// <remarks>The training waits for its child during this call.</remarks>
+    internal override T UseSampler<T>(
+        WrittenCheckpoint? checkpoint,
+        DataRow example,
+        Func<Sampler, T> use,
+        CancellationToken abort
+    )
+    {
+        using var files = checkpoint is null
+            ? StepCheckpoint.Share(_state)
+            : StepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
+        return TrainedStep.Use(Python, files, new(Config, _host, example, abort), use);
+    }
 
     private protected override void ResetTensors()
     {
         if (!_state.IsInitial)
         {
-            ReplaceResults(null);
+            EndResults();
             _state.Dispose();
             _state = new PythonState(Config, Dataset, _host, CancellationToken.None);
         }

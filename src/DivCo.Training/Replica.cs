@@ -1,6 +1,8 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Export;
 
 namespace DivCo.Training;
 
@@ -69,6 +71,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
     internal virtual int ResultsBacklog => 2;
+
+    /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
+    internal Evaluator? Evaluator { get; set; }
 
     private protected abstract int UpdatesPerStep { get; }
 
@@ -160,7 +165,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     public void Dispose()
     {
-        ReplaceResults(null);
+        EndResults();
         FreeDevice();
         GC.SuppressFinalize(this);
     }
@@ -186,18 +191,35 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
     internal abstract ICheckpointContent Copy();
 
-    /// <param name="heldOut">The test split. Null if there is none.</param>
-    internal abstract ICheckpointSamples OpenSamples(TrainingRun run, Dataset? heldOut, CancellationToken cancel);
+    /// <summary>Returns the training rows, and the held-out ones if there are any.</summary>
+    /// <param name="heldOut">The test split of a folder or a pack. Null if there is none, or if a Python step has its own Dataset.</param>
+    internal virtual (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut) =>
+        (new(Dataset!), heldOut is null ? null : new(heldOut));
 
-    /// <summary>Returns the evaluation of a run. Null if the trial isn't evaluated.</summary>
-    /// <param name="results">Null on all ranks but 0.</param>
-    internal virtual ShardedEvaluation? OpenEvaluation(TrainingRun run, CheckpointResults? results) => null;
+    /// <summary>Calls <paramref name="use"/> with a sampler. That leaves no trace in the training.</summary>
+    /// <param name="checkpoint">The weights to use, on any thread. Null for those of the current state, only on the device's own thread.</param>
+    /// <param name="example">The row with which to probe a Python step.</param>
+    /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
+    internal abstract T UseSampler<T>(
+        WrittenCheckpoint? checkpoint,
+        DataRow example,
+        Func<Sampler, T> use,
+        CancellationToken abort
+    );
 
     /// <summary>Computes a result of a checkpoint on a background thread.</summary>
     internal virtual T ComputeResult<T>(Func<T> compute) => compute();
 
     /// <summary>Throws if the device may have computed other bits than usual, so that nothing from it may be saved.</summary>
     internal virtual void ThrowIfUnreliable() { }
+
+    /// <summary>Waits until no run computes results of checkpoints, and frees the networks of the evaluation.</summary>
+    private protected void EndResults()
+    {
+        ReplaceResults(null);
+        Evaluator?.Dispose();
+        Evaluator = null;
+    }
 
     /// <summary>Returns true if this release and this device compute the bits that those of a checkpoint did.</summary>
     private protected bool ComputesAlike(CheckpointManifest manifest) =>

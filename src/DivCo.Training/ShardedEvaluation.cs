@@ -1,167 +1,212 @@
-using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Export;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
+using Figures = (
+    System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
+    System.Collections.Generic.IReadOnlyDictionary<string, string> LeftOut
+);
 
 namespace DivCo.Training;
 
 /// <summary>
 /// Evaluates a trial's checkpoints on the workers that train it. When the group of workers changes, a new object replaces this one. A checkpoint is
-/// saved before its evaluation, and every rank (worker) keeps a copy of the checkpoint's weights. After the checkpoint's step and after each
-/// following step, the ranks compute a part of the evaluation and exchange the results. When all parts are done, the metrics are added to the
-/// checkpoint.
+/// saved first. Then each rank (worker) generates and analyses its share of the images, and the ranks exchange the results. Rank 0 computes the
+/// metrics from them while the training continues.
 /// </summary>
 /// <remarks>
 /// Each batch of images gives the same bits on every rank, so the metrics are the same for any number of workers. If a worker is lost before the end,
 /// the next run evaluates the checkpoint. If a computation fails, the checkpoint gets no metrics, but the training continues.
-/// A GPU's lack of memory is the exception: it ends the run, and a new process evaluates the checkpoint.
+/// A GPU's lack of memory and a failure of a Python step are the exceptions: they end the run.
 /// </remarks>
-/// <param name="results">Adds the metrics to the checkpoints. Only rank 0 has one; null on other ranks.</param>
-internal sealed class ShardedEvaluation(
-    ReplicaEvaluation evaluation,
-    TrainingState state,
-    Communicator communicator,
-    CheckpointResults? results
-)
+internal sealed class ShardedEvaluation
 {
     /// <summary>The number of the first collective of an evaluation. Lower numbers belong to the step before it.</summary>
     public const int FirstBucket = 1 << 30;
 
-    private readonly Queue<IReadOnlyList<EvaluationCall>> _parts = [];
-    private readonly List<byte[]> _results = [];
-    private Task<WrittenCheckpoint?>? _checkpoint;
-    private string? _failure;
-    private bool _isAlone;
+    /// <summary>The most images whose results each rank sends in one message.</summary>
+    public const int ImagesPerMessage = 100;
+
+    private readonly TrainingRun _run;
+    private readonly Evaluator _evaluator;
+    private readonly DataRow _example;
+    private readonly CheckpointResults? _results;
     private int _collectives;
 
-    /// <summary>True while a checkpoint is being evaluated, so that <see cref="Advance"/> has work to do.</summary>
-    public bool IsRunning => _parts.Count > 0;
+    private ShardedEvaluation(TrainingRun run, Evaluator evaluator, DataRow example, CheckpointResults? results)
+    {
+        _run = run;
+        _evaluator = evaluator;
+        _example = example;
+        _results = results;
+    }
+
+    private GeneratedImages Images => _evaluator.Images;
+
+    /// <summary>Opens the networks of a run's evaluation. Returns null if the trial isn't evaluated.</summary>
+    /// <param name="results">Adds the metrics to the checkpoints, or the reason why they get none. Null on all ranks but 0.</param>
+    /// <exception cref="EvaluationException">A setting is out of range, or a network can't be used.</exception>
+    public static ShardedEvaluation? Open(TrainingRun run, CheckpointResults? results, CancellationToken abort)
+    {
+        if (run.Evaluation is not { } wanted)
+        {
+            return null;
+        }
+
+        var replica = run.Replica;
+        var (training, test) = replica.OpenRows(wanted.Test);
+        if (test is null)
+        {
+            results?.NotEvaluated = $"it {TrialEvaluation.NoHeldOutRows}";
+            return null;
+        }
+
+        // Later runs reuse the networks, and the statistics of the real images.
+        var example = test.Get(0);
+        replica.Evaluator ??= replica.UseSampler(checkpoint: null, example, OpenEvaluator, abort);
+        if (replica.Evaluator is null)
+        {
+            results?.NotEvaluated = $"it {Evaluator.NoImage}";
+            return null;
+        }
+
+        return new(run, replica.Evaluator, example, results);
+
+        Evaluator? OpenEvaluator(Sampler sampler) =>
+            sampler.Probe.HasImage ? new(wanted.Settings, sampler, training, test, wanted.CacheFolder) : null;
+    }
 
     /// <summary>Returns true if the checkpoint of this step must be evaluated.</summary>
-    public bool IsDue(int step, bool isLast) => isLast || step % evaluation.Evaluation.Every == 0;
+    public bool IsDue(int step, bool isLast) => isLast || step % _run.Evaluation!.Every == 0;
 
-    /// <summary>Starts to evaluate the current state. Call it between two steps, when no other evaluation is running.</summary>
+    /// <summary>Evaluates the current state. All ranks must call it between the same two steps.</summary>
     /// <param name="checkpoint">The checkpoint of this state. Null on all ranks but 0.</param>
-    public void Begin(Task<WrittenCheckpoint?>? checkpoint, CancellationToken abort)
-    {
-        _checkpoint = checkpoint;
-        if (_isAlone)
-        {
-            results!.Wait(unfinished: 0, abort); // until rank 0's own evaluations no longer use the copy of the weights
-            _isAlone = false;
-        }
-
-        foreach (var (from, to) in state.Generating.Zip(evaluation.Task.State))
-        {
-            to.CopyFrom(from);
-        }
-
-        _failure = null;
-        foreach (
-            var part in EvaluationCall.SplitIntoSteps(evaluation.Images.Calls, evaluation.Evaluation.ImagesPerStep)
-        )
-        {
-            _parts.Enqueue(part);
-        }
-    }
-
-    /// <summary>Computes the next part of the evaluation, if there is one. All ranks must call it at the same step.</summary>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public void Advance(CancellationToken abort)
+    public void Evaluate(Task<WrittenCheckpoint?>? checkpoint, CancellationToken abort)
     {
-        if (_parts.TryDequeue(out var part))
-        {
-            Compute(part, abort);
-        }
+        var outcome = _run.Replica.UseSampler(checkpoint: null, _example, sampler => Share(sampler, abort), abort);
+        _results?.AddEvaluation(checkpoint!, (_, leaving) => ComputeMetrics(outcome, leaving));
     }
 
-    /// <summary>Computes all remaining parts of the evaluation. All ranks must call it at the same step.</summary>
-    /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public void Finish(CancellationToken abort)
-    {
-        while (_parts.Count > 0)
+    /// <summary>Evaluates a checkpoint of an earlier run on rank 0 alone, on the thread of the results.</summary>
+    public void EvaluateAlone(Task<WrittenCheckpoint?> checkpoint) =>
+        _results!.AddEvaluation(checkpoint, (saved, leaving) =>
         {
-            Advance(abort);
-        }
-    }
-
-    /// <summary>Evaluates a checkpoint of an earlier run on rank 0 alone, while the training continues.</summary>
-    public void EvaluateAlone(Task<WrittenCheckpoint?> checkpoint)
-    {
-        _isAlone = true;
-        results!.AddEvaluation(checkpoint, (saved, leaving) =>
-        {
-            CheckpointResults.Load(saved, evaluation.Task.State);
-            return evaluation.ComputeMetrics(() => evaluation.Images.ComputeAll(new BatchRunner(1, leaving)), leaving);
+            var outcome = _run.Replica.UseSampler(
+                saved,
+                _example,
+                sampler => Compute(Images.Calls, sampler, leaving),
+                leaving
+            );
+            return ComputeMetrics(outcome, leaving);
         });
+
+    /// <summary>Returns true if the same computation would fail again, and the training can continue without it.</summary>
+    private static bool IsFinal(Exception failure) =>
+        failure is not (OperationCanceledException or MemoryShortageException or StepException);
+
+    /// <summary>Runs all calls together with the other ranks. Only rank 0 keeps their results.</summary>
+    private Outcome Share(Sampler sampler, CancellationToken abort)
+    {
+        var communicator = _run.Communicator;
+        List<byte[]> results = [];
+        foreach (var part in EvaluationCall.Pack(Images.Calls, call => call.Rows, ImagesPerMessage * communicator.Size))
+        {
+            var own = Compute(ListCalls(part, communicator.Rank), sampler, abort);
+            _run.Replica.ThrowIfUnreliable();
+            var records = Gather(part, own);
+            if (records.Any(record => record[0] != 0))
+            {
+                return new([], own.Failure ?? "another worker couldn't compute the metrics");
+            }
+
+            results.AddRange(_results is null ? [] : Split(part, records));
+        }
+
+        return new(results, Failure: null);
     }
 
-    private void Compute(IReadOnlyList<EvaluationCall> calls, CancellationToken abort)
+    private Outcome Compute(IEnumerable<EvaluationCall> calls, Sampler sampler, CancellationToken abort)
     {
-        // The first byte is 1 if a call of this rank failed.
-        var own = new byte[LengthOf(calls, communicator.Rank)];
+        List<byte[]> results = [];
         try
         {
-            var end = 1;
-            for (var call = communicator.Rank; call < calls.Count && _failure is null; call += communicator.Size)
+            foreach (var call in calls)
             {
                 abort.ThrowIfCancellationRequested();
-                var result = calls[call].Compute(evaluation.Images);
-                result.CopyTo(own, end);
-                end += result.Length;
+                results.Add(call.Compute(Images, sampler));
             }
-        }
-#pragma warning disable CA1031 // After any failure, the training continues without the metrics.
-        catch (Exception e) when (e is not (OperationCanceledException or MemoryShortageException))
-#pragma warning restore CA1031
-        {
-            own[0] = 1;
-            _failure = TorchError.Describe(e);
-        }
 
-        state.Task.Device.ThrowIfRunShort();
-        Take(calls, own);
-        if (_parts.Count == 0 && _checkpoint is { } checkpoint)
+            return new(results, Failure: null);
+        }
+        catch (Exception e) when (IsFinal(e))
         {
-            var computed = _results.ToArray();
-            var failure = _failure;
-            _results.Clear();
-            _checkpoint = null;
-            results!.AddEvaluation(checkpoint, (_, leaving) =>
-                evaluation.ComputeMetrics(
-                    () => failure is null ? computed : throw new EvaluationException(failure),
-                    leaving
-                )
-            );
+            return new([], TorchError.Describe(e));
         }
     }
 
-    /// <summary>Gathers the results of all ranks. Rank r has run every call whose index modulo the number of ranks is r.</summary>
-    private void Take(IReadOnlyList<EvaluationCall> calls, byte[] own)
+    /// <summary>Returns the metrics. If the computation fails, there are none, and each requested one has the reason.</summary>
+    private Figures ComputeMetrics(Outcome outcome, CancellationToken leaving)
     {
-        var operation = new Operation(state.Updates - 1, FirstBucket + _collectives++);
-        var records = communicator.GatherRecords(operation, own, rank => LengthOf(calls, rank));
-        if (records.Any(record => record[0] != 0))
+        if (outcome.Failure is { } failure)
         {
-            _failure ??= "another worker couldn't compute the metrics; see its log for the reason";
+            return LeaveOut(failure);
         }
 
-        var offsets = Enumerable.Repeat(1, records.Count).ToArray();
-        for (var call = 0; call < calls.Count && results is not null; call++)
+        try
         {
-            var rank = call % records.Count;
-            var bytes = calls[call].Bytes(evaluation.Images.Shape);
-            _results.Add(records[rank].AsSpan(offsets[rank], bytes).ToArray());
-            offsets[rank] += bytes;
+            var runner = new BatchRunner(1, leaving);
+            return (_evaluator.ComputeMetrics(outcome.Results, runner), _evaluator.AnalyseRealImages(runner));
+        }
+        catch (Exception e) when (IsFinal(e))
+        {
+            return LeaveOut(e.Message);
+        }
+
+        Figures LeaveOut(string reason) =>
+            (
+                new Dictionary<string, double>(),
+                _run.Evaluation!.Settings.Metrics.ToDictionary(metric => metric, _ => reason)
+            );
+    }
+
+    /// <summary>Returns the record of each rank: one byte that is 1 if a call has failed, and the results of its calls.</summary>
+    private IReadOnlyList<byte[]> Gather(IReadOnlyList<EvaluationCall> calls, Outcome own)
+    {
+        var record = new byte[CountBytes(_run.Communicator.Rank)];
+        record[0] = own.Failure is null ? (byte)0 : (byte)1;
+        var end = 1;
+        foreach (var result in own.Results)
+        {
+            result.CopyTo(record, end);
+            end += result.Length;
+        }
+
+        var operation = new Operation(_run.Replica.Updates - 1, FirstBucket + _collectives++);
+        return _run.Communicator.GatherRecords(operation, record, CountBytes);
+
+        int CountBytes(int rank) => 1 + ListCalls(calls, rank).Sum(call => call.Bytes(Images.Shape));
+    }
+
+    /// <summary>Returns the result of each call, from the records of all ranks.</summary>
+    private IEnumerable<byte[]> Split(IReadOnlyList<EvaluationCall> calls, IReadOnlyList<byte[]> records)
+    {
+        var offsets = Enumerable.Repeat(1, records.Count).ToArray();
+        foreach (var (position, call) in calls.Index())
+        {
+            var rank = position % records.Count;
+            var end = offsets[rank] + call.Bytes(Images.Shape);
+            yield return records[rank][offsets[rank]..end];
+            offsets[rank] = end;
         }
     }
 
-    /// <summary>Returns the length of a rank's record: one byte that tells whether a call failed, and the results of its calls.</summary>
-    private int LengthOf(IReadOnlyList<EvaluationCall> calls, int rank) =>
-        1
-        + Enumerable
-            .Range(0, calls.Count)
-            .Where(call => call % communicator.Size == rank)
-            .Sum(call => calls[call].Bytes(evaluation.Images.Shape));
+    private IEnumerable<EvaluationCall> ListCalls(IReadOnlyList<EvaluationCall> calls, int rank) =>
+        calls.Where((_, position) => position % _run.Communicator.Size == rank);
+
+    /// <param name="Results">The result of each call.</param>
+    /// <param name="Failure">The reason why there are no results. Null if all calls have succeeded.</param>
+    private sealed record Outcome(List<byte[]> Results, string? Failure);
 }

@@ -92,7 +92,7 @@ public static class TrainingLoop
         var config = replica.Config;
         var isFirst = run.Communicator.Rank == 0;
         using var steps = replica.OpenSteps(run);
-        var evaluation = replica.OpenEvaluation(run, results);
+        var evaluation = ShardedEvaluation.Open(run, results, abort);
         using var telemetry = new StepTelemetry(run, () => steps.DataWait, () => steps.HiddenExchange, Waited);
         var metrics = new ReportedMetrics(config.BatchSize, () => replica.Losses);
         var stop = false;
@@ -118,7 +118,7 @@ public static class TrainingLoop
             var last = stop || replica.Step == end;
             var isCheckpoint = last || replica.Step % config.CheckpointEvery == 0;
             var isReport = last || replica.Step % config.ReportEvery == 0;
-            metrics.EndStep(isRead: isCheckpoint || isReport || evaluation?.IsRunning == true);
+            metrics.EndStep(isRead: isCheckpoint || isReport);
 
             // Report a divergence before it ends the trial, so that the trial's last report shows which loss became NaN.
             var hasDiverged = isCheckpoint && replica.Losses.Values.Any(loss => !double.IsFinite(loss));
@@ -147,23 +147,14 @@ public static class TrainingLoop
 
             if (isCheckpoint)
             {
-                // Save the weights first. Then finish the previous checkpoint's evaluation, so that the results are reported in the order of the steps.
                 var saved = recorder?.Save(metrics.Latest, abort);
-                evaluation?.Finish(abort);
                 var sampled = results?.AddSamples(saved!);
                 if (evaluation?.IsDue(replica.Step, last) ?? false)
                 {
-                    evaluation.Begin(sampled, abort);
+                    evaluation.Evaluate(sampled, abort);
                 }
 
                 results?.Wait(replica.ResultsBacklog, abort);
-            }
-
-            // Continue a running evaluation with a limited amount of work. After the last step, finish it.
-            evaluation?.Advance(abort);
-            if (last)
-            {
-                evaluation?.Finish(abort);
             }
 
             telemetry.EndStep();

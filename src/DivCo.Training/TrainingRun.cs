@@ -59,7 +59,7 @@ public sealed record TrainingRun
     public TrialEvaluation? Evaluation { get; init; }
 
     /// <summary>
-    /// Returns the test split, for the metrics of checkpoints and the pictures of a user's step, or null to use the training data. Called on rank 0,
+    /// Returns the test split, for the pictures and the metrics of checkpoints, or null to use the training data. Called on rank 0,
     /// on a background thread, for each checkpoint. It must always return the same.
     /// </summary>
     public Func<CancellationToken, Dataset?> GetHeldOut { get; init; } = _ => null;

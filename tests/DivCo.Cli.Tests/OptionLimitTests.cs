@@ -168,10 +168,8 @@ public sealed class OptionLimitTests : IDisposable
     private static void PlanEvaluation(int samples)
     {
         var modes = Training.Data.Modes.Create(32, 1, Training.Data.Split.Test);
-        Assert.Equal(
-            samples,
-            EvaluationPlan.Create(modes, modes.Classes, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows)
-        );
+        var test = new Comparison(Training.Export.SampleProbe.ForBuiltIn(modes, isRandom: true, rows: 1), new(modes));
+        Assert.Equal(samples, EvaluationPlan.Create(test, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows));
         Assert.InRange((long)samples * FeatureNet.MostFeatures * sizeof(float), 1, int.MaxValue);
     }
 

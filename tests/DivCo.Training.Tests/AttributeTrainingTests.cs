@@ -3,6 +3,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Data.Folders;
+using DivCo.Training.Tests.Evaluation;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;
@@ -76,7 +77,7 @@ public sealed class AttributeTrainingTests : IDisposable
         using var nets = new TemporaryFolder();
         var settings = new EvaluationSettings { Samples = 100 };
         var runner = new BatchRunner(1, TestContext.Current.CancellationToken);
-        using var evaluator = new Evaluator(settings, _images, test, nets, ComputeDevice.Cpu, runner);
+        using var evaluator = new BuiltInEvaluator(settings, _images, test, nets, ComputeDevice.Cpu, runner);
         var generated = evaluator.Evaluate(model).Metrics;
         var real = evaluator.EvaluateReal(model).Metrics;
         Assert.InRange(real["frechet_distance"], 0, generated["frechet_distance"]);

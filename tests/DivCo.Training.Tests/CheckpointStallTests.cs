@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
+using DivCo.Training.Evaluation;
 
 namespace DivCo.Training.Tests;
 
@@ -118,17 +117,11 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
 
         // The values are those of the averaged weights in memory, computed here without any file.
         using var replica = folder.Replica(config, expected[0].Name);
-        var task = replica.State.Task;
-        var images = FixedSamples.Generate(
-            task,
-            replica.State.Generating,
-            config.Seed,
-            TestContext.Current.CancellationToken
-        );
-        Assert.Equal(
-            Diversity.Compute(images, task.PictureConditions.Count, 16),
-            folder.Written[0].Metrics["diversity"]
-        );
+        var judge = new Judge(new(replica.Dataset), heldOut: null, TestContext.Current.CancellationToken);
+        var sampler = new BuiltInSampler(replica.State.Task, replica.State.Generating);
+        var (png, metrics) = judge.PreparePicture(sampler, config)();
+        Assert.Equal(metrics["diversity"], folder.Written[0].Metrics["diversity"]);
+        Assert.Equal(png, pictures[0]);
 
         List<byte[]> Pictures() => [.. Directory.GetFiles(folder.Samples).Order().Select(File.ReadAllBytes)];
 

@@ -69,7 +69,7 @@ public sealed class FieldLimitTests
             ReadImages
         ),
         ["evaluation"] = (
-            "trial.steps trial.checkpoint.every trial.evaluation.every trial.evaluation.samples trial.evaluation.images_per_step",
+            "trial.steps trial.checkpoint.every trial.evaluation.every trial.evaluation.samples",
             "",
             GatherLargestPart
         ),
@@ -313,21 +313,21 @@ public sealed class FieldLimitTests
         Assert.All(image, value => Assert.InRange(value, -1, 1));
     }
 
-    /// <summary>A worker computes a step's part of an evaluation alone, with the most features and pixels.</summary>
+    /// <summary>A worker sends its part of an evaluation, with the most features and pixels.</summary>
     private static void GatherLargestPart(SweepSpec spec)
     {
         var pixels = SampleBins.Dimensions(3 * 256 * 256, seed: 0).Length;
         var shape = new EvaluationShape(FeatureNet.MostFeatures, pixels, true, true, true, true);
         var plan = EvaluationPlan.Create(
-            TestTrials.Modes,
-            TestTrials.Modes.Classes,
+            Evaluation.Comparisons.For(TestTrials.Modes),
             spec.Trial.Evaluation.Samples,
             seed: 0
         );
         Assert.Equal(spec.Trial.Evaluation.Samples, plan.Chunks.Sum(chunk => chunk.Rows));
-        var parts = EvaluationCall.SplitIntoSteps(
-            EvaluationCall.CreateAll(plan, shape),
-            spec.Trial.Evaluation.ImagesPerStep
+        var parts = EvaluationCall.Pack(
+            EvaluationCall.CreateAll(plan, shape, _ => 0),
+            call => call.Rows,
+            ShardedEvaluation.ImagesPerMessage
         );
         var record = new byte[1 + parts.Max(part => part.Sum(call => call.Bytes(shape)))];
         var lengths = Ranks.Run(workers: 2, communicator =>

@@ -5,6 +5,7 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
+using DivCo.Training.Tests.Evaluation;
 using DivCo.Training.Tests.Tasks.Paired;
 using DivCo.Training.Torch;
 using SkiaSharp;
@@ -52,8 +53,9 @@ public sealed class ImageShapeTests
         var (config, data) = ShapedTrials.Create("pix2pix", 1024);
         var (_, picture) = Train(config with { Steps = 1, Model = config.Model with { LatentDim = 0 } }, data, 1);
 
-        // A row has the input, the target and 16 samples. The headings take 20 pixels.
-        Assert.Equal(new SKSizeI((18 * 258) + 2, 20 + (10 * 258) + 2), picture);
+        // A row has the input, the target and a sample, each after a gap of 12 pixels. The rest is for names and headings.
+        Assert.InRange(picture.Width - (3 * (12 + 258)), 0, 100);
+        Assert.Equal(42 + (8 * 258), picture.Height);
     }
 
     /// <summary>Leaves out the 160 samples of a checkpoint, which take minutes.</summary>
@@ -102,7 +104,7 @@ public sealed class ImageShapeTests
         var (config, data) = ShapedTrials.Create(trial, new(24, 28));
         using var cache = new TemporaryFolder();
         var settings = new EvaluationSettings { Samples = 100 };
-        using var evaluator = new Evaluator(settings, data, data, cache, ComputeDevice.Cpu, BatchRunner.Inline);
+        using var evaluator = new BuiltInEvaluator(settings, data, data, cache, ComputeDevice.Cpu, BatchRunner.Inline);
         using var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
         var copy = new StateCopy(replica.State);
         copy.CopyFrom(replica.State);

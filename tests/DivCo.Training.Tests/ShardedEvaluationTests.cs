@@ -4,6 +4,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
+using DivCo.Training.Tests.Evaluation;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;
@@ -20,13 +21,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
     public ShardedEvaluationTests(FeatureNets nets)
     {
         _nets = nets.Folder;
-        _evaluation = new TrialEvaluation(
-            Every: 4,
-            ImagesPerStep: 100,
-            new EvaluationSettings { Samples = 100 },
-            _test,
-            _nets
-        );
+        _evaluation = new TrialEvaluation(Every: 4, new EvaluationSettings { Samples = 100 }, _test, _nets);
     }
 
     [Fact]
@@ -34,7 +29,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
     {
         using var plain = new TrainingFolder();
         plain.Run(_config, 1);
-        using var evaluator = new Evaluator(
+        using var evaluator = new BuiltInEvaluator(
             _evaluation.Settings,
             TestTrials.Modes,
             _test,
@@ -70,6 +65,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         using var folder = new TrainingFolder();
         using var replica = folder.Replica(_config);
         using var abort = new CancellationTokenSource();
+        using var hasEnded = new ManualResetEventSlim();
         Ranks.Run(
             ["test/cpu0"],
             1,
@@ -81,11 +77,13 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
                         {
                             Evaluation = _evaluation,
                             StopRequested = StopInStepFive,
+                            CheckpointWritten = HoldBackStepFour,
                         },
                         abort.Token
                     )
                 )
         );
+        hasEnded.Set();
         var saved = folder
             .Checkpoints.ListNames()
             .Select(name => folder.Checkpoints.FindIntact(name, TrainingFolder.TrialHash))
@@ -97,6 +95,15 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         Run(folder, replica, epoch: 2);
         Assert.Equal([2, 4, 6], folder.Written.Select(checkpoint => checkpoint.Manifest.Step));
         Assert.Equal([false, true, true], folder.Written.Select(checkpoint => Figures(checkpoint).Count > 0));
+
+        // The metrics of the evaluation come after this report, on the same thread.
+        void HoldBackStepFour(WrittenCheckpoint checkpoint)
+        {
+            if (checkpoint.Manifest.Step == 4)
+            {
+                hasEnded.Wait(TestContext.Current.CancellationToken);
+            }
+        }
 
         bool StopInStepFive()
         {

@@ -63,7 +63,7 @@ def sampling(trial, checkpoint):
     with stand_in.create_files(3) as (file, rows, results):
         for entry in entries:
             tensors.write(file, entry["offset"], weights[entry["name"]])
-        child.send("begin_sampling", file, entries=entries, frozen=frozen, step=0, seed=1)
+        child.send("begin_sampling", file, entries=entries, frozen=frozen, step=0)
         yield Messages(child, rows, results)
         child.send("end_sampling")
 
@@ -77,11 +77,11 @@ class Messages:
         batch = {"rows": [0], "is_held_out": True}
         return self.child.send("probe_sample", self.files[0], batch=batch, count=3, measures=True)
 
-    def sample(self, number=0):
+    def sample(self, first=0):
         """Returns the first tensor of each held-out row's sample, and the results of measure."""
         batch = {"rows": [0, 1, 2], "is_held_out": True, "later": []}
-        wanted = {"kept": 3, "names": None, "described": 0, "images": []}
-        rows = self.child.send("sample", *self.files, batch=batch, count=3, number=number, measured=3, wanted=wanted)
+        address = {"seed": 1, "series": 0, "first": first}
+        rows = self.child.send("sample", *self.files, batch=batch, count=3, measured=3, names=None, **address)
         return [tensors.read(self.files[1], row["tensors"][0]) for row in rows], [row["measures"] for row in rows]
 
 
@@ -122,7 +122,7 @@ class Sessions(unittest.TestCase):
         trial = stand_in.Trial(type("Step", (Plain,), {"sample": lambda *_: torch.randn(3) + random.random()}))
         with sampling(trial, save(trial)) as messages:
             first = messages.sample()
-            self.assertNotEqual(first, messages.sample(number=1))
+            self.assertNotEqual(first, messages.sample(first=3))
         with sampling(trial.train(2), save(trial)) as messages:
             self.assertEqual(first, messages.sample())
 
@@ -167,7 +167,7 @@ class Sessions(unittest.TestCase):
         self.assertEqual(probe(lambda _, batch: batch["image"].new_ones(len(batch["label"]))), ([], False, 3))
         self.assertEqual(probe(lambda *_: torch.tensor([random.random()])), ([], True, 1))
         self.assertEqual(probe(Plain.sample, held_out_sides=(9, 9, 9)), (["image"], False, 1))
-        self.assertRaisesRegex(StepError, r"3 rows.*\[2, 5\]", probe, lambda *_: torch.zeros(2, 5))
+        self.assertRaisesRegex(StepError, r"2 rows.*\[3, 5\]", probe, lambda *_: torch.zeros(3, 5))
         self.assertRaisesRegex(StepError, "words.*tensor", probe, lambda _, batch: {"words": batch["text"]})
 
 

@@ -226,15 +226,9 @@ class Commands(InFolder):
         with self.assertRaisesRegex(ValueError, "(?s)--truncation.*--seed.*--count"):
             best.generate(truncation=0.5, seed=1, count=2)
 
-        metrics = _program.call("evaluate", best.id)["metrics"]
-        self.assertEqual(
-            metrics,
-            {
-                name: best.metrics[name]
-                for name in ("psnr", "image_distance", "image_distance_error", "realism_gap", "fit_gap")
-            },
-        )
-        self.assertRaisesRegex(ValueError, "--real", _program.call, "evaluate", best.id, "--real")
+        names = ("psnr", "image_distance", "image_distance_error", "realism_gap", "fit_gap", "copied_share")
+        figures = _program.call("evaluate", best.id, "--metrics", "psnr", "fit_gap")["figures"]
+        self.assertEqual(figures, {name: best.metrics[name] for name in names})
 
         names = {file.name for file in best.export("exported")}
         self.assertEqual(names, {"G.safetensors", "step.own.safetensors", "frozen.json", "README.md"})
@@ -282,6 +276,9 @@ class Commands(InFolder):
         best = run("voices", Vocoder()).best
         self.assertEqual(PIL.Image.open(io.BytesIO(best.picture().png)).format, "PNG")
 
+        self.assertEqual(_program.call("evaluate", best.id)["figures"], {"error": best.value})
+        self.assertRaisesRegex(ValueError, "recall.*image", _program.call, "evaluate", best.id, "--metrics", "recall")
+
         mel = torch.randn(1, 20, 30)
         divco.write_tensor_pack("new.pack", [{"mel": mel[0]}])
         best.generate("out", input="new.pack")
@@ -299,9 +296,9 @@ class Commands(InFolder):
         self.assertEqual(best.metrics["level"], 4)
         self.assertLess(best.metrics["fit_gap"], 0.2)
         self.assertEqual(best.generate().png, best.picture().png)
-        metrics = _program.call("evaluate", best.id)["metrics"]
+        metrics = _program.call("evaluate", best.id, "--metrics", "level")["figures"]
         self.assertEqual(metrics, {name: best.metrics[name] for name in metrics})
-        self.assertLessEqual({"level", "image_distance", "diversity"}, metrics.keys())
+        self.assertLessEqual({"level", "image_distance"}, metrics.keys())
 
         best.export("exported")
         stored = _read_file(pathlib.Path("exported/G.safetensors"))

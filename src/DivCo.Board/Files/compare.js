@@ -69,7 +69,7 @@ if (list) {
     step.nextElementSibling.value = isLast ? 'the latest step' : `step ${at}`;
     pictures.forEach((picture, i) => { picture.src = isLast ? lasts[i] : `sweeps/${picture.dataset.trial}/samples/${at}`; });
   };
-  // In all pictures, each row is a class and each column a latent code. So the same position in two pictures shows the same class and latent code.
+  // All pictures of a sweep have the same rows of the data. So the same position in two pictures shows the same condition and draw.
   const follow = event => {
     const frame = event.target.closest('.frame');
     if (!frame) return;

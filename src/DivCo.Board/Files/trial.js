@@ -93,7 +93,7 @@ find('play').onclick = async () => {
   playing = setInterval(() => ++i < steps.length ? show(i) : clearInterval(playing), 450);
 };
 
-// A picture is as wide as the page. On a phone, the sixteen images in a row would be too small then, so the picture is wider than the page, and the
+// A picture is as wide as the page. On a phone, the images in a row would be too small then, so the picture is wider than the page, and the
 // user can scroll.
 const READABLE = 1100, LARGER = 2;
 let isLarge = false;

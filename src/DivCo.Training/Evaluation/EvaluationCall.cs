@@ -1,64 +1,74 @@
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data;
+using DivCo.Training.Export;
 
 namespace DivCo.Training.Evaluation;
 
-/// <summary>A unit of work in an evaluation. It generates a batch of images for one condition, and computes the values that the metrics need.</summary>
+/// <summary>A unit of work in an evaluation. It generates a batch of images for one direction, and computes the values that the metrics need.</summary>
+/// <param name="Number">Position among all calls. It selects the random numbers of a Python step.</param>
 /// <param name="IsPairs">
-/// True to compare the images with each other and with the correct images for their condition. False to compare them with real images.
+/// True to compare the images of one condition with each other and with the correct images for it. False to compare images with real ones.
 /// </param>
-internal readonly record struct EvaluationCall(SampleChunk Chunk, bool IsPairs)
+internal sealed record EvaluationCall(int Number, IReadOnlyList<SampleChunk> Chunks, bool IsPairs)
 {
-    /// <summary>Returns the calls that are needed for the requested metrics, in the order in which they run.</summary>
-    public static IReadOnlyList<EvaluationCall> CreateAll(EvaluationPlan plan, EvaluationShape shape) =>
-        [
-            .. shape.BytesPerImage > 0 ? plan.Chunks.Select(chunk => new EvaluationCall(chunk, IsPairs: false)) : [],
-            .. shape.BytesPerConditionImage > 0
-                ? plan.PairConditions.Select(condition => new EvaluationCall(
-                    new SampleChunk(condition, 0, EvaluationPlan.PairImages),
-                    IsPairs: true
-                ))
-                : [],
-        ];
+    /// <summary>Number of images.</summary>
+    public int Rows => Chunks.Sum(chunk => chunk.Rows);
 
-    /// <summary>
-    /// Splits calls into groups, one for each training step. A group has at most <paramref name="imagesPerStep"/> images. A call with more images
-    /// gets a group of its own.
-    /// </summary>
-    public static IEnumerable<IReadOnlyList<EvaluationCall>> SplitIntoSteps(
-        IReadOnlyList<EvaluationCall> calls,
-        int imagesPerStep
+    /// <summary>Returns the calls that are needed for the requested metrics, in the order in which they run.</summary>
+    /// <param name="getDirection">Returns the direction of a condition.</param>
+    public static IReadOnlyList<EvaluationCall> CreateAll(
+        EvaluationPlan plan,
+        EvaluationShape shape,
+        Func<int, int> getDirection
     )
     {
-        List<EvaluationCall> part = [];
-        foreach (var call in calls)
+        var batches = plan
+            .Chunks.Where(_ => shape.BytesPerImage > 0)
+            .GroupBy(chunk => getDirection(chunk.Condition))
+            .SelectMany(chunks => Pack(chunks, chunk => chunk.Rows, EvaluationPlan.Rows));
+        List<EvaluationCall> calls =
+        [
+            .. batches.Select((chunks, number) => new EvaluationCall(number, chunks, IsPairs: false)),
+        ];
+        foreach (var condition in plan.PairConditions.Where(_ => shape.BytesPerConditionImage > 0))
         {
-            if (part.Count > 0 && part.Sum(one => one.Chunk.Rows) + call.Chunk.Rows > imagesPerStep)
-            {
-                yield return part;
-                part = [];
-            }
-
-            part.Add(call);
+            calls.Add(new(calls.Count, [new(condition, First: 0, EvaluationPlan.PairImages)], IsPairs: true));
         }
 
-        if (part.Count > 0)
+        return calls;
+    }
+
+    /// <summary>Splits items into groups of at most <paramref name="most"/> images, and keeps their order. A larger item gets a group of its own.</summary>
+    public static IEnumerable<IReadOnlyList<T>> Pack<T>(IEnumerable<T> items, Func<T, int> countImages, int most)
+    {
+        List<T> group = [];
+        foreach (var item in items)
         {
-            yield return part;
+            if (group.Count > 0 && group.Sum(countImages) + countImages(item) > most)
+            {
+                yield return group;
+                group = [];
+            }
+
+            group.Add(item);
+        }
+
+        if (group.Count > 0)
+        {
+            yield return group;
         }
     }
 
     /// <summary>Returns the number of bytes in the call's result.</summary>
-    public int Bytes(EvaluationShape shape) =>
-        Chunk.Rows * (IsPairs ? shape.BytesPerConditionImage : shape.BytesPerImage);
+    public int Bytes(EvaluationShape shape) => Rows * (IsPairs ? shape.BytesPerConditionImage : shape.BytesPerImage);
 
     /// <summary>Runs the call and returns its result as bytes, which can be sent to other workers.</summary>
-    public byte[] Compute(GeneratedImages images)
+    public byte[] Compute(GeneratedImages images, Sampler sampler)
     {
         if (IsPairs)
         {
-            var condition = images.ComputePairs(Chunk.Condition);
+            var condition = images.ComputePairs(this, sampler);
             return
             [
                 .. MemoryMarshal.AsBytes(condition.Distances.AsSpan()),
@@ -67,7 +77,7 @@ internal readonly record struct EvaluationCall(SampleChunk Chunk, bool IsPairs)
             ];
         }
 
-        var figures = images.Compute(Chunk);
+        var figures = images.Compute(this, sampler);
         return
         [
             .. MemoryMarshal.AsBytes(figures.Features.AsSpan()),
@@ -92,8 +102,8 @@ internal readonly record struct EvaluationCall(SampleChunk Chunk, bool IsPairs)
     /// <summary>Decodes the values of images that are compared with real ones.</summary>
     public ImageValues DecodeImages(ReadOnlySpan<byte> bytes, EvaluationShape shape)
     {
-        var features = Chunk.Rows * shape.Features * sizeof(float);
-        var pixels = Chunk.Rows * shape.Pixels * sizeof(float);
+        var features = Rows * shape.Features * sizeof(float);
+        var pixels = Rows * shape.Pixels * sizeof(float);
         return new ImageValues(
             MemoryMarshal.Cast<byte, float>(bytes[..features]).ToArray(),
             MemoryMarshal.Cast<byte, float>(bytes.Slice(features, pixels)).ToArray(),
@@ -127,19 +137,19 @@ internal readonly record struct EvaluationShape(
 
     /// <summary>Selects the values that the requested metrics need.</summary>
     /// <param name="isReal">True if real images are evaluated instead of generated ones.</param>
-    public static EvaluationShape Create(EvaluationSettings settings, EvaluationNets nets, Dataset test, bool isReal)
+    public static EvaluationShape Create(EvaluationSettings settings, EvaluationNets nets, Comparison test, bool isReal)
     {
         var fitsConditions = !isReal || RealImages.StandInsFitConditions(test);
         var wantsModes = settings.Wants(MetricNames.ModeCoverage, MetricNames.ModeHits);
         return new EvaluationShape(
             nets.Features?.Length ?? 0,
             RealStatistics.DimensionsOf(settings, test).Length,
-            HasModes: wantsModes && test is Modes,
+            HasModes: wantsModes && test.Classes is Modes,
             HasDistances: nets.Perceptual is not null && fitsConditions,
-            HasErrors: test is ImagePairs
+            HasErrors: test.Fit == FitKind.Target
                 && fitsConditions
                 && settings.Wants(MetricNames.TargetError, MetricNames.NearestError),
-            HasGreys: wantsModes && test is Fills
+            HasGreys: wantsModes && test.Fills is not null
         );
     }
 }

@@ -1,6 +1,7 @@
 using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Training.Config;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Export;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
 
@@ -9,24 +10,20 @@ namespace DivCo.Training.Evaluation;
 /// <summary>Networks of an evaluation. A network is null if no metric needs it.</summary>
 internal sealed class EvaluationNets : IDisposable
 {
-    /// <param name="cacheFolder">Folder of the <see cref="FeatureCache"/>.</param>
+    private readonly CancellationToken _kill;
+
+    /// <param name="sampler">Names the device of the networks. It isn't kept.</param>
     /// <exception cref="EvaluationException">A network can't be used.</exception>
     /// <exception cref="InsufficientMemoryException">The features of all images don't fit into memory.</exception>
-    public EvaluationNets(EvaluationSettings settings, Dataset training, string cacheFolder, ComputeDevice device)
+    public EvaluationNets(EvaluationSettings settings, Comparison training, Sampler sampler)
     {
-        settings.Check();
-        Device = device;
-        Cache = new FeatureCache(cacheFolder);
+        _kill = sampler.Host.Kill;
+        HardwareClass = sampler.Device?.HardwareClass ?? sampler.Host.HardwareClass;
         try
         {
-            var arePhotos = ImageDescription.ArePhotos(training, training.Channels);
-            var form = new ImageForm(training.Channels, training.ImageSize, arePhotos);
-            var host = StepHost.Beside(device);
-            Features = settings.WantsFeatures
-                ? FeatureNet.Open(FeatureUse.Distribution, settings.FeatureNetwork, form, device, host)
-                : null;
+            Features = settings.WantsFeatures ? Open(FeatureUse.Distribution, settings.FeatureNetwork) : null;
             Perceptual = settings.Wants(MetricNames.Perceptual)
-                ? FeatureNet.Open(FeatureUse.Perceptual, settings.PerceptualNetwork, form, device, host)
+                ? Open(FeatureUse.Perceptual, settings.PerceptualNetwork)
                 : null;
             BatchRunner.CheckMemory(
                 EstimateBytes(settings, training, Features?.Length ?? 0),
@@ -40,30 +37,46 @@ internal sealed class EvaluationNets : IDisposable
             Dispose();
             throw;
         }
+
+        IFeatureNet Open(FeatureUse use, ModuleFile? file) =>
+            FeatureNet.Open(use, file, training.Form, sampler.Device, sampler.Host);
     }
 
-    public ComputeDevice Device { get; }
-
-    public FeatureCache Cache { get; }
+    /// <summary>The class of the device that computes the features.</summary>
+    public string HardwareClass { get; }
 
     public IFeatureNet? Features { get; }
 
     /// <summary>The squared distance between this network's features of two images is their perceptual distance.</summary>
     public IFeatureNet? Perceptual { get; }
 
-    /// <summary>Estimates the memory that the metrics need.</summary>
-    /// <param name="features">Number of features per image.</param>
-    internal static long EstimateBytes(EvaluationSettings settings, Dataset training, int features)
+    /// <summary>Returns the features of images, [images, F].</summary>
+    /// <exception cref="EvaluationException">The network or its child has failed. That's no reason to end a training.</exception>
+    public float[] Compute(IFeatureNet net, IReadOnlyCollection<float[]> images)
     {
-        // The features of real and generated images are float32, and one of the sets has three float64 copies. The pixels have a whitened copy.
-        var real = Math.Min(settings.Samples, RealImages.Targets(training).Sum(target => target.Count));
-        var pixels = 2L * sizeof(float) * real * RealStatistics.DimensionsOf(settings, training).Length;
-        return (((3L * sizeof(float)) + (3 * sizeof(double))) * settings.Samples * features) + pixels;
+        try
+        {
+            return net.ComputeFeatures(Comparison.Join(images));
+        }
+        catch (StepException e) when (!_kill.IsCancellationRequested)
+        {
+            throw new EvaluationException(e.Message, e);
+        }
     }
 
     public void Dispose()
     {
         Features?.Dispose();
         Perceptual?.Dispose();
+    }
+
+    /// <summary>Estimates the memory that the metrics need.</summary>
+    /// <param name="features">Number of features per image.</param>
+    private static long EstimateBytes(EvaluationSettings settings, Comparison training, int features)
+    {
+        // The features of real and generated images are float32, and one of the sets has three float64 copies. The pixels have a whitened copy.
+        var real = Math.Min(settings.Samples, Enumerable.Range(0, training.Names.Count).Sum(training.CountReal));
+        var pixels = 2L * sizeof(float) * real * RealStatistics.DimensionsOf(settings, training).Length;
+        return (((3L * sizeof(float)) + (3 * sizeof(double))) * settings.Samples * features) + pixels;
     }
 }

@@ -6,7 +6,7 @@ namespace DivCo.Training.Evaluation;
 /// The batches of images that an evaluation generates. Any process can compute any batch, in any order. Other batch sizes would change the last bits
 /// of the results, so all evaluations must use the same batches.
 /// </summary>
-/// <param name="Chunks">Batches of images that are compared with real ones.</param>
+/// <param name="Chunks">The images that are compared with real ones.</param>
 /// <param name="PairConditions">
 /// Conditions for which <see cref="PairImages"/> images are generated. These images are compared with each other, and with the correct images for the
 /// condition.
@@ -25,6 +25,7 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
     /// <summary>The metric <c>l1_best_of_20</c> uses the best of this many images of a condition: the one nearest to the target.</summary>
     public const int NearestOf = 20;
 
+    private const int LeastImages = 10;
     private const int MaxPairConditions = 100;
     private const int SamplesPerPairCondition = 100;
 
@@ -32,33 +33,32 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
     /// Creates a plan in which <paramref name="samples"/> images are compared with real ones. About half as many additional images are compared with
     /// each other.
     /// </summary>
-    /// <param name="dataset">The test split, which provides the conditions.</param>
-    /// <param name="conditions">Number of conditions.</param>
+    /// <param name="test">The split that provides the conditions.</param>
     /// <param name="seed">Seed for the random choice of conditions.</param>
-    public static EvaluationPlan Create(Dataset dataset, int conditions, int samples, ulong seed)
+    public static EvaluationPlan Create(Comparison test, int samples, ulong seed)
     {
         var pairConditions = Math.Clamp(samples / SamplesPerPairCondition, 1, MaxPairConditions);
-        if (dataset is ImageDomains domains)
+        var counts = test.ConditionCounts;
+        List<int> each = [];
+        List<int> paired = [];
+        foreach (var (direction, conditions) in counts.Index())
         {
-            // Generate the same number of images for both directions of translation, even if the domains differ in size.
-            var toA = samples / 2;
-            var pairsToA = Math.Max(1, pairConditions / 2);
-            int[] each = [.. OfImages(domains.CountA, samples - toA, seed), .. OfImages(domains.CountB, toA, seed)];
-            return new EvaluationPlan(
-                Cut(each),
-                [
-                    .. RealImages.Choose(domains.CountA, Math.Max(1, pairConditions - pairsToA), seed),
-                    .. RealImages.Choose(domains.CountB, pairsToA, seed).Select(image => domains.CountA + image),
-                ]
+            // Both directions of translation get the same number of images, even if the domains differ in size.
+            var images = (samples + counts.Count - 1 - direction) / counts.Count;
+            var pairs = Math.Max(1, (pairConditions + counts.Count - 1 - direction) / counts.Count);
+            if (!test.Probe.IsRandom)
+            {
+                // More images would be repeats, but some metrics need a few.
+                images = Math.Min(images, (LeastImages + conditions - 1) / conditions * conditions);
+            }
+
+            paired.AddRange(RealImages.Choose(conditions, pairs, seed).Select(condition => each.Count + condition));
+            each.AddRange(
+                test.Classes is { } classes ? OfClasses(classes, images) : OfImages(conditions, images, seed)
             );
         }
 
-        return new EvaluationPlan(
-            Cut(
-                dataset is LabelledImages labelled ? OfClasses(labelled, samples) : OfImages(conditions, samples, seed)
-            ),
-            RealImages.Choose(conditions, pairConditions, seed)
-        );
+        return new(Cut([.. each]), paired);
     }
 
     /// <summary>Creates a plan for images without conditions.</summary>
@@ -106,7 +106,7 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
     }
 
     /// <summary>
-    /// Divides the samples among conditions that are images. If there are more conditions than samples, randomly chosen conditions get one
+    /// Divides the samples among conditions that are rows. If there are more conditions than samples, randomly chosen conditions get one
     /// sample each. Otherwise, all conditions get the same number.
     /// </summary>
     private static int[] OfImages(int conditions, int samples, ulong seed)

@@ -1,9 +1,7 @@
 using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Tasks;
+using DivCo.Training.Export;
 using DivCo.Training.Torch;
-using static TorchSharp.torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -11,112 +9,121 @@ namespace DivCo.Training.Evaluation;
 /// Generates the images of an evaluation, and computes the values that the metrics need. The work is split into calls. Any worker can run any call,
 /// and always gets the same bits.
 /// </summary>
-/// <param name="generate">Returns the images of a batch, [rows, C, H, W].</param>
-/// <param name="isReal">True if the images are real ones.</param>
-internal sealed class GeneratedImages(
-    EvaluationSettings settings,
-    EvaluationNets nets,
-    Dataset test,
-    EvaluationPlan plan,
-    Func<SampleChunk, Tensor> generate,
-    bool isReal
-)
+internal sealed class GeneratedImages
 {
-    private readonly int[] _dimensions = RealStatistics.DimensionsOf(settings, test);
-    private readonly double _hitDistance = test is Modes modes ? ModeCoverage.HitDistance(modes) : 0;
+    private readonly EvaluationNets _nets;
+    private readonly ulong _seed;
+    private readonly int[] _dimensions;
+    private readonly double _hitDistance;
+    private readonly bool _isReal;
 
-    public Dataset Test => test;
-
-    public EvaluationShape Shape { get; } = EvaluationShape.Create(settings, nets, test, isReal);
-
-    /// <summary>All calls, in the order in which their results are needed.</summary>
-    public IReadOnlyList<EvaluationCall> Calls { get; } =
-        EvaluationCall.CreateAll(plan, EvaluationShape.Create(settings, nets, test, isReal));
-
-    /// <summary>Prepares the evaluation of a generator.</summary>
-    /// <param name="task">Task with the conditions of <paramref name="test"/>.</param>
-    public static GeneratedImages Create(GanTask task, EvaluationSettings settings, EvaluationNets nets, Dataset test)
+    /// <param name="isReal">True if real images take the place of generated ones.</param>
+    public GeneratedImages(
+        EvaluationSettings settings,
+        EvaluationNets nets,
+        Comparison test,
+        EvaluationPlan plan,
+        bool isReal
+    )
     {
-        var stream = new PhiloxStream(settings.Seed, StreamPurpose.EvaluationLatent);
-        var plan = EvaluationPlan.Create(test, task.Conditions, settings.Samples, settings.Seed);
-        return new GeneratedImages(settings, nets, test, plan, Generate, isReal: false);
-
-        Tensor Generate(SampleChunk chunk)
-        {
-            var latents = new HostTensor<float>(chunk.Rows, task.LatentDim);
-            for (var i = 0; i < chunk.Rows; i++)
-            {
-                var latent = latents.Values.Slice(i * task.LatentDim, task.LatentDim);
-                LatentAugmentation.DrawNormals(stream, time: 1, chunk.Condition, chunk.First + i, latent);
-            }
-
-            return task.Generate(task.State, chunk.Condition, latents.Tensor).contiguous();
-        }
+        _nets = nets;
+        _seed = settings.Seed;
+        _dimensions = RealStatistics.DimensionsOf(settings, test);
+        _hitDistance = test.Classes is Modes modes ? ModeCoverage.HitDistance(modes) : 0;
+        _isReal = isReal;
+        Test = test;
+        Shape = EvaluationShape.Create(settings, nets, test, isReal);
+        Calls = EvaluationCall.CreateAll(plan, Shape, test.GetDirection);
     }
 
-    /// <summary>Returns the index in <see cref="RealImages.Targets"/> of the real images with which the call's images are compared.</summary>
-    public int TargetOf(EvaluationCall call) => RealImages.TargetOf(test, call.Chunk.Condition);
+    public Comparison Test { get; }
+
+    public EvaluationShape Shape { get; }
+
+    /// <summary>All calls, in the order in which their results are needed.</summary>
+    public IReadOnlyList<EvaluationCall> Calls { get; }
+
+    public int GetDirection(EvaluationCall call) => Test.GetDirection(call.Chunks[0].Condition);
 
     /// <summary>Returns the result of each call. The calls run as their results are taken.</summary>
-    public IEnumerable<byte[]> ComputeAll(BatchRunner runner) =>
-        runner.Run(isReal ? "analysing images" : "generating images", Calls.Count, call =>
-            Calls[(int)call].Compute(this)
+    public IEnumerable<byte[]> ComputeAll(Sampler sampler, BatchRunner runner) =>
+        runner.Run(_isReal ? "analysing images" : "generating images", Calls.Count, call =>
+            Calls[(int)call].Compute(this, sampler)
         );
 
     /// <summary>Generates images and computes the values that are compared with those of real images.</summary>
-    public ImageValues Compute(SampleChunk chunk)
+    public ImageValues Compute(EvaluationCall call, Sampler sampler)
     {
-        using var _ = no_grad();
-        using var scope = NewDisposeScope();
-        var images = ComputeDevice.Read<float>(nets.Device.Evaluate(() => generate(chunk)));
-        var features = nets.Features?.ComputeFeatures(images) ?? [];
-        var pixels = images.Chunk(test.ImageLength);
-        return new ImageValues(
-            features,
-            [.. pixels.SelectMany(image => _dimensions.Select(dimension => image[dimension]))],
-            Shape.HasModes ? [.. pixels.Select(FindMode)] : []
-        );
+        var draws = call.Chunks.SelectMany(ListDraws).ToList();
+        List<float> features = [];
+        List<float> pixels = [];
+        List<int> modes = [];
+        foreach (var batch in Generate(call, draws, sampler).Zip(draws).Chunk(Test.CountBatch(EvaluationPlan.Rows)))
+        {
+            var images = Array.ConvertAll(batch, sample => sample.First);
+            features.AddRange(_nets.Features is { } net ? _nets.Compute(net, images) : []);
+            pixels.AddRange(images.SelectMany(image => _dimensions.Select(dimension => image[dimension])));
+            modes.AddRange(
+                Shape.HasModes ? batch.Select(sample => FindMode(sample.First, sample.Second.Condition)) : []
+            );
+        }
 
-        int FindMode(float[] image) =>
-            (chunk.Condition * Modes.ModesPerClass)
-                + ModeCoverage.ModeOf(image, chunk.Condition, (Modes)test, _hitDistance)
-            ?? -1;
+        return new([.. features], [.. pixels], [.. modes]);
     }
 
     /// <summary>Generates images of one condition, and compares them with each other and with the correct images for the condition.</summary>
-    public ConditionValues ComputePairs(int condition)
+    public ConditionValues ComputePairs(EvaluationCall call, Sampler sampler)
     {
-        using var _ = no_grad();
-        using var scope = NewDisposeScope();
-        var chunk = new SampleChunk(condition, 0, EvaluationPlan.PairImages);
-        var pixels = ComputeDevice.Read<float>(nets.Device.Evaluate(() => generate(chunk)));
-        double[] distances = nets.Perceptual is { } net ? Distances(net, pixels, condition) : [];
-        if (!Shape.HasErrors && !Shape.HasGreys)
+        // Without random numbers, one image stands for all.
+        var chunk = call.Chunks[0];
+        var draws = ListDraws(chunk).Take(sampler.Probe.IsRandom ? chunk.Rows : 1);
+        var condition = chunk.Condition;
+        var target = Shape.HasErrors ? Test.ReadReal(Test.Image.Name, [Test.GetRow(condition)]).Single() : [];
+        List<float[]> vectors = [];
+        List<double> errors = [];
+        List<int> greys = [];
+        foreach (var images in Generate(call, draws, sampler).Chunk(Test.CountBatch(EvaluationPlan.Rows)))
         {
-            return new ConditionValues(distances, [], []);
+            var net = _nets.Perceptual;
+            vectors.AddRange(Shape.HasDistances ? _nets.Compute(net!, images).Chunk(net!.Length) : []);
+            errors.AddRange(Shape.HasErrors ? images.Select(image => PixelDistance.MeanAbsolute(image, target)) : []);
+            greys.AddRange(Shape.HasGreys ? images.Select(FindGrey) : []);
         }
 
-        var pairs = (ImagePairs)test;
-        var target = new float[test.ImageLength];
-        pairs.CopyPair(condition, Augmentation.None, new float[pairs.InputLength], target);
-        return new ConditionValues(
-            distances,
-            Shape.HasErrors ? OfEach(image => PixelDistance.MeanAbsolute(image, target)) : [],
-            Shape.HasGreys ? OfEach(image => ModeCoverage.GreyOf(image, condition, (Fills)test) ?? -1) : []
-        );
+        return new(MeasureDistances(Repeat(vectors), condition), Repeat(errors), Repeat(greys));
 
-        T[] OfEach<T>(Func<float[], T> figure) => [.. pixels.Chunk(test.ImageLength).Select(figure)];
+        int FindGrey(float[] image) => ModeCoverage.GreyOf(image, condition, Test.Fills!) ?? -1;
+
+        T[] Repeat<T>(List<T> values) => values is [var only] ? [.. Enumerable.Repeat(only, chunk.Rows)] : [.. values];
     }
 
-    /// <summary>Returns the perceptual distances between the images of random pairs: the squared distances between their vectors.</summary>
-    private double[] Distances(IFeatureNet net, float[] images, int condition)
+    private IEnumerable<Draw> ListDraws(SampleChunk chunk)
     {
-        var vectors = net.ComputeFeatures(images).Chunk(net.Length).ToList();
-        var pairs = RandomPairs.Draw(EvaluationPlan.PairImages, EvaluationPlan.PairImages, settings.Seed, condition);
-        return [.. pairs.Select(pair => SquareDistance(vectors[pair.One], vectors[pair.Other]))];
+        var draw = Test.CreateDraw(chunk.Condition, chunk.First);
+        return Enumerable.Range(chunk.First, chunk.Rows).Select(number => draw with { Number = number });
+    }
 
-        static double SquareDistance(float[] one, float[] other) =>
-            one.Zip(other, (a, b) => (double)a - b).Sum(difference => difference * difference);
+    private IEnumerable<float[]> Generate(EvaluationCall call, IEnumerable<Draw> draws, Sampler sampler)
+    {
+        var name = Test.Names[GetDirection(call)];
+        var request = new SampleRequest(_seed, SampleRequest.FirstEvaluated + call.Number) { Names = [name] };
+        return sampler.Sample(draws, request).Select(sample => Test.GetImage(sample.Tensors, name));
+    }
+
+    private int FindMode(float[] image, int condition) =>
+        (condition * Modes.ModesPerClass) + ModeCoverage.ModeOf(image, condition, (Modes)Test.Classes!, _hitDistance)
+        ?? -1;
+
+    /// <summary>Returns the perceptual distances between the images of random pairs: the squared distances between their vectors.</summary>
+    private double[] MeasureDistances(float[][] vectors, int condition)
+    {
+        if (vectors.Length == 0)
+        {
+            return [];
+        }
+
+        var pairs = RandomPairs.Draw(EvaluationPlan.PairImages, EvaluationPlan.PairImages, _seed, condition);
+        return [.. pairs.Select(pair => PixelDistance.SumSquares(vectors[pair.One], vectors[pair.Other]))];
     }
 }
 

@@ -24,18 +24,18 @@ internal static class MetricSets
     )
     {
         var shape = images.Shape;
-        var sampled = images.Calls.Where(call => !call.IsPairs).ToLookup(images.TargetOf, call => call.Chunk.Rows);
+        var sampled = images.Calls.Where(call => !call.IsPairs).ToLookup(images.GetDirection, call => call.Rows);
         var generated = real.Select((target, i) => new Samples(sampled[i].Sum() * shape.Features, target.Bins))
             .ToList();
         foreach (var (call, result) in images.Calls.Zip(results))
         {
             if (call.IsPairs)
             {
-                generated[images.TargetOf(call)].Conditions.Add(EvaluationCall.DecodePairs(result, shape));
+                generated[images.GetDirection(call)].Conditions.Add(EvaluationCall.DecodePairs(result, shape));
             }
             else
             {
-                generated[images.TargetOf(call)].Add(call.DecodeImages(result, shape));
+                generated[images.GetDirection(call)].Add(call.DecodeImages(result, shape));
             }
         }
 
@@ -152,7 +152,7 @@ internal static class MetricSets
         if (shape.HasModes)
         {
             var hits = generated.ModeHits;
-            var total = ((Modes)images.Test).Classes * Modes.ModesPerClass;
+            var total = images.Test.Classes!.Classes * Modes.ModesPerClass;
             Add(
                 "pixels",
                 $"the {total} known modes",
@@ -264,6 +264,9 @@ public sealed record MetricSet(string Net, string Against, IReadOnlyDictionary<s
 {
     /// <summary>AtoB or BtoA if the metrics are those of one direction of translation. Otherwise null.</summary>
     public string? Direction { get; init; }
+
+    /// <summary>The metrics that belong here but can't be measured, each with what it needs.</summary>
+    public IReadOnlyDictionary<string, string> LeftOut { get; init; } = new Dictionary<string, string>();
 
     /// <summary>Returns all metrics by name. For two domains, they are the means of both directions.</summary>
     internal static IReadOnlyDictionary<string, double> Merge(IEnumerable<MetricSet> sets) =>

@@ -47,12 +47,10 @@ public static class ModuleTest
         var image = model.ImageSize.Shape(model.Channels);
         var isUnpaired = config.Task == Rules.Tasks.Unpaired;
         var condition = isUnpaired ? image : DatasetCatalog.GetConditionShape(config, dataRoot);
-        List<MetricInput> inputs =
-        [
-            Create("generated", image),
-            Create("condition", condition),
-            Create("latents", [model.LatentDim]),
-        ];
+        List<MetricInput> inputs = [Create("generated", image), Create("condition", condition)];
+
+        // A Python step draws its own latents.
+        inputs.AddRange(config.Step is null ? [Create(BuiltInSampler.Latents, [model.LatentDim])] : []);
         return isUnpaired ? inputs : [.. inputs, Create("real", image)];
 
         static MetricInput Create(string name, long[] shape) =>

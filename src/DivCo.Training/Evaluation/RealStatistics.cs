@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Torch;
@@ -7,36 +6,40 @@ using DivCo.Training.Torch;
 namespace DivCo.Training.Evaluation;
 
 /// <summary>
-/// Statistics of the real images. If a data set has two domains, each direction of translation has its own statistics. They are computed once and
-/// kept in the <see cref="FeatureCache"/>.
+/// Statistics of the real images of one direction. They are computed once and kept in the <see cref="FeatureCache"/>, unless the images come from
+/// a Python step's Dataset: nothing identifies all of those.
 /// </summary>
 internal sealed class RealStatistics
 {
+    private readonly FeatureCache _cache;
+    private readonly BatchRunner _runner;
+    private readonly int _direction;
+    private readonly ulong _seed;
+
     /// <param name="nets">Networks of the evaluation. Without a feature network, feature statistics are skipped.</param>
     /// <param name="training">Training images, which define the bins.</param>
     /// <param name="reference">The images whose features are compared.</param>
-    /// <param name="target">Index in <see cref="RealImages.Targets"/>.</param>
-    private RealStatistics(
+    public RealStatistics(
         EvaluationSettings settings,
         EvaluationNets nets,
-        Dataset training,
-        Dataset reference,
-        int target,
+        FeatureCache cache,
+        Comparison training,
+        Comparison reference,
+        int direction,
         BatchRunner runner
     )
     {
-        var samples = settings.Samples / RealImages.Targets(reference).Count;
-        var seed = settings.Seed;
+        _cache = cache;
+        _runner = runner;
+        _direction = direction;
+        _seed = settings.Seed;
+        var samples = settings.Samples / reference.Names.Count;
         if (nets.Features is { } net)
         {
-            var real = RealImages.Targets(reference)[target];
-            var places = RealImages.Choose(real.Count, samples, seed);
-            var key = $"{Key(reference, places)}\n{net.Name}\n{nets.Device.HardwareClass}";
-            var values = nets.Cache.GetOrCompute(
-                $"features {key}",
-                places.Length * net.Length,
-                () => real.Describe(places, reference, net, runner),
-                runner.Abort
+            var rows = RealImages.Choose(reference.CountReal(direction), samples, _seed);
+            var source = $"{net.Name} {nets.HardwareClass}";
+            var values = GetOrCompute(reference, rows, $"features {source}", rows.Length * net.Length, () =>
+                Describe(reference, rows, nets)
             );
             var features = Features = new FeatureRows(values, net.Length);
             Gaussian = Has(MetricNames.Frechet, MetricNames.FrechetError) ? Gaussian.Fit(features) : null;
@@ -49,65 +52,32 @@ internal sealed class RealStatistics
             Neighbourhoods Fit(int neighbours) =>
                 new(
                     features,
-                    nets.Cache.GetOrCompute(
-                        $"radii of {neighbours} neighbours {key}",
-                        features.Count,
-                        () => Neighbourhoods.Fit(features, neighbours, runner).SquaredRadii,
-                        runner.Abort
+                    GetOrCompute(reference, rows, $"radii of {neighbours} neighbours {source}", features.Count, () =>
+                        Neighbourhoods.Fit(features, neighbours, runner).SquaredRadii
                     )
                 );
         }
 
         if (DimensionsOf(settings, reference) is { Length: > 0 } dimensions)
         {
-            var real = RealImages.Targets(training)[target];
-            var places = RealImages.Choose(real.Count, samples, seed);
-            var bins = settings.CountBins(places.Length);
-            var values = nets.Cache.GetOrCompute(
-                $"{bins} bins {Key(training, places)}",
-                ((2 + bins) * dimensions.Length) + bins,
-                Cluster,
-                runner.Abort
-            );
+            var rows = RealImages.Choose(training.CountReal(direction), samples, _seed);
+            var bins = settings.CountBins(rows.Length);
+            var values = GetOrCompute(training, rows, $"{bins} bins", ((2 + bins) * dimensions.Length) + bins, Cluster);
             Bins = new SampleBins(values, dimensions.Length, bins);
 
             float[] Cluster()
             {
-                var pixels = new float[places.Length * dimensions.Length];
-                var image = new float[reference.ImageLength];
-                foreach (var (i, place) in places.Index())
+                var pixels = new float[rows.Length * dimensions.Length];
+                foreach (var (i, image) in training.ReadReal(training.Names[direction], rows).Index())
                 {
                     runner.Abort.ThrowIfCancellationRequested();
-                    real.Copy(place, image);
                     Array.ConvertAll(dimensions, dimension => image[dimension]).CopyTo(pixels, i * dimensions.Length);
                 }
 
-                var rows = new FeatureRows(pixels, dimensions.Length);
-                return new SampleBins(rows, bins, seed, whitening: true, starts: 3, runner).ToArray();
+                var points = new FeatureRows(pixels, dimensions.Length);
+                return new SampleBins(points, bins, _seed, whitening: true, starts: 3, runner).ToArray();
             }
         }
-
-        string Key(Dataset dataset, int[] places) =>
-            $"{MetricNames.Version}\n{FeatureCache.Describe(dataset)}\n{target} {places.Length} {seed}\n{ComputeDevice.Cpu.HardwareClass}";
-    }
-
-    /// <summary>Returns the statistics for each entry of <see cref="RealImages.Targets"/>.</summary>
-    /// <inheritdoc cref="RealStatistics(EvaluationSettings, EvaluationNets, Dataset, Dataset, int, BatchRunner)"/>
-    public static IReadOnlyList<RealStatistics> Compute(
-        EvaluationSettings settings,
-        EvaluationNets nets,
-        Dataset training,
-        Dataset test,
-        BatchRunner runner
-    )
-    {
-        var reference = settings.Against == Split.Train ? training : test;
-        return
-        [
-            .. RealImages
-                .Targets(reference)
-                .Select((_, target) => new RealStatistics(settings, nets, training, reference, target, runner)),
-        ];
     }
 
     public FeatureRows? Features { get; }
@@ -124,8 +94,38 @@ internal sealed class RealStatistics
     public SampleBins? Bins { get; }
 
     /// <summary>Returns the indices of the pixels that the bins use. Empty if no metric needs bins.</summary>
-    public static int[] DimensionsOf(EvaluationSettings settings, Dataset dataset) =>
+    public static int[] DimensionsOf(EvaluationSettings settings, Comparison images) =>
         settings.Wants(MetricNames.DifferentBins, MetricNames.Divergence)
-            ? SampleBins.Dimensions(dataset.ImageLength, settings.Seed)
+            ? SampleBins.Dimensions(images.ImageLength, settings.Seed)
             : [];
+
+    /// <summary>Returns the features of the real images of rows, [rows, F].</summary>
+    private float[] Describe(Comparison images, int[] rows, EvaluationNets nets)
+    {
+        var batches = rows.Chunk(images.CountBatch(EvaluationPlan.Rows)).ToList();
+        var features = _runner.Run("analysing real images", batches.Count, batch =>
+            nets.Compute(nets.Features!, [.. images.ReadReal(images.Names[_direction], batches[(int)batch])])
+        );
+        return Comparison.Join([.. features]);
+    }
+
+    /// <param name="subject">Describes the values, and all that they depend on besides the images.</param>
+    /// <param name="length">Number of values.</param>
+    private T[] GetOrCompute<T>(Comparison images, int[] rows, string subject, int length, Func<T[]> compute)
+        where T : unmanaged
+    {
+        if (images.Rows.Dataset is not { } data)
+        {
+            return compute();
+        }
+
+        string[] key =
+        [
+            $"{MetricNames.Version} {subject}",
+            FeatureCache.Describe(data),
+            $"{images.Names[_direction]} {images.Form} {rows.Length} {_seed}",
+            StepHardware.DescribeClass(gpu: null),
+        ];
+        return _cache.GetOrCompute(string.Join('\n', key), length, compute, _runner.Abort);
+    }
 }

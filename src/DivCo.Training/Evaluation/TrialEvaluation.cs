@@ -7,20 +7,13 @@ namespace DivCo.Training.Evaluation;
 
 /// <summary>Settings for evaluating a trial while it trains, on its own workers. They must be the same on all workers.</summary>
 /// <param name="Every">Number of steps between evaluations, which happen at checkpoints. The last step is always evaluated.</param>
-/// <param name="ImagesPerStep">
-/// Maximum number of images that all workers together generate and evaluate between two steps. It limits how much the evaluation slows down training.
-/// At least one batch of up to 50 images is always computed.
-/// </param>
-/// <param name="Test">The test split.</param>
+/// <param name="Test">The test split. Null if a Python step has its own Dataset.</param>
 /// <param name="CacheFolder">Folder of the real images' features. Several processes can share it.</param>
-public sealed record TrialEvaluation(
-    int Every,
-    int ImagesPerStep,
-    EvaluationSettings Settings,
-    Dataset Test,
-    string CacheFolder
-)
+public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dataset? Test, string CacheFolder)
 {
+    /// <summary>The reason why a Python step with its own Dataset isn't evaluated.</summary>
+    internal const string NoHeldOutRows = "needs held-out rows; give divco.Data the argument held_out";
+
     internal static FieldDefault EveryDefault => new("checkpoint.every") { OfTrial = trial => trial.Checkpoint?.Every };
 
     internal static FieldRule NetworkRule => UploadFields.EvaluationRule;
@@ -36,17 +29,6 @@ public sealed record TrialEvaluation(
         Min = 1,
         Max = 10_000_000,
         DefaultFrom = nameof(EveryDefault),
-        When = nameof(FieldConditions.Evaluation)
-    )]
-    // The lower limit is the number of images that the generator makes in one call. Above the upper limit, messages between ranks would
-    // become too long.
-    [Setting(
-        "evaluation.images_per_step",
-        "Maximum number of images that are generated and analysed between two steps, over all workers.",
-        Type = typeof(int),
-        Min = 50,
-        Max = 5000,
-        Default = 100,
         When = nameof(FieldConditions.Evaluation)
     )]
     [Setting(
@@ -65,7 +47,7 @@ public sealed record TrialEvaluation(
     )]
     public static TrialEvaluation? Parse(
         TrialSpec trial,
-        Func<Dataset> test,
+        Func<Dataset?> test,
         string cacheFolder,
         Func<string, string> locate
     )
@@ -73,7 +55,6 @@ public sealed record TrialEvaluation(
         return trial.Evaluation is { } evaluation
             ? new TrialEvaluation(
                 evaluation.Every,
-                evaluation.ImagesPerStep,
                 TrialSettings.Read<EvaluationSettings>(trial) with
                 {
                     FeatureNetwork = FileOf(evaluation.Features),

@@ -89,6 +89,18 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             ? config.Dataset.InputFormat ?? new(config.Model.InputChannels, PixelFormat.Bytes)
             : config.Dataset.Format ?? new(config.Model.Channels, PixelFormat.Bytes);
 
+    /// <summary>Returns the format in which a tensor is read and written as an image. Null if it isn't one of the trial's images.</summary>
+    internal static PixelFormat? FindFormat(TensorField field, TrainingConfig config)
+    {
+        if (config.Task == Rules.Tasks.Tensors || field is not { IsInteger: false, Shape: [var channels, > 0, > 0] })
+        {
+            return null;
+        }
+
+        var format = GetFormat(config, ofInputs: field.Name == "input");
+        return format.ModelChannels == channels ? format : null;
+    }
+
     /// <summary>Reads an image as training does.</summary>
     /// <param name="isScaled">True to bring it to the model's size. If the model was trained on patches, that's the middle patch.</param>
     /// <exception cref="InvalidDataException">The file isn't a usable image. The message says why.</exception>

@@ -9,6 +9,9 @@ public sealed class OfflineStep : IDisposable
 {
     private readonly PythonStep _step;
     private readonly StepCheckpoint _checkpoint;
+    private readonly TrainingConfig _config;
+    private readonly StepHost _host;
+    private readonly string? _trainedRows;
 
     /// <summary>Starts a child, and runs the user's code there.</summary>
     /// <param name="folder">The checkpoint's folder.</param>
@@ -17,6 +20,9 @@ public sealed class OfflineStep : IDisposable
     /// <exception cref="CheckpointException">The checkpoint is damaged.</exception>
     public OfflineStep(TrainingConfig config, string folder, CheckpointManifest manifest, StepHost host, bool loadsData)
     {
+        _config = config;
+        _host = host;
+        _trainedRows = StepOutline.Read(folder, manifest).Rows;
         _checkpoint = StepCheckpoint.Read(folder, manifest);
         try
         {
@@ -30,15 +36,17 @@ public sealed class OfflineStep : IDisposable
     }
 
     /// <summary>True if the step's own Dataset is open, and differs from that of the training.</summary>
-    public bool HasOtherRows => _step.Definition.Rows is { } rows && rows.Fingerprint != _checkpoint.Outline.Rows;
+    public bool HasOtherRows => _step.Definition.Rows is { } rows && rows.Fingerprint != _trainedRows;
 
     /// <summary>Returns rows of the step's own Dataset. Null if it has none of that kind, or isn't open.</summary>
-    public StepRows? FindRows(bool areHeldOut) => StepRows.Find(_step.Definition, areHeldOut);
+    public DataRows? FindRows(bool areHeldOut) => DataRows.Find(() => _step, areHeldOut, _host.Kill);
 
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
+    /// <param name="example">The row with which to probe the step.</param>
+    /// <param name="measures">False if <paramref name="use"/> doesn't need <c>measure</c>.</param>
     /// <exception cref="StepException">The step's frozen tensors aren't those of the training, or its code has failed.</exception>
-    public T Use<T>(SampleOptions options, Func<TrainedStep, T> use) =>
-        TrainedStep.Use(_step, _checkpoint, options, use);
+    public T Use<T>(DataRow example, bool measures, Func<TrainedStep, T> use) =>
+        TrainedStep.Use(_step, _checkpoint, new(_config, _host, example, _host.Kill) { Measures = measures }, use);
 
     public void Dispose()
     {

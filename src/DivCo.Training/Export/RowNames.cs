@@ -36,9 +36,7 @@ internal sealed class RowNames
 
     private readonly string[] _names;
 
-    /// <param name="room">Width in pixels after which names are cut.</param>
-    public RowNames(IEnumerable<string> names, int room = int.MaxValue) =>
-        _names = [.. names.Select(name => string.Concat(Plain(name).Take((room - Margin) / Advance)))];
+    public RowNames(IEnumerable<string> names) => _names = [.. names.Select(Plain)];
 
     public int Count => _names.Length;
 

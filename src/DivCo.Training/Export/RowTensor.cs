@@ -17,4 +17,8 @@ internal sealed record RowTensor(TensorField Field, byte[] Bytes)
         Field.IsInteger
             ? Array.ConvertAll(MemoryMarshal.Cast<byte, long>(Bytes).ToArray(), value => (float)value)
             : MemoryMarshal.Cast<byte, float>(Bytes).ToArray();
+
+    /// <summary>Returns the values as a generator of the data set takes them: a class of a folder becomes a one-hot vector.</summary>
+    public float[] ToCondition(Dataset? data) =>
+        data is LabelledImages images && Field.IsInteger ? images.GetVector((int)ToFloats()[0]) : ToFloats();
 }

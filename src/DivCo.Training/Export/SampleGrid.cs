@@ -21,7 +21,6 @@ public static class SampleGrid
     /// <param name="images">[rows, columns, channels, H, W] in [-1, 1]. Values outside are clipped, NaN is black.</param>
     /// <param name="channels">1 (grey) or 3 (red, green, blue).</param>
     /// <param name="names">Name of each row, drawn beside it. Null for no names.</param>
-    /// <param name="headings">Short names of the first columns, drawn above them. One that is wider than its column is cut.</param>
     /// <exception cref="ArgumentException">The sizes don't match the images, or the picture would be wider or higher than 16,384 pixels.</exception>
     public static byte[] EncodePng(
         ReadOnlySpan<float> images,
@@ -29,13 +28,11 @@ public static class SampleGrid
         int columns,
         int channels,
         ImageSize size,
-        IEnumerable<string>? names = null,
-        IEnumerable<string>? headings = null
+        IEnumerable<string>? names = null
     )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(size.Shorter, 1, nameof(size));
-        var above = new RowNames(headings ?? [], CellOf(size).Width);
-        using var bitmap = Draw(images, rows, columns, channels, size, new RowNames(names ?? []), above);
+        using var bitmap = Draw(images, rows, columns, channels, size, new RowNames(names ?? []));
         return Encode(bitmap);
     }
 
@@ -65,9 +62,7 @@ public static class SampleGrid
     )
     {
         var written = new RowNames(names ?? []);
-        var bitmaps = frames
-            .Select(frame => Draw(frame, rows, columns, channels, size, written, new RowNames([])))
-            .ToList();
+        var bitmaps = frames.Select(frame => Draw(frame, rows, columns, channels, size, written)).ToList();
         try
         {
             SKWebpEncoderFrame[] run =
@@ -143,8 +138,7 @@ public static class SampleGrid
         int columns,
         int channels,
         ImageSize size,
-        RowNames names,
-        RowNames headings
+        RowNames names
     )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(rows, 1);
@@ -171,24 +165,16 @@ public static class SampleGrid
             );
         }
 
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(headings.Count, columns, nameof(headings));
-        var top = headings.Count > 0 ? RowNames.Height + Gutter : 0;
         var info = new SKImageInfo(
             names.Width + (columns * cell.Width) + Gutter,
-            top + (rows * cell.Height) + Gutter,
+            (rows * cell.Height) + Gutter,
             channels == 1 ? SKColorType.Gray8 : SKColorType.Rgba8888,
             SKAlphaType.Opaque
         );
         var bitmap = new SKBitmap(info);
         using SKPixmap pixels = bitmap.PeekPixels();
         pixels.GetPixelSpan().Fill(GutterLevel);
-        for (var column = 0; column < headings.Count; column++)
-        {
-            var corner = pixels.GetPixelSpan()[((names.Width + (column * cell.Width)) * pixels.BytesPerPixel)..];
-            headings.Write(column, corner, pixels.RowBytes, pixels.BytesPerPixel, Gutter + (RowNames.Height / 2));
-        }
-
-        Paint(images, columns, channels, size, names, pixels, top);
+        Paint(images, columns, channels, size, names, pixels);
         return bitmap;
     }
 
@@ -208,8 +194,7 @@ public static class SampleGrid
         int channels,
         ImageSize size,
         RowNames names,
-        SKPixmap pixels,
-        int headingHeight
+        SKPixmap pixels
     )
     {
         Span<byte> picture = pixels.GetPixelSpan();
@@ -221,7 +206,7 @@ public static class SampleGrid
         {
             var (row, column) = Math.DivRem(image, columns);
             var left = names.Width + Gutter + (column * cell.Width);
-            var top = headingHeight + Gutter + (row * cell.Height);
+            var top = Gutter + (row * cell.Height);
             if (column == 0 && names.Width > 0)
             {
                 names.Write(row, picture, stride, bytes, top + (cell.Height / 2));

@@ -1,24 +1,27 @@
-using DivCo.Training.Data;
-
 namespace DivCo.Training.Export;
 
-/// <summary>The results that the server needs of a series of rows or samples. Each number counts from the start of the series.</summary>
-internal sealed record SampleRequest
+/// <summary>The settings for a series of samples.</summary>
+/// <param name="Series">Distinguishes the series of one seed. A Python step's random numbers depend on it, and on the position in the series.</param>
+internal sealed record SampleRequest(ulong Seed, int Series)
 {
-    public const long All = long.MaxValue;
+    /// <summary>The series of pictures and of <c>divco generate</c>. Its random samples don't depend on how many follow them.</summary>
+    public const int Shown = 0;
 
-    /// <summary>Number of rows whose tensors the child returns.</summary>
-    public long Kept { get; init; }
+    /// <summary>The series of the default metric.</summary>
+    public const int Judged = 1;
 
-    /// <summary>Names of these tensors. Null for all.</summary>
+    /// <summary>The series of <c>measure</c>, unless it can share that of the default metric.</summary>
+    public const int MeasuredAlone = 2;
+
+    /// <summary>The series of the metrics in <c>trial.metrics</c>.</summary>
+    public const int OwnMetrics = 3;
+
+    /// <summary>The series of an evaluation's first call. Each further call has the next one.</summary>
+    public const int FirstEvaluated = 4;
+
+    /// <summary>Names of the tensors to return. Null for all outputs.</summary>
     public IReadOnlyList<string>? Names { get; init; }
 
-    /// <summary>Number of samples for which the child calls <c>measure</c>.</summary>
-    public long Measured { get; init; }
-
-    /// <summary>Number of rows whose <see cref="Images"/> the child describes for the default metric.</summary>
-    public long Described { get; init; }
-
-    /// <summary>Each image, with the file of ResNet18's weights, or with null for the fixed filters.</summary>
-    public IReadOnlyList<(TensorField Field, string? Weights)> Images { get; init; } = [];
+    /// <summary>Number of samples, from the start of the series, for which a Python step calls <c>measure</c>.</summary>
+    public int Measured { get; init; }
 }

@@ -1,9 +1,10 @@
 namespace DivCo.Training.Export;
 
-/// <summary>The answer to a <see cref="SampleRequest"/> for one row. Parts that the request doesn't ask for are empty.</summary>
-/// <param name="Descriptions">The features, the layout and the thumbnail of each image.</param>
-internal sealed record SampleResult(
-    IReadOnlyList<RowTensor> Tensors,
-    IReadOnlyDictionary<string, double> Measures,
-    IReadOnlyList<float[][]> Descriptions
-);
+/// <summary>One sample.</summary>
+/// <param name="Measures">The results of a Python step's method <c>measure</c>. Empty unless the request asks for them.</param>
+internal sealed record SampleResult(IReadOnlyList<RowTensor> Tensors, IReadOnlyDictionary<string, double> Measures)
+{
+    /// <summary>Creates a sample without measures.</summary>
+    public SampleResult(IReadOnlyList<RowTensor> tensors)
+        : this(tensors, new Dictionary<string, double>()) { }
+}

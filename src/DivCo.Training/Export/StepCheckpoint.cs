@@ -3,22 +3,33 @@ using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 
-/// <summary>The checkpoint of a user's step, with its verified weights in memory.</summary>
+/// <summary>A state of a Python step from which to make samples, with its verified weights in memory.</summary>
+/// <param name="Step">Number of completed steps.</param>
+/// <param name="Frozen">The checksums of the tensors that <paramref name="Weights"/> leaves out.</param>
+/// <param name="OpenOptimizer">Returns the file with the extra state. It may throw a <see cref="CheckpointException"/>.</param>
 internal sealed record StepCheckpoint(
-    string Folder,
-    CheckpointManifest Manifest,
-    StepOutline Outline,
-    TensorFile Weights
+    int Step,
+    IReadOnlyDictionary<string, string> Frozen,
+    TensorFile Weights,
+    Func<TensorFile> OpenOptimizer
 ) : IDisposable
 {
     /// <exception cref="CheckpointException">A file is missing or damaged.</exception>
     public static StepCheckpoint Read(string folder, CheckpointManifest manifest) =>
         new(
-            folder,
-            manifest,
-            StepOutline.Read(folder, manifest),
-            TensorFile.Read(folder, CheckpointReader.WeightsFile, manifest)
+            manifest.Step,
+            StepOutline.Read(folder, manifest).Frozen,
+            TensorFile.Read(folder, CheckpointReader.WeightsFile, manifest),
+            () => TensorFile.Read(folder, CheckpointReader.OptimizerFile, manifest)
         );
+
+    /// <summary>Returns the current state of a training. It must not change before the result is disposed.</summary>
+    public static StepCheckpoint Share(PythonState state)
+    {
+        var frozen = state.ListFrozen();
+        var files = state.Files;
+        return new(state.Step, frozen, files.Weights.Share(), files.Optimizer.Share);
+    }
 
     public void Dispose() => Weights.Dispose();
 }

@@ -13,33 +13,41 @@ public sealed class StepWriter(TrainedStep step, IReadOnlyList<string> outputs, 
 {
     /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
     /// <param name="series">Lists of rows. All lists get the same random numbers.</param>
-    public long Write(IReadOnlyList<IReadOnlyList<StepRow>> series, string folder)
+    /// <param name="progress">Gets the activity, and the share of it that is done.</param>
+    public long Write(
+        IReadOnlyList<IReadOnlyList<DataRow>> series,
+        ulong seed,
+        string folder,
+        Action<string, double> progress
+    )
     {
-        var shown = step.ReadForPicture(series.SelectMany(rows => rows));
-        var request = new SampleRequest { Kept = SampleRequest.All, Names = outputs };
+        var picture = new SamplePicture(step.Config, series.SelectMany(rows => rows));
+        var request = new SampleRequest(seed, SampleRequest.Shown) { Names = outputs };
         var files = 0L;
         var earlierRows = 0;
         foreach (var rows in series)
         {
+            var wanted =
+                from draw in Enumerable.Range(0, draws)
+                from row in rows.Index()
+                select new Draw(row.Item, row.Index, draw);
             var position = 0L;
-            foreach (var sample in step.Sample(rows, (long)rows.Count * draws, request))
+            foreach (var sample in step.Sample(wanted, request))
             {
+                progress("generating samples", (double)position / rows.Count / draws);
                 var (draw, row) = Math.DivRem(position++, rows.Count);
                 files += WriteSample(sample.Tensors, rows[(int)row], draw, folder);
-                if (earlierRows + row < shown.Count && draw < StepPicture.MostDraws)
-                {
-                    shown[earlierRows + (int)row].Draws.Add(sample.Tensors);
-                }
+                picture.AddDraw(earlierRows + (int)row, sample.Tensors);
             }
 
             earlierRows += rows.Count;
         }
 
-        ImageWriter.Create(Path.Combine(folder, $"{ImageWriter.Grid}.png"), StepPicture.Encode(shown, step.IsImage));
+        ImageWriter.Create(Path.Combine(folder, $"{ImageWriter.Grid}.png"), picture.EncodePng());
         return files;
     }
 
-    private int WriteSample(IReadOnlyList<RowTensor> tensors, StepRow row, long draw, string folder)
+    private int WriteSample(IReadOnlyList<RowTensor> tensors, DataRow row, long draw, string folder)
     {
         var digits = $"{draw}".PadLeft(Math.Max(4, $"{draws - 1}".Length), '0');
         var name = draws == 1 ? row.Name : $"{row.Name}-{digits}";
@@ -55,7 +63,7 @@ public sealed class StepWriter(TrainedStep step, IReadOnlyList<string> outputs, 
     private (string Ending, byte[] Bytes) Encode(RowTensor tensor)
     {
         var shape = tensor.Field.Shape;
-        if (TrainedStep.FindFormat(tensor.Field, step.Config) is { } format)
+        if (InputImages.FindFormat(tensor.Field, step.Config) is { } format)
         {
             return ResultFile.Encode(Pixels.FromValues(tensor.ToFloats(), new((int)shape[1], (int)shape[2]), format));
         }

@@ -29,6 +29,9 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
 
     private const int CurveWidth = 320;
 
+    /// <summary>Maps with many channels get a lower height, so that they have about this many values.</summary>
+    private const int MostValues = 1 << 20;
+
     /// <summary>A longer first axis is taken for a depth or for frequencies.</summary>
     private const int MostChannels = 4;
 
@@ -98,7 +101,8 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
         var channels = shape[0];
         var whole = new ImageSize(shape[^2], shape[^1]);
         var middle = shape[1..^2].Aggregate(0, (slice, side) => (slice * side) + (side / 2));
-        var height = Math.Min(whole.Height, MaxHeight);
+        var fitting = (int)Math.Clamp(Math.Sqrt((double)MostValues / channels), 1, MaxHeight);
+        var height = Math.Min(whole.Height, fitting);
         var size = new ImageSize(height, (int)Math.Clamp((long)whole.Width * height / whole.Height, 1, MaxWidth));
         List<float> shown = [];
         for (var channel = 0; channel < channels; channel++)

@@ -2,45 +2,46 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
-using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
-using TaskNames = DivCo.Training.Rules.Tasks;
 
 namespace DivCo.Training.Export;
 
-/// <summary>A user's step with the averaged weights of a checkpoint, for samples and metrics. One thread at a time may use it.</summary>
+/// <summary>The sampler of a Python step. It calls the step's methods <c>sample</c> and <c>measure</c>. One thread at a time may use it.</summary>
 /// <remarks>Every method that makes samples may throw a <see cref="StepException"/>.</remarks>
-public sealed class TrainedStep
+public sealed class TrainedStep : Sampler
 {
     /// <summary>Number of batches that the loaders of a step's own Dataset read ahead.</summary>
     private const int LaterBatches = 4;
 
-    private readonly StepSampler _sampler;
-    private readonly BatchRunner _runner;
+    private readonly SamplingMessages _messages;
+    private readonly CancellationToken _abort;
 
-    private TrainedStep(StepSampler sampler, SampleOptions options)
+    private TrainedStep(SamplingMessages messages, SampleOptions options)
     {
-        _sampler = sampler;
-        _runner = options.Runner with { Threads = 1 };
+        _messages = messages;
+        _abort = options.Abort;
         Config = options.Config;
-        Probe = sampler.Probe(options.Example, Config.BatchSize / Config.DataShards, options.Measures);
+        Host = options.Host;
+        Probe = messages.Probe(options.Example, Config.BatchSize / Config.DataShards, options.Measures);
         RowsPerBatch = Probe.Rows;
     }
 
-    public StepProbe Probe { get; }
+    public override SampleProbe Probe { get; }
 
-    /// <summary>Number of rows that each call of <c>sample</c> gets. Set it to 1 if the server's rows have different shapes.</summary>
+    /// <summary>The most rows that a call of <c>sample</c> gets. Set it to 1 if the server's rows have different shapes.</summary>
     public int RowsPerBatch { get; set; }
 
     internal TrainingConfig Config { get; }
 
-    internal CancellationToken Abort => _runner.Abort;
+    internal override ComputeDevice? Device => null;
+
+    internal override StepHost Host { get; }
 
     /// <summary>Returns true if a tensor is an image in [-1, 1]: the trial's data are images, and the tensor has their channels.</summary>
-    public bool IsImage(TensorField field) => FindFormat(field, Config) is not null;
+    public bool IsImage(TensorField field) => InputImages.FindFormat(field, Config) is not null;
 
     /// <summary>Borrows a child, and calls <paramref name="use"/>. Afterwards, the child's state is exactly what it was before.</summary>
-    /// <param name="checkpoint">Null for the weights that the step has now.</param>
+    /// <param name="checkpoint">Null for the weights that the step has now, without their averages.</param>
     /// <exception cref="CheckpointException">The step has extra state, and its file is missing or damaged.</exception>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     internal static T Use<T>(
@@ -50,102 +51,82 @@ public sealed class TrainedStep
         Func<TrainedStep, T> use
     )
     {
-        using var loan = step.Borrow(options.Runner.Abort);
-        using var sampler = new StepSampler(step.Child);
-        var hasExtraState = sampler.Begin(checkpoint, options.Seed ?? options.Config.Seed);
+        using var loan = step.Borrow(options.Abort);
+        using var messages = new SamplingMessages(step.Child);
+        var hasExtraState = messages.Begin(checkpoint);
         try
         {
             if (hasExtraState && checkpoint is not null)
             {
-                sampler.LoadExtraState(checkpoint);
+                messages.LoadExtraState(checkpoint);
             }
 
-            return use(new TrainedStep(sampler, options));
+            return use(new TrainedStep(messages, options));
         }
         finally
         {
             // The training may go on after a cancellation. If the child has failed, this throws the same exception again.
-            sampler.End();
+            messages.End();
         }
     }
 
-    /// <summary>Returns the format in which an image is read and written. Null if the tensor isn't an image.</summary>
-    internal static PixelFormat? FindFormat(TensorField field, TrainingConfig config)
-    {
-        if (config.Task == TaskNames.Tensors || field is not { IsInteger: false, Shape: [var channels, > 0, > 0] })
-        {
-            return null;
-        }
-
-        var format = InputImages.GetFormat(config, ofInputs: field.Name == "input");
-        return format.ModelChannels == channels ? format : null;
-    }
-
-    /// <summary>Returns <paramref name="count"/> samples: one of each row, then a second one of each, and so on.</summary>
-    internal IEnumerable<SampleResult> Sample(IReadOnlyList<StepRow> rows, long count, SampleRequest request)
+    internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request)
     {
         List<TensorField> blanks = [.. Probe.Batch.IntersectBy(Probe.Sized, field => field.Name)];
-        return RunBatches("generating samples", rows, count, batch => _sampler.Sample(batch, request, blanks));
-    }
 
-    /// <summary>Returns the data of rows, as <c>sample</c> would get them.</summary>
-    internal IEnumerable<SampleResult> Read(IReadOnlyList<StepRow> rows, SampleRequest request) =>
-        RunBatches("reading rows", rows, rows.Count, batch => _sampler.Read(batch, request));
-
-    /// <summary>Returns the first rows with their data, and without samples.</summary>
-    internal List<StepPicture.Row> ReadForPicture(IEnumerable<StepRow> rows)
-    {
-        var shown = rows.Take(GanTask.LargestPicture).ToList();
-        var data = shown[0].Place is null
-            ? shown.Select(row => row.Read())
-            : Read(shown, new() { Kept = SampleRequest.All }).Select(row => row.Tensors);
-        return
-        [
-            .. shown.Zip(data, (row, tensors) => new StepPicture.Row(row.Caption, [.. tensors.Where(IsDrawn)], [])),
-        ];
-
-        // The caption has the class.
-        bool IsDrawn(RowTensor tensor) =>
-            tensor.Field.Name != StepRow.Label || Config.Task != TaskNames.ClassConditional;
-    }
-
-    /// <summary>Returns the first rows with their data and their samples.</summary>
-    internal List<StepPicture.Row> SampleForPicture(IReadOnlyList<StepRow> rows)
-    {
-        var shown = ReadForPicture(rows);
-        var draws = Probe.IsRandom ? StepPicture.MostDraws : Math.Min(1, Probe.Outputs.Count);
-        var samples = Sample([.. rows.Take(shown.Count)], shown.Count * draws, new() { Kept = SampleRequest.All });
-        foreach (var (position, sample) in samples.Index())
+        // The random numbers of a row depend on the size of its batch.
+        var fillsBatches = Probe.IsRandom && request.Series == SampleRequest.Shown;
+        var first = 0L;
+        foreach (var (rows, later) in LookAhead(draws.Select(draw => draw.Row).Chunk(RowsPerBatch)))
         {
-            shown[position % shown.Count].Draws.Add(sample.Tensors);
+            _abort.ThrowIfCancellationRequested();
+            var fillers = Enumerable.Repeat(rows[^1], fillsBatches ? RowsPerBatch - rows.Length : 0);
+            var batch = new SampleBatch(first, [.. rows, .. fillers], rows.Length, later);
+            first += rows.Length;
+            foreach (var sample in _messages.Sample(batch, request, blanks))
+            {
+                yield return sample;
+            }
+        }
+    }
+
+    internal override (float[] Features, float[] Layout)[] Describe(
+        TensorField field,
+        bool arePhotos,
+        float[] images
+    ) => _messages.Describe(field, arePhotos, images);
+
+    /// <summary>Returns each batch with the next few.</summary>
+    private static IEnumerable<(DataRow[] Rows, DataRow[][] Later)> LookAhead(IEnumerable<DataRow[]> batches)
+    {
+        Queue<DataRow[]> next = [];
+        foreach (var batch in batches)
+        {
+            next.Enqueue(batch);
+            if (next.Count > LaterBatches)
+            {
+                yield return (next.Dequeue(), next.ToArray());
+            }
         }
 
-        return shown;
-    }
-
-    private IEnumerable<SampleResult> RunBatches(
-        string activity,
-        IReadOnlyList<StepRow> rows,
-        long count,
-        Func<SampleBatch, List<SampleResult>> send
-    )
-    {
-        var size = RowsPerBatch;
-        var batches = (count + size - 1) / size;
-        return _runner.Run(activity, batches, number => send(CreateBatch(number))).SelectMany(results => results);
-
-        SampleBatch CreateBatch(long number)
+        while (next.TryDequeue(out var batch))
         {
-            var later = Enumerable.Range(1, (int)Math.Min(LaterBatches, batches - number - 1));
-            var own = (int)Math.Min(size, count - (number * size));
-            return new(number, ListRows(number), own, later.Select(ahead => ListRows(number + ahead)));
+            yield return (batch, next.ToArray());
         }
-
-        List<StepRow> ListRows(long number) =>
-            [
-                .. Enumerable
-                    .Range(0, size)
-                    .Select(row => rows[(int)(Math.Min(count - 1, (number * size) + row) % rows.Count)]),
-            ];
     }
 }
+
+/// <summary>The settings of a <see cref="TrainedStep"/>.</summary>
+/// <param name="Example">The row with which to probe the step.</param>
+/// <param name="Abort">Stops the work between two batches.</param>
+internal sealed record SampleOptions(TrainingConfig Config, StepHost Host, DataRow Example, CancellationToken Abort)
+{
+    /// <summary>False if nobody needs <c>measure</c>. It may read more than the example has.</summary>
+    public bool Measures { get; init; } = true;
+}
+
+/// <summary>The part of a series of samples that one message carries.</summary>
+/// <param name="First">Position of its first row in the series. It selects the random numbers.</param>
+/// <param name="Count">Number of rows without those that only fill the batch.</param>
+/// <param name="Later">The rows of the next batches, for the loaders.</param>
+internal sealed record SampleBatch(long First, DataRow[] Rows, int Count, DataRow[][] Later);

@@ -104,6 +104,13 @@ internal sealed class PythonState : IDisposable
 
     private bool IsLast => Step >= Config.Steps;
 
+    /// <summary>Returns the checksums of the tensors that <see cref="Files"/> leave out.</summary>
+    public IReadOnlyDictionary<string, string> ListFrozen()
+    {
+        _ = _listed is null ? Save() : Files;
+        return _listed!.Frozen;
+    }
+
     /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
     public byte[] ComputeFingerprint()
     {

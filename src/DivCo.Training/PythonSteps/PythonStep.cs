@@ -11,6 +11,7 @@ internal sealed class PythonStep : IDisposable
 {
     private readonly SemaphoreSlim _next = new(1);
     private readonly SemaphoreSlim _user = new(1);
+    private volatile Thread? _borrower;
 
     private PythonStep(StepProcess child, StepDefinition definition, StepSettings settings)
     {
@@ -65,13 +66,20 @@ internal sealed class PythonStep : IDisposable
     }
 
     /// <summary>Waits until no other thread uses the child, and reserves it until the result is disposed. Waiting threads take turns.</summary>
+    /// <remarks>A thread that has borrowed the child may borrow it again.</remarks>
     public IDisposable Borrow(CancellationToken cancel)
     {
+        if (_borrower == Thread.CurrentThread)
+        {
+            return new Loan(lender: null);
+        }
+
         _next.Wait(cancel);
         try
         {
             _user.Wait(cancel);
-            return new Loan(_user);
+            _borrower = Thread.CurrentThread;
+            return new Loan(this);
         }
         finally
         {
@@ -86,8 +94,15 @@ internal sealed class PythonStep : IDisposable
         _user.Dispose();
     }
 
-    private sealed class Loan(SemaphoreSlim user) : IDisposable
+    private void TakeBack()
     {
-        public void Dispose() => user.Release();
+        _borrower = null;
+        _user.Release();
+    }
+
+    /// <param name="lender">Null if an outer loan gives the child back.</param>
+    private sealed class Loan(PythonStep? lender) : IDisposable
+    {
+        public void Dispose() => lender?.TakeBack();
     }
 }

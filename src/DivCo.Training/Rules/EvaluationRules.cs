@@ -4,22 +4,19 @@ using DivCo.Protocol.V1;
 namespace DivCo.Training.Rules;
 
 /// <summary>
-/// Checks the settings of evaluations, for all values that the search can draw. Evaluations must happen at checkpoints, end before the next
-/// checkpoint, and compute the sweep's metrics.
+/// Checks the settings of evaluations, for all values that the search can draw. Evaluations must happen at checkpoints, and compute
+/// the sweep's metrics.
 /// </summary>
 internal static class EvaluationRules
 {
     private const string Every = "evaluation.every";
     private const string CheckpointEvery = "checkpoint.every";
-    private const string ImagesPerStep = "evaluation.images_per_step";
 
     public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         (
             spec.Trial.Evaluation is null
                 ? [CheckNeedsEvaluation(spec)]
-                : new[] { CheckInterval(space), CheckDuration(space) }.Concat(
-                    GoalRules.MetricsOf(spec).Select(metric => CheckMetric(metric, space))
-                )
+                : GoalRules.MetricsOf(spec).Select(metric => CheckMetric(metric, space)).Prepend(CheckInterval(space))
         ).OfType<Violation>();
 
     private static Violation? CheckNeedsEvaluation(SweepSpec spec) =>
@@ -51,24 +48,4 @@ internal static class EvaluationRules
                     + $"use {((every / checkpoint) + 1) * checkpoint}"
             )
         ).FirstOrDefault();
-
-    /// <summary>
-    /// Checks that an evaluation ends before the next checkpoint. An evaluation generates <c>evaluation.samples</c> images, and half as many again
-    /// for metrics that compare pairs of images. The rule assumes the worst case, in which each step generates only half of <c>images_per_step</c>.
-    /// </summary>
-    private static Violation? CheckDuration(FieldValues space)
-    {
-        long samples = space.Corners.Max(trial => trial.Evaluation.Samples);
-        long images = Math.Max(1, space.Corners.Min(trial => trial.Evaluation.ImagesPerStep));
-        long checkpoint = space.Corners.Min(trial => trial.Checkpoint.Every);
-        var steps = (3 * samples / images) + 1;
-        var isOnlyAtEnd = space.Corners.All(trial => trial.Evaluation.Every >= trial.Steps);
-        return steps <= checkpoint || isOnlyAtEnd
-            ? null
-            : new(
-                space.FieldOf(ImagesPerStep),
-                $"with {CountText.Format(images, "image")} per step, an evaluation of {samples} samples takes up to {steps} steps, "
-                    + $"but the next checkpoint follows after {checkpoint} steps; use {(3 * samples / Math.Max(1, checkpoint - 1)) + 1} or more, or fewer evaluation.samples"
-            );
-    }
 }

@@ -25,7 +25,7 @@ public static class StepFields
         ["radius"] = "numbers.radius",
     };
 
-    private static readonly string[] _groups = ["dataset", "checkpoint", .. NamedGroups];
+    private static readonly string[] _groups = ["dataset", "checkpoint", "evaluation", "metrics", .. NamedGroups];
 
     private static readonly string[] _fields =
     [
@@ -89,12 +89,7 @@ public static class StepFields
             return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset or to divco.write_tensor_pack";
         }
 
-        var advice = path.Split('.') switch
-        {
-            ["evaluation" or "metrics", ..] => "remove it, and compute metrics in the step's method measure",
-            _ => "remove it. A step's own settings are below arguments, weights, numbers and optimizers",
-        };
-        return $"belongs to DivCo's step, but this trial has its own; {advice}";
+        return "belongs to DivCo's step, but this trial has its own; remove it. A step's own settings are below arguments, weights, numbers and optimizers";
     }
 
     /// <summary>Checks the fields of a step, as far as that's possible without its file.</summary>
@@ -139,11 +134,6 @@ public static class StepFields
                 "metric.goal",
                 $"is needed for the step's own metric {Violation.Shorten(spec.Metric.Name)}; add goal: minimize or goal: maximize"
             );
-        }
-
-        if (spec.Trial.Evaluation is not null)
-        {
-            yield return new("trial.evaluation", DescribeUnused("evaluation"));
         }
 
         foreach (var (shorthand, path) in Shorthands.Where(pair => space.IsSet(pair.Key) && space.IsSet(pair.Value)))

@@ -49,14 +49,29 @@ public sealed class CollapseTests
         Assert.Equal(200, found?.Step);
     }
 
-    /// <summary>pix2pix generates one image for each input.</summary>
+    /// <summary>A diffusion model begins with noise, whose variance is far above that of good images.</summary>
     [Fact]
-    public void Equal_images_are_no_collapse_if_the_generator_has_no_latents()
+    public void A_Python_step_that_loses_its_variance_has_collapsed_unless_its_images_have_become_better()
     {
-        CheckpointEntry[] course = [Figures(100, 0), Figures(150, 0), Figures(200, 0)];
-        var trial = new TrialSpec(_trial) { Model = new ModelSpec { LatentDim = 0 } };
-        Assert.Null(new CollapseWatch().Add(course, trial).Found);
-        Assert.NotNull(new CollapseWatch().Add(course, _trial).Found);
+        Assert.Mentions(Find(laterDistance: 2)?.Reason, "mode collapse");
+        Assert.Null(Find(laterDistance: 0.5));
+
+        static CollapseFinding? Find(double laterDistance)
+        {
+            var later = Enumerable.Range(2, 3).Select(i => Judged(100 * i, variance: 0.01, laterDistance));
+            var trial = new TrialSpec(_trial) { Step = "train.py:Step" };
+            return new CollapseWatch().Add([Judged(100, variance: 1, distance: 1), .. later], trial).Found;
+        }
+
+        // A step's loss_d can mean anything.
+        static CheckpointEntry Judged(int step, double variance, double distance)
+        {
+            var checkpoint = Figures(step, variance, lossD: -1000);
+            return checkpoint with
+            {
+                Metrics = checkpoint.Metrics.Append(new("image_distance", distance)).ToDictionary(),
+            };
+        }
     }
 
     [Fact]

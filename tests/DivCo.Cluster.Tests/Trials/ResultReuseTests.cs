@@ -80,13 +80,10 @@ public sealed class ResultReuseTests
             ).Found!.IsWhole
         );
 
-        // The default metric sees the test images too. A user's own metrics see them only if the trial is evaluated.
+        // The default metric sees the test images too.
         Assert.False(
             Decide(Order(trial), earlier, data: _data with { Test = null }).Found!.Checkpoints[0].HasSampleMetrics
         );
-        trial.Metrics["psnr"] = new string('a', 64);
-        Assert.True(Choose(trial, Judged(100, "test images", ("recall", 0.5)))!.Checkpoints[0].HasSampleMetrics);
-        Assert.False(Decide(Order(trial), Earlier(Trial(100), Checkpoint(100))).Found!.Checkpoints[0].HasSampleMetrics);
 
         static WrittenCheckpoint Judged(int step, string test, params (string Name, double Value)[] metrics) =>
             Checkpoint(step) with

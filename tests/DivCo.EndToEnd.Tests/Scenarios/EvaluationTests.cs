@@ -73,7 +73,7 @@ public sealed class EvaluationTests
         Specs
             .Tiny(workers: workers)
             .Replace("metric: {name: diversity, goal: maximize}", "metric: {name: frechet_distance}")
-            .Replace("report_every: 2", "report_every: 2\n    evaluation: {samples: 100, images_per_step: 100}");
+            .Replace("report_every: 2", "report_every: 2\n    evaluation: {samples: 100}");
 
     private static SortedDictionary<string, double> Figures(Sweep sweep) =>
         new(

@@ -77,6 +77,18 @@ public sealed class PythonPackageTests
 
     [Theory]
     [Trait("speed", "long")]
+    [InlineData("Scores")]
+    [InlineData("Labels")]
+    [InlineData("Evaluations")]
+    public async Task Built_in_tasks_and_Python_steps_have_one_judge(string tests)
+    {
+        Python.Require("pandas");
+        await using var scenario = new Scenario();
+        await Run(scenario, "test_judge.py", tests);
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
     [InlineData("Files")]
     [InlineData("Notebooks")]
     public async Task A_bundle_has_the_code_of_its_step_and_changes_with_it(string tests)

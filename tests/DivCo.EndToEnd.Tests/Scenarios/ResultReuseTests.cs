@@ -76,7 +76,6 @@ public sealed class ResultReuseTests
         // A stopping rule needs the metrics of step 2, which no trial has saved.
         var judged = evaluated
             .Replace("every: 8", "every: 2")
-            .Replace("samples: 100", "samples: 100, images_per_step: 500")
             .Replace("  limits:", "  early_terminate: {type: median}\n  limits:");
         trial = (await (await scenario.Submit(judged, "--id", "judged")).WaitForSuccess()).Status.Trials[0];
         Assert.Equal((true, true), (trial.Reused is null, trial.Remark.Length > 0));

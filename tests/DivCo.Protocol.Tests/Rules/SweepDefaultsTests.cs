@@ -27,7 +27,6 @@ public sealed class SweepDefaultsTests
                 "dataset.range",
                 "encoder",
                 "evaluation.every",
-                "evaluation.images_per_step",
                 "evaluation.samples",
                 "lambda_kl",
                 "lambda_l1",
@@ -132,7 +131,7 @@ public sealed class SweepDefaultsTests
         var evaluation = SweepDefaults
             .Apply(Specs.Of("""{"name": "e", "trial": {"evaluation": {}, "checkpoint": {"every": 70}}}"""))
             .Trial.Evaluation;
-        Assert.Equal((70, 2000, 100), (evaluation.Every, evaluation.Samples, evaluation.ImagesPerStep));
+        Assert.Equal((70, 2000), (evaluation.Every, evaluation.Samples));
         Assert.Null(SweepDefaults.Apply(new SweepSpec { Name = "x" }).Trial.Evaluation);
     }
 

@@ -197,22 +197,10 @@ public sealed class SweepSpecRulesTests
     )]
     [InlineData("""{"trial": {"evaluation": {"samples": 99}}}""", "trial.evaluation.samples", "at least 100")]
     [InlineData(
-        """{"trial": {"evaluation": {"imagesPerStep": 49}}}""",
-        "trial.evaluation.images_per_step",
-        "at least 50"
-    )]
-    [InlineData(
         """{"trial": {"evaluation": {"every": 300}}}""",
         "trial.evaluation.every",
         "checkpoint.every 200",
         "400"
-    )]
-    [InlineData(
-        """{"trial": {"evaluation": {}, "checkpoint": {"every": 30}}}""",
-        "trial.evaluation.images_per_step",
-        "61 steps",
-        "30 steps",
-        "207"
     )]
     [InlineData(
         """{"parameters": {"evaluation.samples": {"values": [1000]}}}""",

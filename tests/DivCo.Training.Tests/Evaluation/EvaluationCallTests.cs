@@ -18,18 +18,24 @@ public sealed class EvaluationCallTests
     );
 
     [Theory]
-    [InlineData(100, new[] { 100, 51, 100 })]
-    [InlineData(50, new[] { 50, 50, 50, 1, 50, 50 })]
+    [InlineData(4, new[] { 50, 50, 50, 1, 50, 50 })]
     [InlineData(1, new[] { 50, 20, 30, 50, 1, 50, 50 })]
-    [InlineData(1000, new[] { 251 })]
-    public void A_part_has_no_more_images_than_allowed_but_at_least_one_call(int allowed, int[] images)
+    public void A_call_has_at_most_fifty_images_of_one_direction(int firstOfOtherDirection, int[] images)
     {
-        var calls = EvaluationCall.CreateAll(_plan, _all);
-        var parts = EvaluationCall.SplitIntoSteps(calls, allowed).ToArray();
-        Assert.Equal(calls, parts.SelectMany(part => part));
-        Assert.All(parts, part => Assert.True(part.Count == 1 || part.Sum(call => call.Chunk.Rows) <= allowed));
-        Assert.Equal(images, parts.Select(part => part.Sum(call => call.Chunk.Rows)));
+        var calls = EvaluationCall.CreateAll(_plan, _all, condition => condition < firstOfOtherDirection ? 0 : 1);
+        Assert.Equal(images, calls.Select(call => call.Rows));
+        Assert.Equal(_plan.Chunks, calls.Where(call => !call.IsPairs).SelectMany(call => call.Chunks));
+        Assert.Equal(Enumerable.Range(0, calls.Count), calls.Select(call => call.Number));
     }
+
+    [Fact]
+    public void A_group_has_no_more_images_than_allowed_but_at_least_one_item() =>
+        Assert.Equal(
+            ["30 20", "60", "1 49"],
+            EvaluationCall
+                .Pack([30, 20, 60, 1, 49], images => images, most: 50)
+                .Select(group => string.Join(' ', group))
+        );
 
     [Fact]
     public void Only_images_that_give_a_result_are_generated()
@@ -37,14 +43,14 @@ public sealed class EvaluationCallTests
         Assert.Equal(
             [false],
             EvaluationCall
-                .CreateAll(_plan, _all with { HasDistances = false, HasErrors = false })
+                .CreateAll(_plan, _all with { HasDistances = false, HasErrors = false }, _ => 0)
                 .Select(call => call.IsPairs)
                 .Distinct()
         );
         Assert.Equal(
             [true],
             EvaluationCall
-                .CreateAll(_plan, new EvaluationShape { HasErrors = true })
+                .CreateAll(_plan, new EvaluationShape { HasErrors = true }, _ => 0)
                 .Select(call => call.IsPairs)
                 .Distinct()
         );
@@ -53,7 +59,7 @@ public sealed class EvaluationCallTests
     [Fact]
     public void Results_come_back_from_their_bytes()
     {
-        var call = EvaluationCall.CreateAll(_plan, _all)[4];
+        var call = EvaluationCall.CreateAll(_plan, _all, _ => 0)[3];
         byte[] bytes =
         [
             .. BitConverter.GetBytes(1.5f),
@@ -78,7 +84,7 @@ public sealed class EvaluationCallTests
             .. numbers.SelectMany(i => BitConverter.GetBytes(i / 8.0)),
             .. numbers.SelectMany(i => BitConverter.GetBytes(i - 1)),
         ];
-        Assert.Equal(bytes.Length, EvaluationCall.CreateAll(_plan, shape)[0].Bytes(shape));
+        Assert.Equal(bytes.Length, EvaluationCall.CreateAll(_plan, shape, _ => 0)[0].Bytes(shape));
         var figures = EvaluationCall.DecodePairs(bytes, shape);
         Assert.Empty(figures.Distances);
         Assert.Equal(numbers.Select(i => i / 8.0), figures.Errors);

@@ -9,7 +9,7 @@ public sealed class EvaluationPlanTests
     public void Conditions_come_as_often_as_in_the_real_images_in_calls_of_at_most_fifty()
     {
         var test = Modes.Create(32, 1, Split.Test);
-        var plan = EvaluationPlan.Create(test, test.Classes, 1000, seed: 1);
+        var plan = EvaluationPlan.Create(Comparisons.For(test), 1000, seed: 1);
         Assert.Equal(1000, plan.Chunks.Sum(chunk => chunk.Rows));
         Assert.All(plan.Chunks, chunk => Assert.InRange(chunk.Rows, 1, EvaluationPlan.Rows));
         Assert.Equal(
@@ -40,18 +40,26 @@ public sealed class EvaluationPlanTests
     [InlineData(30, 100, 4)]
     public void Many_conditions_get_at_most_one_image_and_few_get_several(int conditions, int samples, int most)
     {
-        var plan = EvaluationPlan.Create(DatasetOfPairs(), conditions, samples, seed: 1);
+        var plan = EvaluationPlan.Create(Comparisons.For(new NoImages(conditions)), samples, seed: 1);
         Assert.Equal(samples, plan.Chunks.Sum(chunk => chunk.Rows));
         Assert.Equal(Math.Min(conditions, samples), plan.Chunks.Select(chunk => chunk.Condition).Distinct().Count());
         Assert.InRange(plan.Chunks.Max(chunk => chunk.Rows), 1, most);
         Assert.Single(plan.PairConditions);
     }
 
-    private static NoImages DatasetOfPairs() => new();
-
-    private sealed class NoImages() : ImagePairs("none", 1, 32, sha256: "")
+    [Theory]
+    [InlineData(400, 100)]
+    [InlineData(30, 30)]
+    [InlineData(4, 12)]
+    public void Without_latents_an_input_is_only_repeated_if_there_are_very_few(int conditions, int images)
     {
-        public override int Count => 0;
+        var plan = EvaluationPlan.Create(Comparisons.For(new NoImages(conditions), isRandom: false), 100, seed: 1);
+        Assert.Equal(images, plan.Chunks.Sum(chunk => chunk.Rows));
+    }
+
+    private sealed class NoImages(int count) : ImagePairs("none", 1, 32, sha256: "")
+    {
+        public override int Count => count;
 
         public override int InputChannels => 1;
 

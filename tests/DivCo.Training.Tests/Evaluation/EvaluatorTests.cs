@@ -161,11 +161,6 @@ public sealed class EvaluatorTests : IDisposable
             StringComparison.Ordinal
         );
 
-        using var evaluator = Evaluator(_settings with { Metrics = [MetricNames.DifferentBins] });
-        using var model = Model(TestTrials.Config(), _training);
-        var foreign = Assert.Throws<EvaluationException>(() => evaluator.Evaluate(model));
-        Assert.Mentions(foreign.Message, "test split");
-
         string Refusal(EvaluationSettings settings) =>
             Assert.Throws<EvaluationException>(() => Evaluator(settings)).Message;
     }
@@ -196,7 +191,7 @@ public sealed class EvaluatorTests : IDisposable
         return copy.ToSnapshot();
     }
 
-    private Evaluator Evaluator(EvaluationSettings settings, int threads = 1) =>
+    private BuiltInEvaluator Evaluator(EvaluationSettings settings, int threads = 1) =>
         new(
             settings,
             _training,
@@ -209,15 +204,9 @@ public sealed class EvaluatorTests : IDisposable
             }
         );
 
-    private TrainedModel Model(TrainingConfig config, Dataset? dataset = null)
+    private TrainedModel Model(TrainingConfig config)
     {
         using var replica = new BuiltInReplica(config, _training, ComputeDevice.Cpu);
-        return new TrainedModel(
-            config,
-            dataset ?? _test,
-            Snapshot(replica),
-            "/results/step-000000-e1",
-            ComputeDevice.Cpu
-        );
+        return new TrainedModel(config, _test, Snapshot(replica), "/results/step-000000-e1", ComputeDevice.Cpu);
     }
 }

@@ -45,7 +45,7 @@ public sealed class PairMetricsTests : IDisposable
             Metrics = _metrics,
             Seed = 5,
         };
-        using var evaluator = new Evaluator(
+        using var evaluator = new BuiltInEvaluator(
             settings,
             _training,
             _test,
@@ -87,7 +87,6 @@ public sealed class PairMetricsTests : IDisposable
     {
         var evaluation = new TrialEvaluation(
             Every: 2,
-            ImagesPerStep: 50,
             new EvaluationSettings { Samples = 200, Metrics = _metrics },
             _test,
             _nets
@@ -169,7 +168,7 @@ public sealed class PairMetricsTests : IDisposable
             "/results/step-000000-e1",
             ComputeDevice.Cpu
         );
-        using var evaluator = new Evaluator(
+        using var evaluator = new BuiltInEvaluator(
             new EvaluationSettings { Metrics = ["l1_error"] },
             modes.Training,
             modes.Test,

@@ -30,7 +30,7 @@ public sealed class RealRowTests : IDisposable
             numbers.Add(Key(), i);
         }
 
-        var copy = RealImages.CreateStandIns(training, test, test.Classes, seed: 1);
+        var copy = Comparisons.CreateStandIns(training, test, seed: 1);
         var seen = RealImages.Choose(training.Count, samples, seed: 1).ToHashSet();
         for (var i = 0; i < samples; i++)
         {
@@ -50,8 +50,8 @@ public sealed class RealRowTests : IDisposable
     {
         var training = Modes.Create(32, 1);
         var test = Modes.Create(32, 1, Split.Test);
-        Assert.Equal(0, RealImages.CountRepeats(training, test, test.Classes, training.Count, seed: 1));
-        Assert.Equal(40, RealImages.CountRepeats(training, test, test.Classes, training.Count + 40, seed: 1));
+        Assert.Equal(0, Comparisons.CountRepeats(training, test, training.Count, seed: 1));
+        Assert.Equal(40, Comparisons.CountRepeats(training, test, training.Count + 40, seed: 1));
     }
 
     /// <summary>Each domain has 6,000 training images, and each direction gets half of the samples.</summary>
@@ -62,7 +62,7 @@ public sealed class RealRowTests : IDisposable
     {
         var training = Shoes(Split.Train);
         var test = Shoes(Split.Test);
-        Assert.Equal(repeats, RealImages.CountRepeats(training, test, conditions: 2_000, samples, seed: 1));
+        Assert.Equal(repeats, Comparisons.CountRepeats(training, test, samples, seed: 1));
 
         static Dataset Shoes(Split split) =>
             DatasetCatalog.Open("sneakers-to-boots", split, 32, 1, DataRoot.OfFashionMnist());
@@ -135,7 +135,7 @@ public sealed class RealRowTests : IDisposable
 
     private EvaluationResult Judge(EvaluationSettings settings, TrainingConfig config, Dataset training, Dataset test)
     {
-        using var evaluator = new Evaluator(
+        using var evaluator = new BuiltInEvaluator(
             settings,
             training,
             test,

@@ -15,8 +15,8 @@ public sealed class TrialEvaluationTests
         var test = Modes.Create(32, 1, Split.Test);
         var evaluation = TrialEvaluation.Parse(trial, () => test, "/data/feature-nets", path => path)!;
         Assert.Equal(
-            (200, 100, 300, "/data/feature-nets"),
-            (evaluation.Every, evaluation.ImagesPerStep, evaluation.Settings.Samples, evaluation.CacheFolder)
+            (200, 300, "/data/feature-nets"),
+            (evaluation.Every, evaluation.Settings.Samples, evaluation.CacheFolder)
         );
         Assert.Same(test, evaluation.Test);
         Assert.Equal(MetricNames.Evaluated, evaluation.Settings.Metrics);

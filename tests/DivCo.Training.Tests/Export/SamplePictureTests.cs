@@ -1,42 +1,40 @@
-using DivCo.Training.Data;
+using DivCo.Training.Config;
 using DivCo.Training.Export;
 using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Tests.Tasks.Unpaired;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Export;
 
 public sealed class SamplePictureTests
 {
-    private const int HeadingHeight = 20;
-
-    [Theory]
-    [InlineData(32, 32, 98, 3)]
-    [InlineData(96, 2, 4, 0)] // too narrow for a letter
-    public void A_row_of_pairs_has_its_input_its_target_and_its_samples_under_headings(
-        int height,
-        int width,
-        int cell,
-        int headings
-    )
+    [Fact]
+    public void A_row_of_pairs_has_its_input_its_target_and_at_most_eight_samples()
     {
-        var pairs = new WavePairs(1, 1, new(height, width));
-        var input = new float[pairs.InputLength];
-        var target = new float[pairs.ImageLength];
-        pairs.CopyPair(7, Augmentation.None, input, target);
-        var grey = new float[FixedSamples.PerCondition * pairs.ImageLength];
-
-        using var picture = SKBitmap.Decode(SamplePicture.EncodePng(pairs, [7], grey));
-        Assert.Equal(((2 + FixedSamples.PerCondition) * cell) + 2, picture.Width);
+        RowTensor[][] draws = [.. Enumerable.Range(1, 9).Select(draw => new[] { Fill("target", 10 * draw) })];
         Assert.Equal(
-            [SampleGrid.Level(input[width - 1]), SampleGrid.Level(target[width - 1]), 128],
-            Enumerable.Range(1, 3).Select(column => picture.GetPixel((column * cell) - 1, HeadingHeight + 2).Red)
+            [1, 2, 10, 20, 30, 40, 50, 60, 70, 80],
+            ReadLevels(PairedTrials.Config(), [Fill("input", 1), Fill("target", 2)], draws)
         );
+    }
 
-        var written =
-            from x in Enumerable.Range(0, picture.Width)
-            from y in Enumerable.Range(0, HeadingHeight)
-            where picture.GetPixel(x, y).Red > 200
-            select x / cell;
-        Assert.Equal(Enumerable.Range(0, headings), written.Distinct());
+    [Fact]
+    public void A_translation_follows_its_input()
+    {
+        RowTensor[] sample = [Fill("a", 10), Fill("b", 20)];
+        Assert.Equal([1, 20, 2, 10], ReadLevels(UnpairedTrials.Config(), [Fill("a", 1), Fill("b", 2)], [sample]));
+    }
+
+    private static RowTensor Fill(string name, int level) =>
+        RowTensor.FromFloats(name, [1, 32, 32], Enumerable.Repeat((level / 127.5f) - 1, 32 * 32).ToArray());
+
+    /// <summary>Returns the grey levels of the images in a picture with one row, from left to right.</summary>
+    private static int[] ReadLevels(TrainingConfig config, RowTensor[] data, RowTensor[][] draws)
+    {
+        var picture = new SamplePicture(config, [new DataRow("", "") { Read = () => data }]);
+        Array.ForEach(draws, draw => picture.AddDraw(row: 0, draw));
+        using var bitmap = SKBitmap.Decode(picture.EncodePng());
+        var levels = Enumerable.Range(0, bitmap.Width).Select(x => (int)bitmap.GetPixel(x, bitmap.Height - 10).Red);
+        return [.. levels.Where(level => level != SampleGrid.GutterLevel).Distinct()];
     }
 }

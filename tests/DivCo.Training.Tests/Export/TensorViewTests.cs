@@ -38,18 +38,9 @@ public sealed class TensorViewTests
         {
             var real = RowTensor.FromFloats("scan", [2, 2], [-1000, 0, 0, 3000]);
             var sample = RowTensor.FromFloats("scan", [2, 2], [0, 0, 0, last]);
-            return StepPicture.Encode(
-                [
-                    new(
-                        "row 0",
-                        [real],
-                        [
-                            [sample],
-                        ]
-                    ),
-                ],
-                isImage: _ => false
-            );
+            var picture = new SamplePicture(TestTrials.Config(), [new DataRow("0", "row 0") { Read = () => [real] }]);
+            picture.AddDraw(row: 0, [sample]);
+            return picture.EncodePng();
         }
     }
 }

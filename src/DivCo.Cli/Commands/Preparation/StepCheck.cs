@@ -89,6 +89,8 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
             {
                 MetricNames.ImageDistance =>
                     $". For {name}, its method sample must return an image with the name and the shape of one in the batch",
+                _ when MetricNames.IsEvaluated(name) =>
+                    $". For {name}, the data needs held-out rows, and sample must return an image with the name and the shape of one in the batch",
                 _ when name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) =>
                     ". An update only has a loss if it returns a tensor with a gradient, or calls backward()",
                 _ => "",
@@ -185,9 +187,12 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
         }
 
         using var replica = new PythonReplica(config, rows, host with { Kill = cancel }, cancel);
-        var (probe, warning) = replica.CheckSamples(heldOut, cancel);
-        var warnings = replica.Warnings.Append(warning).OfType<string>();
-        var rehearsal = new Rehearsal(replica.Summary, [.. warnings], [.. probe.ListMetrics(), .. replica.LossNames]);
+        var samples = replica.CheckSamples(heldOut, cancel);
+        var rehearsal = new Rehearsal(
+            [.. replica.Summary, .. samples.Remarks],
+            [.. replica.Warnings, .. samples.Warnings],
+            [.. samples.Metrics, .. replica.LossNames]
+        );
         CheckCache.Write(key, rehearsal);
         return rehearsal;
     }

@@ -9,6 +9,7 @@ using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Export;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
@@ -22,7 +23,7 @@ internal static class EvaluateCommand
 
     public static readonly Option<int> Samples = Arguments.Count(
         "--samples",
-        "Images to generate; for an own step, rows to measure, which are 256 without this option",
+        "Images to generate; also the rows for a Python step's measure, which are 256 without this option",
         EvaluationSettings.MaxSamples,
         EvaluationSettings.UsualSamples,
         EvaluationSettings.MinSamples
@@ -41,12 +42,12 @@ internal static class EvaluateCommand
     };
     public static readonly Option<string[]> Metrics = new("--metrics")
     {
-        Description = "Metrics to compute (default: all)",
+        Description = "Metrics to compute, also those of a Python step's measure (default: all)",
         HelpName = "name",
         AllowMultipleArgumentsPerToken = true,
     };
     public static readonly Option<ulong?> Seed = Arguments.Seed(
-        "Random seed; metrics are only comparable with the same one (default: 0; for an own step, the trial's)"
+        "Random seed; metrics are only comparable with the same one (default: 0)"
     );
     public static readonly Option<string?> Against = new("--against")
     {
@@ -58,16 +59,6 @@ internal static class EvaluateCommand
     {
         Description = "Evaluate real images of the dataset instead of generated ones, as a baseline",
     };
-
-    /// <summary>The metrics that are computed together with the default metric.</summary>
-    private static readonly string[] _distanceParts =
-    [
-        MetricNames.ImageDistance,
-        MetricNames.ImageDistanceError,
-        MetricNames.RealismGap,
-        MetricNames.FitGap,
-        MetricNames.CopiedShare,
-    ];
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
@@ -95,149 +86,48 @@ internal static class EvaluateCommand
             return await CompareAsync(settings, against, arguments, terminal, cancel);
         }
 
-        var withDistance = !arguments.IsGiven(Metrics) || settings.Metrics.Any(_distanceParts.Contains);
-        return await Inference.RunAsync(
-            arguments,
-            terminal,
-            inference => Evaluate(inference, settings, isReal, withDistance, terminal),
-            inference => EvaluateStep(inference, arguments, terminal),
-            cancel
-        );
-    }
-
-    /// <summary>Computes the metrics of a user's step. Without options, they are those of the training.</summary>
-    private static void EvaluateStep(StepInference inference, ParseResult arguments, Terminal terminal)
-    {
-        const string Advice =
-            "for metrics such as FID, write images with divco generate, then run divco evaluate FOLDER --against FOLDER";
-        Option[] others = [Features, Perceptual, Metrics, Real];
-        if (others.Where(arguments.IsGiven).Select(option => option.Name).ToList() is [_, ..] given)
+        var evaluation = new OfflineEvaluation(settings, terminal)
         {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{string.Join(", ", given)}: the trial's step has its own metrics; {Advice}"
+            IsReal = isReal,
+            HasChosenMetrics = arguments.IsGiven(Metrics),
+            MeasuredRows = arguments.IsGiven(Samples) ? settings.Samples : Judge.MeasuredRows,
+        };
+        return await Inference.RunAsync(arguments, terminal, EvaluateBuiltIn, EvaluateStep, cancel);
+
+        void EvaluateBuiltIn(Inference inference)
+        {
+            var checkpoint = inference.Checkpoint;
+            var sizes = checkpoint.Config.Model;
+            var rows = sizes.CountRowsPerCall(Evaluator.Rows);
+            var runner = inference.FitIntoMemory(
+                (long)rows * sizes.ImageSize.Pixels,
+                $"a batch of {CountText.Format(rows, "image")}"
             );
+            terminal.WriteRemark("reading the images of the data set");
+            var images = checkpoint.OpenDataset(Split.Train);
+            var training = new DataRows(images);
+            var test = evaluation.OpenConditions(training, () => new(checkpoint.OpenDataset(Split.Test)));
+            using var model = checkpoint.CreateModel(images, inference.Device);
+            Report(evaluation.Run(new BuiltInSampler(model), model.Step, training, test, runner));
         }
 
-        var checkpoint = inference.Checkpoint;
-        var heldOut = inference.OpenRows(arguments.GetValue(Against));
-        var evaluation = new StepEvaluation(inference.OpenRows(Train), heldOut);
-        var rows = Math.Min(
-            heldOut.Count,
-            arguments.IsGiven(Samples) ? arguments.GetValue(Samples) : StepEvaluation.MeasuredRows
-        );
-        var judge = inference.Use(evaluation.Example, arguments.GetValue(Seed), measures: true, step =>
-            evaluation.PrepareMetrics(step, rows)
-        );
-        var metrics = judge();
-        if (metrics.Count == 0)
+        void EvaluateStep(StepInference inference)
         {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"the trial's step has no method measure, and no sample that is an image of the data; {Advice}"
+            var training = inference.OpenRows(Train);
+            var test = evaluation.OpenConditions(training, () => inference.OpenRows(Test));
+            var step = inference.Checkpoint.Manifest.Step;
+            var result = inference.Use(test.Get(0), measures: !isReal, sampler =>
+                evaluation.Run(sampler, step, training, test, inference.CreateRunner())
             );
+            Report(result);
         }
 
-        WarnOfCopies(metrics, terminal);
-
-        // JSON has no NaN.
-        var finite = metrics.ToDictionary(
-            one => one.Key,
-            one => double.IsFinite(one.Value) ? (double?)one.Value : null
-        );
-        terminal.WriteResult(
-            new
-            {
-                step = checkpoint.Manifest.Step,
-                rows,
-                metrics = finite,
-            },
-            [$"step {checkpoint.Manifest.Step}, {CountText.Format(rows, "row")}", .. metrics.Select(FormatMetric)]
-        );
-    }
-
-    private static void WarnOfCopies(IReadOnlyDictionary<string, double> metrics, Terminal terminal)
-    {
-        if (MetricNames.WarnOfCopies(metrics) is { } warning)
-        {
-            terminal.WriteRemark($"warning: the generator {warning}");
-        }
+        void Report(EvaluationResult result) =>
+            Write(result, isReal ? "real images" : $"step {result.Step}", against, terminal);
     }
 
     private static string FormatMetric(KeyValuePair<string, double> metric) =>
         $"  {metric.Key, -24} {Terminal.FormatNumber(metric.Value)}";
-
-    private static void Evaluate(
-        Inference inference,
-        EvaluationSettings settings,
-        bool isReal,
-        bool withDistance,
-        Terminal terminal
-    )
-    {
-        settings = settings with { Metrics = [.. settings.Metrics.Except(_distanceParts)] };
-        var checkpoint = inference.Checkpoint;
-        var sizes = inference.Checkpoint.Config.Model;
-        var rows = sizes.CountRowsPerCall(Evaluator.Rows);
-        var runner = inference.FitIntoMemory(
-            (long)rows * sizes.ImageSize.Pixels,
-            $"a batch of {CountText.Format(rows, "image")}"
-        );
-        terminal.WriteRemark("reading the images of the data set");
-        var training = checkpoint.OpenDataset(Split.Train);
-        var test = OpenConditions();
-        using var evaluator = new Evaluator(settings, training, test, CacheFolder.Features, inference.Device, runner);
-        foreach (var (metric, reason) in evaluator.LeftOut)
-        {
-            terminal.WriteRemark($"warning: {metric} is left out: it {reason}");
-        }
-
-        using var model = checkpoint.CreateModel(test, inference.Device);
-        if (isReal && evaluator.CountRepeatedRealImages(model) is > 0 and var repeats)
-        {
-            terminal.WriteRemark(
-                $"warning: {repeats} of the {settings.Samples} real images are repeats. This lowers recall and coverage, and recall can fall to 0. "
-                    + "Use fewer --samples"
-            );
-        }
-
-        var result = (settings.Metrics.Count, isReal) switch
-        {
-            (0, _) => new EvaluationResult(isReal ? null : model.Step, GanJudge.Samples, Sets: []),
-            (_, true) => evaluator.EvaluateReal(model),
-            _ => evaluator.Evaluate(model),
-        };
-        if (withDistance)
-        {
-            using var judge = new GanJudge(training, settings.Against == Split.Test ? test : null, runner.Abort);
-            var judged = isReal ? judge.JudgeReal(settings.Seed) : judge.Judge(model, settings.Seed);
-            result = result with { Sets = [.. result.Sets, judged] };
-            WarnOfCopies(judged.Metrics, terminal);
-        }
-
-        var subject = isReal ? "real images" : $"step {result.Step}";
-        Write(result, subject, settings.Against == Split.Train ? Train : Test, terminal);
-
-        Dataset OpenConditions()
-        {
-            try
-            {
-                return checkpoint.OpenDataset(Split.Test);
-            }
-            catch (DatasetException e) when (e.IsWithoutTestImages && settings.Against == Split.Train)
-            {
-                terminal.WriteRemark("there are no test images, so the conditions are those of the training images");
-                return training;
-            }
-            catch (DatasetException e) when (e.IsWithoutTestImages && !isReal)
-            {
-                throw new DatasetException(
-                    $"{e.Message}\nto compare with the training images instead, add --against {Train}",
-                    e
-                );
-            }
-        }
-    }
 
     /// <summary>Compares the folder that is given instead of a checkpoint with another one.</summary>
     private static async Task<ExitCode> CompareAsync(

@@ -24,7 +24,7 @@ internal sealed class StepGeneration(
 
     private TrainingConfig Config => inference.Checkpoint.Config;
 
-    private StepProbe Probe => step.Probe;
+    private SampleProbe Probe => step.Probe;
 
     private bool ReadsLabel => Probe.Inputs.Any(IsLabel);
 
@@ -44,18 +44,18 @@ internal sealed class StepGeneration(
 
     public static void Run(StepInference inference, ParseResult arguments, Terminal terminal)
     {
-        inference.Use(ChooseExample(inference, arguments), arguments.GetValue(Seed), measures: false, step =>
+        inference.Use(ChooseExample(inference, arguments), measures: false, step =>
             new StepGeneration(step, inference, arguments, terminal).Generate()
         );
     }
 
     /// <summary>Returns the row with which to probe the step. The checkpoint knows the form of images, so they need no data.</summary>
-    private static StepRow ChooseExample(StepInference inference, ParseResult arguments)
+    private static DataRow ChooseExample(StepInference inference, ParseResult arguments)
     {
         var checkpoint = inference.Checkpoint;
         if (checkpoint.Config.Task != Tasks.Tensors)
         {
-            return StepRow.CreateBlank(
+            return DataRow.CreateBlank(
                 CreateLabels(checkpoint, []) ?? InputImages.CreatePlaceholder(checkpoint.Config)
             );
         }
@@ -65,10 +65,10 @@ internal sealed class StepGeneration(
             : OpenRows(inference, arguments).Get(0);
     }
 
-    private static StepRows OpenRows(StepInference inference, ParseResult arguments) =>
+    private static DataRows OpenRows(StepInference inference, ParseResult arguments) =>
         inference.OpenRows(arguments.IsGiven(Part) ? arguments.GetValue(Part) : null);
 
-    private static StepRows OpenPack(string[] paths, TrainingConfig config)
+    private static DataRows OpenPack(string[] paths, TrainingConfig config)
     {
         if (paths is not [var path] || !File.Exists(path) || !DatasetCatalog.Exists(path))
         {
@@ -79,7 +79,7 @@ internal sealed class StepGeneration(
         }
 
         var dataset = config.Dataset with { Name = KnownDataset.ImageFolder, Path = Path.GetFullPath(path) };
-        return new StepRows(DatasetCatalog.Open(config with { Dataset = dataset }, Split.Train, dataRoot: null));
+        return new DataRows(DatasetCatalog.Open(config with { Dataset = dataset }, Split.Train, dataRoot: null));
     }
 
     /// <summary>Returns the number of files written.</summary>
@@ -114,7 +114,13 @@ internal sealed class StepGeneration(
             terminal.WriteRemark($"the samples so far are in {folder}")
         );
         step.RowsPerBatch = IsScaled ? Probe.Rows : 1;
-        var files = new StepWriter(step, outputs, draws).Write(series, folder);
+        var seed = arguments.GetValue(Seed) ?? Config.Seed;
+        var files = new StepWriter(step, outputs, draws).Write(
+            series,
+            seed,
+            folder,
+            Inference.CreateProgress(terminal)
+        );
         var grid = Path.Combine(folder, $"{ImageWriter.Grid}.png");
         var omitted = _leftOut.Count > 0 ? $"; left out: {_leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
@@ -132,7 +138,7 @@ internal sealed class StepGeneration(
         return files;
     }
 
-    private bool IsLabel(string name) => Config.Task == Tasks.ClassConditional && name == StepRow.Label;
+    private bool IsLabel(string name) => Config.Task == Tasks.ClassConditional && name == DataRow.Label;
 
     private IEnumerable<string> FindErrors()
     {
@@ -185,7 +191,7 @@ internal sealed class StepGeneration(
     }
 
     /// <summary>Returns lists of rows that all get the same random numbers.</summary>
-    private List<List<StepRow>> ChooseSeries()
+    private List<List<DataRow>> ChooseSeries()
     {
         var rows = ChooseRows();
         var addsLabels = Data.Count == 0 || arguments.IsGiven(Input) || Conditions.Length > 0;
@@ -194,11 +200,11 @@ internal sealed class StepGeneration(
             return AddLabels(rows);
         }
 
-        return [rows ?? [new StepRow("sample", "")]];
+        return [rows ?? [new DataRow("sample", "")]];
     }
 
     /// <summary>Returns null if the step reads nothing, or only a label.</summary>
-    private List<StepRow>? ChooseRows()
+    private List<DataRow>? ChooseRows()
     {
         if (Data.Count == 0)
         {
@@ -221,7 +227,7 @@ internal sealed class StepGeneration(
 
     /// <summary>Returns each row with each label of --condition.</summary>
     /// <param name="rows">Null if a label is all that the step reads.</param>
-    private List<List<StepRow>> AddLabels(List<StepRow>? rows)
+    private List<List<DataRow>> AddLabels(List<DataRow>? rows)
     {
         var labels = CreateLabels(inference.Checkpoint, Conditions)
             ?? throw new CommandException(
@@ -244,20 +250,20 @@ internal sealed class StepGeneration(
             ]
             : [.. labelled];
 
-        List<StepRow> NameRows(int label)
+        List<DataRow> NameRows(int label)
         {
             var name = ConditionNames.FileNameOf(label, labels.NameOf(label));
-            return rows?.ConvertAll(row => row with { Name = $"{name}/{row.Name}" }) ?? [new StepRow(name, "")];
+            return rows?.ConvertAll(row => row with { Name = $"{name}/{row.Name}" }) ?? [new DataRow(name, "")];
         }
     }
 
-    private List<StepRow> ReadPack(string[] paths)
+    private List<DataRow> ReadPack(string[] paths)
     {
         var rows = OpenPack(paths, Config);
         return [.. Enumerable.Range(0, rows.Count).Select(rows.Get)];
     }
 
-    private List<StepRow> ReadImages(string[] paths)
+    private List<DataRow> ReadImages(string[] paths)
     {
         var isSecond = arguments.GetValue(From) == "B" || Data is ["b" or "target"];
         var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference.CreateRunner());
@@ -271,13 +277,13 @@ internal sealed class StepGeneration(
             );
         }
 
-        List<StepRow> rows = [];
+        List<DataRow> rows = [];
         foreach (var image in inputs.Images)
         {
             inference.Abort.ThrowIfCancellationRequested();
             try
             {
-                rows.Add(StepRow.FromImage(image, Images, Config, IsScaled));
+                rows.Add(DataRow.FromImage(image, Images, Config, IsScaled));
             }
             catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
             {

@@ -3,6 +3,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
+using DivCo.Training.Data;
 using DivCo.Training.Export;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
@@ -66,11 +67,12 @@ internal sealed class StepInference : IDisposable
     /// <summary>Returns rows of the trial's data.</summary>
     /// <param name="split">test or train. Null for the held-out rows, or the training rows if there are none.</param>
     /// <exception cref="CommandException">The rows are missing or damaged.</exception>
-    public StepRows OpenRows(string? split)
+    /// <exception cref="DatasetException">The split is test, but there are no held-out rows.</exception>
+    public DataRows OpenRows(string? split)
     {
         if (Checkpoint.Config.Dataset.Name != KnownDataset.Python)
         {
-            return new StepRows(Checkpoint.OpenRows(split));
+            return new DataRows(Checkpoint.OpenRows(split));
         }
 
         if (_step.Value.FindRows(areHeldOut: split != "train") is { } rows)
@@ -80,10 +82,12 @@ internal sealed class StepInference : IDisposable
 
         if (split is not null)
         {
-            throw new CommandException(
-                ExitCode.Usage,
+            throw new DatasetException(
                 "the step's data has no held-out rows; use the training rows, or give divco.Data the argument held_out"
-            );
+            )
+            {
+                IsWithoutTestImages = true,
+            };
         }
 
         _terminal.WriteRemark(OfflineCheckpoint.NoHeldOutWarning);
@@ -92,10 +96,9 @@ internal sealed class StepInference : IDisposable
 
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
     /// <param name="example">The row with which to probe the step.</param>
-    /// <param name="seed">Seed of the samples. Null for the trial's.</param>
     /// <param name="measures">False if <paramref name="use"/> doesn't need <c>measure</c>.</param>
-    public T Use<T>(StepRow example, ulong? seed, bool measures, Func<TrainedStep, T> use) =>
-        _step.Value.Use(new(Checkpoint.Config, example, CreateRunner()) { Seed = seed, Measures = measures }, use);
+    public T Use<T>(DataRow example, bool measures, Func<TrainedStep, T> use) =>
+        _step.Value.Use(example, measures, use);
 
     /// <summary>Returns a runner for work that begins now. It has one thread, because more would load libtorch.</summary>
     public BatchRunner CreateRunner() => new(Threads: 1, Abort) { Progress = Inference.CreateProgress(_terminal) };

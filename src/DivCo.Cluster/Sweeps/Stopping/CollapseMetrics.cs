@@ -5,7 +5,7 @@ using DivCo.Protocol.V1;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>The metrics of one checkpoint that show whether its trial has collapsed.</summary>
-/// <param name="Variance">Sample variance of the condition (class or input image) whose images vary the least. Null if the generator has no latents.</param>
+/// <param name="Variance">Sample variance of the condition (class or input image) whose images vary the least. Null unless the samples are random images.</param>
 /// <param name="LossD">
 /// Loss of the discriminator, or the largest loss if there are several discriminators.
 /// At 0, the discriminator recognizes every image as real or generated.
@@ -14,19 +14,23 @@ namespace DivCo.Cluster.Sweeps;
 /// <param name="NotFinite">Name of a metric that became NaN or infinite. Null if all are finite.</param>
 public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin, string? NotFinite)
 {
+    /// <summary>
+    /// The image distance of a generator that may begin with noise, as a Python step's diffusion model does. Its variance then falls while it
+    /// learns. Null for built-in tasks.
+    /// </summary>
+    public double? Distance { get; init; }
+
     internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)
     {
         var metrics = checkpoint.Metrics;
+        double? variance = metrics.TryGetValue(MetricNames.SampleVariance, out var found) ? found : null;
         if (trial.HasStep)
         {
             // A step's losses may have any meaning and scale, also those named loss_d and loss_contra.
-            return new CollapseMetrics(
-                checkpoint.Step,
-                Variance: null,
-                LossD: null,
-                Margin: null,
-                FindNotFinite(metrics)
-            );
+            return new CollapseMetrics(checkpoint.Step, variance, LossD: null, Margin: null, FindNotFinite(metrics))
+            {
+                Distance = metrics.TryGetValue(MetricNames.ImageDistance, out var distance) ? distance : null,
+            };
         }
 
         var losses = metrics
@@ -37,11 +41,9 @@ public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, 
             trial.HasNegatives && trial.Negatives > 0 && metrics.TryGetValue(MetricNames.LossContra, out var contrast)
                 ? ContrastMargin.Of(contrast, trial)
                 : null;
-        // Without latents, as in pix2pix, all images of one condition are the same, and that isn't a collapse.
-        var hasLatents = trial.Model is not { HasLatentDim: true, LatentDim: 0 };
         return new CollapseMetrics(
             checkpoint.Step,
-            hasLatents && metrics.TryGetValue(MetricNames.SampleVariance, out var variance) ? variance : null,
+            variance,
             losses.Count == 0 ? null : losses.Max(),
             margin,
             FindNotFinite(metrics)

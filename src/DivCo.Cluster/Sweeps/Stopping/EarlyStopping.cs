@@ -76,7 +76,8 @@ internal static class EarlyStopping
 
         if (spec.OnCollapse == SweepSpecRules.StopOnCollapse && !StepFields.HasStep(spec))
         {
-            yield return new($"on_collapse: {spec.OnCollapse}", [MetricNames.SampleVariance], Steps: null);
+            // The sample variance comes with the diversity, unless the generator has no latents.
+            yield return new($"on_collapse: {spec.OnCollapse}", [MetricNames.Diversity], Steps: null);
         }
     }
 

@@ -347,11 +347,7 @@ internal static class ResultReuse
                 .Distinct();
             var isSame = Equals(WithoutTiming(trial.Evaluation), WithoutTiming(earlier.Trial.Evaluation));
             var hasSameTest = tests.SequenceEqual([data.Test]);
-
-            // A user's own metrics see the test images, if the trial is evaluated.
-            var seeOtherImages =
-                trial.Metrics.Count > 0 && (trial.Evaluation is null) != (earlier.Trial.Evaluation is null);
-            return new(trial, samples && !seeOtherImages, isCurrent && isSame && hasSameTest);
+            return new(trial, samples, isCurrent && isSame && hasSameTest);
         }
 
         public WrittenCheckpoint Filter(WrittenCheckpoint checkpoint)
@@ -374,7 +370,7 @@ internal static class ResultReuse
         private bool HoldsEvaluation(int step) => Evaluation && IsEvaluated(Trial, step);
 
         private static EvaluationSpec? WithoutTiming(EvaluationSpec? evaluation) =>
-            evaluation is null ? null : new(evaluation) { Every = 0, ImagesPerStep = 0 };
+            evaluation is null ? null : new(evaluation) { Every = 0 };
     }
 }
 

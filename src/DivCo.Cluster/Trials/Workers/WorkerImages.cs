@@ -34,12 +34,13 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
         {
             if (StepFields.HasPythonData(ticket.Trial))
             {
+                ReadEvaluation(() => null);
                 return null;
             }
 
             using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
             var dataset = _data.Open(config, Split.Train);
-            ReadEvaluation(config);
+            ReadEvaluation(() => _data.Open(config, Split.Test));
             _heldOut = new(() => Evaluation?.Test ?? _data.OpenHeldOut(config), LazyThreadSafetyMode.PublicationOnly);
             if (dataset.Warning is { } warning)
             {
@@ -72,16 +73,11 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     }
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
-    private void ReadEvaluation(TrainingConfig config)
+    private void ReadEvaluation(Func<Dataset?> openTest)
     {
         try
         {
-            Evaluation = TrialEvaluation.Parse(
-                ticket.Trial,
-                () => _data.Open(config, Split.Test),
-                options.FeatureNets,
-                options.LocateUpload
-            );
+            Evaluation = TrialEvaluation.Parse(ticket.Trial, openTest, options.FeatureNets, options.LocateUpload);
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)
         {

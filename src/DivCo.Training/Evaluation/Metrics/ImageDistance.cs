@@ -20,16 +20,22 @@ internal static class ImageDistance
     private const double Tiny = 1e-12;
 
     /// <summary>Returns the metric, its error and its parts by their names.</summary>
-    public static Dictionary<string, double> Report(Estimate realism, Estimate fit)
+    /// <param name="fit">Null if it can't be measured.</param>
+    public static Dictionary<string, double> Report(Estimate realism, Estimate? fit)
     {
-        var sum = Add(realism, fit);
-        return new()
+        var sum = Add(realism, fit ?? default);
+        Dictionary<string, double> metrics = new()
         {
             [MetricNames.ImageDistance] = sum.Value,
             [MetricNames.ImageDistanceError] = sum.Error,
             [MetricNames.RealismGap] = realism.Value,
-            [MetricNames.FitGap] = fit.Value,
         };
+        if (fit is { } measured)
+        {
+            metrics[MetricNames.FitGap] = measured.Value;
+        }
+
+        return metrics;
     }
 
     /// <summary>Returns the mean of independent estimates.</summary>

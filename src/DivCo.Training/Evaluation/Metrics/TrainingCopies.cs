@@ -1,5 +1,4 @@
 using System.Numerics.Tensors;
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 
 namespace DivCo.Training.Evaluation.Metrics;
@@ -18,36 +17,36 @@ internal sealed class TrainingCopies
     private readonly FeatureRows _thumbnails;
     private readonly double[] _squaredRadii;
 
-    private TrainingCopies(Dataset training, CancellationToken abort)
+    private TrainingCopies(Comparison training, CancellationToken abort)
     {
         _thumbnails = FeatureRows.Join(
-            from images in RealImages.Targets(training)
-            from index in Enumerable.Range(0, images.Count)
-            select ReadThumbnail(images, index)
+            from name in training.Names
+            from image in training.ReadReal(name, Enumerable.Range(0, training.Rows.CountDifferent(name)))
+            select CreateThumbnail(image)
         );
         _squaredRadii = new double[_thumbnails.Count];
         RowProducts.SquaredDistances(_thumbnails, _thumbnails, runner: null, (row, squares) =>
             _squaredRadii[row] = squares.ToArray().Where(square => square > 1e-6).DefaultIfEmpty().Min() / 4
         );
 
-        float[] ReadThumbnail(RealImages images, int index)
+        float[] CreateThumbnail(float[] image)
         {
             abort.ThrowIfCancellationRequested();
-            var image = new float[training.ImageLength];
-            images.Copy(index, image);
-            return ImageDescription.CreateThumbnail(image, training.ImageSize);
+            return ImageDescription.CreateThumbnail(image, training.Form.Size);
         }
     }
 
-    /// <summary>Returns the share of copies among generated images. Null if the data set is synthetic or has too many images.</summary>
-    public static double? Measure(ImageDescription[] generated, Dataset training, CancellationToken abort)
+    /// <summary>Returns the share of copies among generated images. Null for synthetic data, too many images, or a Python step's Dataset.</summary>
+    public static double? Measure(ImageDescription[] generated, Comparison training, CancellationToken abort)
     {
-        if (training.IsSynthetic || RealImages.Targets(training).Sum(images => images.Count) > MostImages)
+        var count = training.Names.Sum(training.Rows.CountDifferent);
+        if (training.Rows.Dataset is not { IsSynthetic: false } data || count > MostImages)
         {
             return null;
         }
 
-        var known = _known.GetOrCompute(training, key: "", () => new TrainingCopies(training, abort), abort);
+        var key = $"{string.Join(' ', training.Names)} {training.Form}";
+        var known = _known.GetOrCompute(data, key, () => new TrainingCopies(training, abort), abort);
         var thumbnails = generated.Select(image => image.Thumbnail).ToList();
         return (double)known.Find(thumbnails).Union(known.Find(thumbnails.Select(Mirror))).Count() / generated.Length;
     }

@@ -14,7 +14,6 @@ from torch.nn import functional as F
 from .resnet import ResNet18
 
 _PATCH = 32
-_THUMBNAIL_SIDE = 16
 
 
 class PhotoFeatures:
@@ -101,11 +100,6 @@ class FixedFilters:
             maps = F.avg_pool2d(responses.abs(), 2, ceil_mode=True)
             layers.append(maps)
         return layers
-
-
-def create_thumbnails(images: Tensor) -> Tensor:
-    """Returns the first three channels of images [N, C, H, W] with 16 x 16 pixels, as one row for each image."""
-    return F.adaptive_avg_pool2d(images[:, :3], _THUMBNAIL_SIDE).flatten(1)
 
 
 def _normalise(maps: Tensor) -> Tensor:

@@ -9,7 +9,6 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.nn import functional as F
 
 from . import features, objects, tensors, trees
 from .data import Request, Rows
@@ -22,8 +21,7 @@ from .switches import Switches
 
 Json = dict[str, Any]
 
-_MOST_DESCRIBED_VALUES = 1 << 22
-_MOST_DESCRIBED_IMAGES = 16
+_PROBED_ROWS = 2
 
 
 @dataclasses.dataclass
@@ -89,7 +87,6 @@ class Session:
     Args:
         checkpoint: None for the weights that the step has now.
         number: The step of these weights.
-        seed: Together with the number of a batch, it selects the random numbers of `sample`.
 
     Raises ChangedError if the checkpoint belongs to other tensors than the step has.
     """
@@ -102,14 +99,12 @@ class Session:
         switches: Switches,
         checkpoint: Checkpoint | None,
         number: int,
-        seed: int,
     ):
         self._step = step
         self._rows = rows
         self._device = device
         self._switches = switches
         self._number = number
-        self._seed = seed
         self._generators = Generators({"step": step.module}, device.name)
         with contextlib.ExitStack() as undo:
             if checkpoint is None:
@@ -140,27 +135,28 @@ class Session:
         self._undo.close()
 
     def probe(self, file: int, batch: Json, count: int, measures: bool) -> Json:
-        """Calls `sample` on `count` copies of a batch's only row, and with `measures`, also `measure`.
+        """Calls `sample` on two copies of a batch's only row, and with `measures`, also `measure`.
 
         Returns:
             "batch", "outputs": The name, type and shape of each tensor of a row of the data, and of a sample.
             "inputs": The names of the values that `sample` reads.
             "sized": The names of the tensors of which it reads no more than the shape.
             "is_random", "measures": True if it draws random numbers; the names of the results of `measure`.
-            "rows": The number of rows that a batch should have.
+            "rows": The most rows that a batch may have: `count`, or 1.
         """
         single = self._read(file, batch)
         data = _split(single, 1)[0]
         if self._is_larger_than_training(batch, data):
             count = 1
-        watched = _WatchedBatch(create_batch(self._read(file, batch, copies=count), self._number), self._step)
-        self._generators.seed(self._seed, "probe")
+        copies = min(count, _PROBED_ROWS)
+        watched = _WatchedBatch(create_batch(self._read(file, batch, copies), self._number), self._step)
+        self._generators.seed("probe")
         before = objects.Snapshot({"generators": list(self._generators.by_path.values())})
         results = self._call_sample(watched)
         is_random = bool(before.list_changes())
         if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
-            count = 1
-        sample = self._split_samples(results, count)[0]
+            count = copies = 1
+        sample = self._split_samples(results, copies)[0]
         return {
             "batch": [tensors.describe(name, tensor) for name, tensor in data.items()],
             "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
@@ -171,32 +167,36 @@ class Session:
             "rows": count,
         }
 
-    def read_rows(self, file: int, results: int, batch: Json, count: int, wanted: Json) -> list[Json]:
-        """Returns the first `count` rows of the data. See `_write` for `wanted`."""
-        parts = self._read_parts(file, batch, count)
-        rows = [_Row(row) for part, size in parts for row in _split(part, size)]
-        return _write(results, rows[:count], self._device.name, **wanted)
-
     def sample(
-        self, file: int, results: int, batch: Json, count: int, number: int, measured: int, wanted: Json
+        self,
+        file: int,
+        results: int,
+        batch: Json,
+        count: int,
+        seed: int,
+        series: int,
+        first: int,
+        measured: int,
+        names: list[str] | None,
     ) -> list[Json]:
         """Returns the samples of the first `count` rows. The other rows only fill the batch.
 
         Args:
-            number: The position of the batch among those of one series.
+            seed, series, first: They select the random numbers. `first` is the position of the batch in its series.
             measured: The number of rows for which to call `measure`.
+            names: The tensors to return. None for all.
         """
         rows: list[_Row] = []
         for part, size in self._read_parts(file, batch, count):
-            first = len(rows)
-            unchanged = [_take_row(part, row, size) for row in range(min(size, measured - first))]
-            self._generators.seed(self._seed, "sample", number, first)
+            start = len(rows)
+            unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
+            self._generators.seed(seed, "sample", series, first + start)
             samples = self._split_samples(self._call_sample(create_batch(part, self._number)), size)
             rows += map(_Row, samples)
-            for position, single in enumerate(unchanged, first):
-                self._generators.seed("measure", number, position)
+            for position, single in enumerate(unchanged, start):
+                self._generators.seed("measure", first + position)
                 rows[position].measures = self._call_measure(single, rows[position].tensors)
-        return _write(results, rows[:count], self._device.name, **wanted)
+        return _write(results, rows[:count], names)
 
     def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
         if "tensors" in batch:
@@ -271,6 +271,32 @@ class Session:
                     f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]"
                 )
         return _split(results, count)
+
+
+def read_rows(source: Rows, results: int, rows: list[int], is_held_out: bool, names: list[str] | None) -> list[Json]:
+    """Returns tensors of the step's own Dataset. Each row is read alone, so rows may differ in their shapes."""
+    requests = [Request(((index, 0),), is_held_out=is_held_out) for index in rows]
+    try:
+        for request in requests:
+            source.loaders.prefetch(request)
+        batches = (source.loaders.get(request, Device("cpu")) for request in requests)
+        return _write(results, (_Row(_split(batch, 1)[0]) for batch in batches), names)
+    finally:
+        for request in requests:
+            source.loaders.forget(request)
+
+
+@torch.no_grad()
+def describe_images(file: int, results: int, device: str, images: Json, weights_folder: str | None) -> list[Json]:
+    """Returns the features and the layout of each image in a file. A GPU computes them, because the training waits.
+
+    Args:
+        images: The type, the shape [rows, C, H, W] and the offset of the images.
+        weights_folder: The folder with ResNet18's weights. None for the fixed filters.
+    """
+    batch = tensors.read(file, images).to(device)
+    parts = [part.cpu() for part in _create_network(batch.shape[1], weights_folder, device).describe(batch)]
+    return _write(results, (_Row({"features": values, "layout": layout}) for values, layout in zip(*parts)))
 
 
 class _WatchedBatch(Batch):
@@ -422,62 +448,23 @@ def _take_row(value: Any, row: int, count: int) -> Any:
     return [_take_row(part, row, count) for part in value]
 
 
-def _write(
-    file: int, rows: list[_Row], device: str, kept: int, names: list[str] | None, described: int, images: list[Json]
-) -> list[Json]:
-    """Writes tensors to a file. Returns the "tensors", "descriptions" and "measures" of each row.
-
-    Args:
-        kept: The number of rows whose tensors the server wants.
-        names: The names of these tensors. None for all.
-        described: The number of rows whose `images` get a description: their features, layout and thumbnail.
-        images: The "name" of each, its "shape", and the file of ResNet18's "weights", or None for the fixed filters.
-    """
+def _write(file: int, rows: Iterable[_Row], names: list[str] | None = None) -> list[Json]:
+    """Writes the tensors with these names to a file, or all. Returns the "tensors" and the "measures" of each row."""
+    answers = []
     end = 0
-
-    def add(name: str, tensor: Tensor) -> Json:
-        nonlocal end
-        entry = tensors.describe(name, tensor) | {"offset": end}
-        tensors.write(file, end, tensor)
-        end += tensor.nbytes
-        return entry
-
-    answers = [{"tensors": [], "descriptions": [], "measures": row.measures} for row in rows]
-    for row, answer in zip(rows[:kept], answers):
-        answer["tensors"] = [
-            add(name, tensor) for name, tensor in row.tensors.items() if names is None or name in names
-        ]
-    for image in images:
-        for parts, answer in zip(_describe(rows[:described], device, **image), answers):
-            answer["descriptions"].append([add(image["name"], part) for part in parts])
+    for row in rows:
+        entries = []
+        for name, tensor in row.tensors.items():
+            if names is None or name in names:
+                entries.append(tensors.describe(name, tensor) | {"offset": end})
+                tensors.write(file, end, tensor)
+                end += tensor.nbytes
+        answers.append({"tensors": entries, "measures": row.measures})
     return answers
 
 
-def _describe(
-    rows: list[_Row], device: str, name: str, shape: list[int], weights: str | None
-) -> Iterator[tuple[Tensor, ...]]:
-    """Yields the description of each row's image, on the host. A GPU computes it, because the training waits."""
-    images = [_fit(row.tensors.get(name), name, shape).to(device) for row in rows]
-    size = min(max(_MOST_DESCRIBED_VALUES // torch.Size(shape).numel(), 1), _MOST_DESCRIBED_IMAGES)
-    for start in range(0, len(images), size):
-        with torch.no_grad():
-            batch = torch.stack(images[start : start + size])
-            parts = (*_create_network(shape[0], weights, device).describe(batch), features.create_thumbnails(batch))
-        yield from zip(*(part.cpu() for part in parts))
-
-
-def _fit(image: Tensor | None, name: str, shape: list[int]) -> Tensor:
-    """Returns an image with the size of all others. Only features of one size can be compared."""
-    if image is None or image.dim() != 3 or len(image) != shape[0]:
-        found = "no such tensor" if image is None else list(image.shape)
-        raise StepError(
-            f"{name} must be an image with {shape[0]} channels in all rows and samples, but one has {found}"
-        )
-    return image.float() if list(image.shape) == shape else F.adaptive_avg_pool2d(image.float(), shape[1:])
-
-
 @functools.cache
-def _create_network(channels: int, weights: str | None, device: str) -> features.PhotoFeatures | features.FixedFilters:
-    if weights is None:
+def _create_network(channels: int, folder: str | None, device: str) -> features.PhotoFeatures | features.FixedFilters:
+    if folder is None:
         return features.FixedFilters(channels, device)
-    return features.PhotoFeatures(pathlib.Path(weights), device)
+    return features.PhotoFeatures(pathlib.Path(folder, "resnet18.weights"), device)

@@ -25,7 +25,7 @@ from .gpu import Device
 from .losses import Losses
 from .modules import Module
 from .optimizers import Optimizers
-from .sampling import Checkpoint, Session, copy_buffers
+from .sampling import Checkpoint, Session, copy_buffers, describe_images, read_rows
 from .seeds import Generators
 from .state import State, StoredFile
 from .step import Step
@@ -247,13 +247,13 @@ class Worker:
         """See `State.start_from`."""
         self.state.start_from(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]), step, taken)
 
-    def begin_sampling(self, *weights: int, entries: list[Json], frozen: Json, step: int, seed: int) -> Json:
+    def begin_sampling(self, *weights: int, entries: list[Json], frozen: Json, step: int) -> Json:
         """Lends the step to a `Session`, with a checkpoint's weights or with its own. Needs only `open` before it.
 
         Until `end_sampling`, the server sends only the messages in between.
         """
         checkpoint = Checkpoint(StoredFile(weights[0], entries), frozen, self._first_buffers) if weights else None
-        self._session = Session(self.step, self.rows, self.device, self._switches, checkpoint, step, seed)
+        self._session = Session(self.step, self.rows, self.device, self._switches, checkpoint, step)
         return {"has_extra_state": self._session.has_extra_state}
 
     def load_extra_state(self, optimizer: int, *, entries: list[Json]) -> None:
@@ -263,9 +263,9 @@ class Worker:
         with self._checking_device():
             return self._session.probe(file, **fields)
 
-    def read_rows(self, file: int, results: int, **fields: Any) -> list[Json]:
+    def describe_images(self, file: int, results: int, **fields: Any) -> list[Json]:
         with self._checking_device():
-            return self._session.read_rows(file, results, **fields)
+            return describe_images(file, results, self.device.name, **fields)
 
     def sample(self, file: int, results: int, **fields: Any) -> list[Json]:
         with self._checking_device():
@@ -274,6 +274,9 @@ class Worker:
     def end_sampling(self) -> None:
         self._session.close()
         del self._session
+
+    def read_rows(self, _: int, results: int, **fields: Any) -> list[Json]:
+        return read_rows(self.rows, results, **fields)
 
     def read_batch(self, batch: Json) -> dict[str, Any]:
         """Returns new tensors on the device. Each has its own allocation, because alignment can choose kernels."""

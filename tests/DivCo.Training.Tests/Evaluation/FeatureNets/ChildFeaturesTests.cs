@@ -11,7 +11,7 @@ namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 public sealed class ChildFeaturesTests
 {
     [Fact]
-    public void Python_computes_the_features_layouts_and_thumbnails_of_built_in_trials()
+    public void Python_computes_the_features_and_layouts_of_built_in_trials()
     {
         Python.Require("torch");
         using var folder = new TemporaryFolder();
@@ -29,7 +29,7 @@ public sealed class ChildFeaturesTests
                 images = torch.randn(2, *shape).cumsum(3).sin()
                 nets = [features.FixedFilters(shape[0]), photos][: 2 if shape[0] in (1, 3) else 1]
                 for net in nets:
-                    parts = [images, *net.describe(images), features.create_thumbnails(images)]
+                    parts = [images, *net.describe(images)]
                     cases.append(dict(IsPhoto=net is photos, Shape=shape, Parts=[x.flatten().tolist() for x in parts]))
             pathlib.Path("cases.json").write_text(json.dumps(cases))
             """
@@ -45,11 +45,9 @@ public sealed class ChildFeaturesTests
                 ? new PhotoFeatures(size, stages: 2, ComputeDevice.Cpu)
                 : new FixedFilters(shape[0], size, ComputeDevice.Cpu, regions: 1);
             var (features, layout) = net.Describe(TensorMemory.Float32(parts[0], 2, shape[0], shape[1], shape[2]));
-            var images = parts[0].Chunk(parts[0].Length / 2);
 
             AssertClose(ComputeDevice.Read<float>(features.contiguous()), parts[1]);
             AssertClose(ComputeDevice.Read<float>(layout.contiguous()), parts[2]);
-            AssertClose([.. images.SelectMany(image => ImageDescription.CreateThumbnail(image, size))], parts[3]);
         }
     }
 

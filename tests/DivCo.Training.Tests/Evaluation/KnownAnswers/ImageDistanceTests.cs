@@ -61,7 +61,7 @@ public sealed class ImageDistanceTests
     public void Photos_without_their_colours(string task)
     {
         var photos = new Photos(task, 3, 32, count: 40);
-        using var judge = new GanJudge(photos.Training, photos.Test, Cancel);
+        var judge = new ImitationJudge(photos.Training, photos.Test, Cancel);
         var truth = CreateTruth(photos.Training, photos.Test);
         var grey = Spoil(truth, image =>
             [.. image.Select((_, i) => Enumerable.Range(0, 3).Average(channel => image[(channel * 1024) + (i % 1024)]))]
@@ -74,7 +74,7 @@ public sealed class ImageDistanceTests
     public void Stripes_count_even_if_they_vanish_when_a_large_image_is_scaled_down()
     {
         var photos = new Photos(Photos.Pairs, 1, 512, count: 10);
-        using var judge = new GanJudge(photos.Training, photos.Test, Cancel);
+        var judge = new ImitationJudge(photos.Training, photos.Test, Cancel);
         var striped = Spoil(CreateTruth(photos.Training, photos.Test), image =>
             [.. image.Select((value, i) => value + (i % 4 < 2 ? 0.2f : -0.2f))]
         );
@@ -95,7 +95,7 @@ public sealed class ImageDistanceTests
     )
     {
         var data = new Photos(task, channels, new(height, width), count).Training;
-        using var judge = new GanJudge(data, heldOut: null, Cancel);
+        var judge = new ImitationJudge(data, heldOut: null, Cancel);
         Assert.InRange(
             Measure(judge, CreateTruth(data, data)).Value,
             -1e-9,
@@ -112,9 +112,9 @@ public sealed class ImageDistanceTests
     public void There_are_160_different_samples_and_ten_held_out_images_suffice(string task, int count, bool usesTest)
     {
         var photos = new Photos(task, 2, 8, count);
-        using var judge = new GanJudge(photos.Training, photos.Test, Cancel);
+        var judge = new ImitationJudge(photos.Training, photos.Test, Cancel);
         HashSet<(int, int)> samples = [];
-        judge.Judge(
+        var judged = judge.Judge(
             (condition, number, chw) =>
             {
                 samples.Add((condition, number));
@@ -122,14 +122,14 @@ public sealed class ImageDistanceTests
             }
         );
         Assert.Equal(160, samples.Count);
-        Assert.Same(usesTest ? photos.Test : photos.Training, judge.Data);
+        Assert.Mentions(judged.Against, usesTest ? "test" : "training");
     }
 
     [Fact]
     public void Soft_and_mirrored_copies_of_training_images_get_a_warning_and_new_images_get_none()
     {
         var photos = new Photos(Photos.Classes, 3, 32, count: 40);
-        using var judge = new GanJudge(photos.Training, heldOut: null, Cancel);
+        var judge = new ImitationJudge(photos.Training, heldOut: null, Cancel);
         var copies = Spoil(CreateTruth(photos.Training, photos.Training), image => Soften(image, 32));
         var mirrored = Spoil(copies, image => [.. image.Chunk(32).SelectMany(Enumerable.Reverse)]);
         Assert.InRange(judge.Judge(copies).Metrics[MetricNames.CopiedShare], 0.9, 1);
@@ -142,7 +142,7 @@ public sealed class ImageDistanceTests
     public void The_error_is_the_deviation_of_the_distance_with_other_latents()
     {
         var photos = new Photos(Photos.Classes, 3, 32, count: 4000);
-        using var judge = new GanJudge(photos.Training, photos.Test, Cancel);
+        var judge = new ImitationJudge(photos.Training, photos.Test, Cancel);
         var blurred = Spoil(CreateTruth(photos.Training, photos.Test), image => Blur(image, 32));
         var estimates = Enumerable.Range(0, 40).Select(Draw).ToList();
         var deviation = estimates.Select(one => one.Value).StandardDeviation();
@@ -156,7 +156,7 @@ public sealed class ImageDistanceTests
 
     private static void Check(Dataset training, Dataset test)
     {
-        using var judge = new GanJudge(training, test, Cancel);
+        var judge = new ImitationJudge(training, test, Cancel);
         var found = CreateGenerators(training, test)
             .ToDictionary(one => one.Key, one => judge.Judge(one.Value).Metrics);
         foreach (var (name, metrics) in found)
@@ -179,11 +179,12 @@ public sealed class ImageDistanceTests
         var size = test.ImageSize;
         var random = new Random(1);
         var truth = CreateTruth(training, test);
+        var others = Comparisons.For(training);
         Dictionary<string, StandIn> generators = new()
         {
             [Truth] = truth,
             [Soft] = Spoil(truth, image => Soften(image, size)),
-            [Ignoring] = (condition, _, chw) => GetOthers(condition).Copy(random.Next(GetOthers(condition).Count), chw),
+            [Ignoring] = (condition, _, chw) => CopyOther(condition, random.Next, chw),
             ["adds noise"] = Spoil(truth, image => Array.ConvertAll(image, AddNoise)),
             ["blots"] = Spoil(truth, image => Blur(Blur(Enlarge(image, size), size), size)),
             ["shuffled pixels"] = Spoil(truth, image => Shuffle(image, size, random)),
@@ -194,13 +195,18 @@ public sealed class ImageDistanceTests
         }
         else
         {
-            generators["collapsed"] = (condition, _, chw) => GetOthers(condition).Copy(0, chw);
+            generators["collapsed"] = (condition, _, chw) => CopyOther(condition, _ => 0, chw);
             generators["returns its input"] = (condition, _, chw) => test.CopyCondition(condition, chw);
         }
 
         return generators;
 
-        RealImages GetOthers(int condition) => RealImages.Targets(training)[RealImages.TargetOf(test, condition)];
+        // Copies one of the training images that the condition's samples should look like.
+        void CopyOther(int condition, Func<int, int> choose, Span<float> chw)
+        {
+            var name = others.Names[Comparisons.For(test).GetDirection(condition)];
+            others.ReadReal(name, [choose(others.Rows.CountDifferent(name))]).Single().CopyTo(chw);
+        }
 
         float AddNoise(float value) => Math.Clamp(value + (0.7f * (random.NextSingle() - 0.5f)), -1, 1);
     }
@@ -210,8 +216,9 @@ public sealed class ImageDistanceTests
         test switch
         {
             PairDomains domains => (condition, _, chw) => domains.CopyTranslation(condition, chw),
-            ImagePairs => (condition, _, chw) => RealImages.Targets(test)[0].Copy(condition, chw),
-            _ => RealImages.CreateStandIns(training, test, test.Conditions, seed: 1),
+            ImagePairs pairs => (condition, _, chw) =>
+                pairs.CopyPair(condition, Augmentation.None, new float[pairs.InputLength], chw),
+            _ => Comparisons.CreateStandIns(training, test, seed: 1),
         };
 
     private static StandIn Spoil(StandIn images, Func<float[], float[]> spoil) =>
@@ -221,7 +228,7 @@ public sealed class ImageDistanceTests
             spoil(chw.ToArray()).CopyTo(chw);
         };
 
-    private static Estimate Measure(GanJudge judge, StandIn images) =>
+    private static Estimate Measure(ImitationJudge judge, StandIn images) =>
         Estimate.Read(judge.Judge(images).Metrics, MetricNames.ImageDistance);
 
     /// <summary>Mixes a tenth of each of its four neighbours into each pixel.</summary>

@@ -56,8 +56,7 @@ internal static class Imitations
         dataset switch
         {
             ModeDomains domains => domains.CopyTranslation,
-            LabelledImages labelled => RealImages.CreateStandIns(training, labelled, labelled.Classes, seed: 3),
-            _ => RealImages.CreateStandIns(training, dataset, ((ImagePairs)dataset).Count, seed: 3),
+            _ => Comparisons.CreateStandIns(training, dataset, seed: 3),
         };
 
     private static void Alter(int condition, int latent, Span<float> chw)

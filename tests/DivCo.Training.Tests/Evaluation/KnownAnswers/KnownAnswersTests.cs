@@ -128,7 +128,14 @@ public sealed class KnownAnswersTests : IDisposable
             Metrics = [MetricNames.Frechet],
             Against = Split.Train,
         };
-        using var evaluator = new Evaluator(settings, training, test, _nets, ComputeDevice.Cpu, BatchRunner.Inline);
+        using var evaluator = new BuiltInEvaluator(
+            settings,
+            training,
+            test,
+            _nets,
+            ComputeDevice.Cpu,
+            BatchRunner.Inline
+        );
         using var model = CreateModel(UnpairedTrials.Config(), training, test);
 
         // Only the translations of A are right.
@@ -160,7 +167,7 @@ public sealed class KnownAnswersTests : IDisposable
     private void Check(TrainingConfig config, Dataset training, Dataset test, Dictionary<string, string> orders)
     {
         var settings = new EvaluationSettings { Samples = 400, Seed = 3 };
-        using var evaluator = new Evaluator(
+        using var evaluator = new BuiltInEvaluator(
             settings,
             training,
             test,
@@ -175,7 +182,7 @@ public sealed class KnownAnswersTests : IDisposable
         var conditions = training is ImageDomains { CountA: var countA }
             ? [.. Enumerable.Range(0, 5), .. Enumerable.Range(countA, 5)]
             : replica.State.Task.PictureConditions;
-        using var judge = new GanJudge(training, test, TestContext.Current.CancellationToken);
+        var judge = new ImitationJudge(training, test, TestContext.Current.CancellationToken);
         var figures = Groups(orders.Values.First()).SelectMany(group => group).ToDictionary(one => one, Judge);
         Assert.Equal(
             figures[Imitation.Good].Keys.Order().Where(name => !MetricNames.IsError(name)),
@@ -195,13 +202,13 @@ public sealed class KnownAnswersTests : IDisposable
         Dictionary<string, double> Judge(Imitation imitation)
         {
             var judged = evaluator.EvaluateImitation(model, Imitations.For(imitation, training, test));
-            var samples = new float[conditions.Count * FixedSamples.PerCondition * training.ImageLength];
+            var samples = new float[conditions.Count * SamplePicture.MostDraws * training.ImageLength];
             var copy = Imitations.For(imitation, training, training);
-            for (var i = 0; i < conditions.Count * FixedSamples.PerCondition; i++)
+            for (var i = 0; i < conditions.Count * SamplePicture.MostDraws; i++)
             {
                 copy(
-                    conditions[i / FixedSamples.PerCondition],
-                    i % FixedSamples.PerCondition,
+                    conditions[i / SamplePicture.MostDraws],
+                    i % SamplePicture.MostDraws,
                     samples.AsSpan(i * training.ImageLength, training.ImageLength)
                 );
             }
@@ -211,11 +218,11 @@ public sealed class KnownAnswersTests : IDisposable
                 [MetricNames.ImageDistance] = judge.Judge(Imitations.For(imitation, training, test)).Metrics[
                     MetricNames.ImageDistance
                 ],
-                [MetricNames.Diversity] = Diversity.Compute(samples, conditions.Count, FixedSamples.PerCondition),
+                [MetricNames.Diversity] = Diversity.Compute(samples, conditions.Count, SamplePicture.MostDraws),
                 [MetricNames.SampleVariance] = Diversity.LeastVariance(
                     samples,
                     conditions.Count,
-                    FixedSamples.PerCondition
+                    SamplePicture.MostDraws
                 ),
             };
         }

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
@@ -7,7 +8,7 @@ namespace DivCo.Training.Export;
 
 /// <summary>The messages of <c>divco/_child/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
 /// <remarks>Every method may throw a <see cref="StepException"/>.</remarks>
-internal sealed class StepSampler(StepProcess child) : IDisposable
+internal sealed class SamplingMessages(StepProcess child) : IDisposable
 {
     private const string Floats = "F32";
     private const string Integers = "I64";
@@ -18,14 +19,13 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
 
     /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
     /// <param name="checkpoint">Null for the weights that the step has now.</param>
-    public bool Begin(StepCheckpoint? checkpoint, ulong seed)
+    public bool Begin(StepCheckpoint? checkpoint)
     {
         var request = new
         {
             checkpoint?.Weights.Entries,
-            checkpoint?.Outline.Frozen,
-            Step = checkpoint?.Manifest.Step ?? 0,
-            Seed = seed,
+            checkpoint?.Frozen,
+            Step = checkpoint?.Step ?? 0,
         };
         return child
             .Call<Begun>("begin_sampling", request, checkpoint is null ? [] : [checkpoint.Weights.File.Handle])
@@ -35,15 +35,15 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
     /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
     public void LoadExtraState(StepCheckpoint checkpoint)
     {
-        using var optimizer = TensorFile.Read(checkpoint.Folder, CheckpointReader.OptimizerFile, checkpoint.Manifest);
+        using var optimizer = checkpoint.OpenOptimizer();
         child.Call("load_extra_state", new { optimizer.Entries }, optimizer.File.Handle);
     }
 
     public void End() => child.Call("end_sampling", new { });
 
-    /// <param name="rows">Number of rows in a batch, unless the child finds that it must be 1.</param>
+    /// <param name="rows">The most rows in a batch, unless the child finds that it must be 1.</param>
     /// <param name="measures">True to call <c>measure</c> too.</param>
-    public StepProbe Probe(StepRow row, int rows, bool measures)
+    public SampleProbe Probe(DataRow row, int rows, bool measures)
     {
         var request = new
         {
@@ -57,7 +57,7 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
             throw child.Reject($"it asks for batches of {found.Rows} rows");
         }
 
-        StepProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measures);
+        SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measures);
         return new(
             [.. found.Batch.Select(ToField)],
             [.. found.Outputs.Select(ToField)],
@@ -69,16 +69,21 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
         );
     }
 
-    /// <summary>Returns the data of a batch's rows.</summary>
-    public List<SampleResult> Read(SampleBatch batch, SampleRequest request)
+    /// <summary>Returns rows of the step's own Dataset. It needs no <see cref="Begin"/>.</summary>
+    /// <param name="names">The tensors to return. Null for all.</param>
+    public List<IReadOnlyList<RowTensor>> ReadRows(
+        IReadOnlyList<int> indexes,
+        bool isHeldOut,
+        IReadOnlyList<string>? names
+    )
     {
         var fields = new
         {
-            Batch = WriteBatch(batch.Rows, batch.Later, blanks: []),
-            batch.Count,
-            Wanted = ListWanted(batch, request),
+            Rows = indexes,
+            IsHeldOut = isHeldOut,
+            Names = names,
         };
-        return Call("read_rows", fields, batch, request);
+        return Call("read_rows", fields, indexes.Count).ConvertAll(row => row.Tensors);
     }
 
     /// <summary>Returns the samples of a batch's rows.</summary>
@@ -89,17 +94,39 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
         {
             Batch = WriteBatch(batch.Rows, batch.Later, blanks),
             batch.Count,
-            batch.Number,
-            Measured = batch.CountWithin(request.Measured),
-            Wanted = ListWanted(batch, request),
+            request.Seed,
+            request.Series,
+            batch.First,
+            Measured = Math.Clamp(request.Measured - batch.First, 0, batch.Count),
+            request.Names,
         };
-        var samples = Call("sample", fields, batch, request);
+        var samples = Call("sample", fields, batch.Count);
         foreach (var sample in samples)
         {
-            StepProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], [.. sample.Measures.Keys]);
+            SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], [.. sample.Measures.Keys]);
         }
 
         return samples;
+    }
+
+    /// <inheritdoc cref="Sampler.Describe"/>
+    public (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
+    {
+        var bytes = MemoryMarshal.AsBytes(images.AsSpan());
+        var count = bytes.Length / field.Bytes;
+        _rows.Write(0, bytes);
+        var fields = new
+        {
+            Images = new TensorEntry(field.Name, Floats, [count, .. field.Shape]) { Offset = 0 },
+            WeightsFolder = arePhotos ? AppContext.BaseDirectory : null,
+        };
+        var rows = Call("describe_images", fields, count);
+        if (!rows.TrueForAll(row => row.Tensors is [{ Bytes.Length: > 0 }, { Bytes.Length: > 0 }]))
+        {
+            throw child.Reject("an image has no features or no layout");
+        }
+
+        return [.. rows.Select(row => (row.Tensors[0].ToFloats(), row.Tensors[1].ToFloats()))];
     }
 
     public void Dispose()
@@ -108,26 +135,12 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
         _results.Dispose();
     }
 
-    private static object ListWanted(SampleBatch batch, SampleRequest request) =>
-        new
-        {
-            Kept = batch.CountWithin(request.Kept),
-            request.Names,
-            Described = batch.CountWithin(request.Described),
-            Images = request.Images.Select(image => new
-            {
-                image.Field.Name,
-                image.Field.Shape,
-                image.Weights,
-            }),
-        };
-
-    private static int[] ListIndexes(IReadOnlyList<StepRow> rows) => [.. rows.Select(row => row.Place!.Value.Index)];
+    private static int[] ListIndexes(IReadOnlyList<DataRow> rows) => [.. rows.Select(row => row.Place!.Value.Index)];
 
     /// <summary>Returns a batch as messages name it. The tensors of the server's rows go into the file.</summary>
     private object WriteBatch(
-        IReadOnlyList<StepRow> rows,
-        IEnumerable<IReadOnlyList<StepRow>> later,
+        IReadOnlyList<DataRow> rows,
+        IEnumerable<IReadOnlyList<DataRow>> later,
         IReadOnlyList<TensorField> blanks
     )
     {
@@ -159,36 +172,25 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
 
         return new { Tensors = entries, Size = rows.Count };
 
-        List<RowTensor> ReadRow(StepRow row) =>
+        List<RowTensor> ReadRow(DataRow row) =>
             [.. row.Read().UnionBy(blanks.Select(RowTensor.CreateZeros), tensor => tensor.Field.Name)];
     }
 
-    private List<SampleResult> Call(string kind, object fields, SampleBatch batch, SampleRequest request)
+    private List<SampleResult> Call(string kind, object fields, int rows)
     {
         var answers = child.Call<List<AnsweredRow>>(kind, fields, _rows.Handle, _results.Handle);
-        var described = batch.CountWithin(request.Described);
-        if (answers.Count != batch.Count || answers.Where(HasWrongDescriptions).Any())
+        if (answers.Count != rows)
         {
             throw child.Reject($"its answer to {kind} doesn't fit the rows");
         }
 
-        var bytes = answers
-            .SelectMany(answer => answer.Descriptions.SelectMany(parts => parts).Concat(answer.Tensors))
-            .Sum(entry => (long)ToField(entry).Bytes);
+        var bytes = answers.SelectMany(answer => answer.Tensors).Sum(entry => (long)ToField(entry).Bytes);
         if (bytes > _results.Length)
         {
             throw child.Reject($"its answer to {kind} has more bytes than its file");
         }
 
-        return answers.ConvertAll(answer => new SampleResult(
-            [.. answer.Tensors.Select(ReadTensor)],
-            answer.Measures,
-            [.. answer.Descriptions.Select(parts => Array.ConvertAll(parts, part => ReadTensor(part).ToFloats()))]
-        ));
-
-        bool HasWrongDescriptions(AnsweredRow answer, int row) =>
-            answer.Descriptions.Count != (row < described ? request.Images.Count : 0)
-            || answer.Descriptions.Any(parts => parts.Length != 3);
+        return answers.ConvertAll(answer => new SampleResult([.. answer.Tensors.Select(ReadTensor)], answer.Measures));
     }
 
     private RowTensor ReadTensor(TensorEntry entry)
@@ -233,9 +235,5 @@ internal sealed class StepSampler(StepProcess child) : IDisposable
         int Rows
     );
 
-    private sealed record AnsweredRow(
-        IReadOnlyList<TensorEntry> Tensors,
-        IReadOnlyList<TensorEntry[]> Descriptions,
-        IReadOnlyDictionary<string, double> Measures
-    );
+    private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, IReadOnlyDictionary<string, double> Measures);
 }

@@ -5,15 +5,15 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Training.Export;
 
-/// <summary>The findings of one call of a step's methods <c>sample</c> and <c>measure</c>.</summary>
+/// <summary>The tensors that a sampler reads and returns. For a Python step, they are the findings of one call of <c>sample</c> and <c>measure</c>.</summary>
 /// <param name="Batch">The tensors of a row of the data.</param>
-/// <param name="Outputs">The tensors of a sample. Empty if the step has no method <c>sample</c>.</param>
-/// <param name="Inputs">Names of the values of the data that <c>sample</c> reads. A Dataset's may be no tensors.</param>
-/// <param name="Sized">Names of the tensors of which <c>sample</c> reads only the shape.</param>
-/// <param name="IsRandom">True if <c>sample</c> draws random numbers.</param>
-/// <param name="Measures">Names of the results of <c>measure</c>. Empty if the step has no such method.</param>
-/// <param name="Rows">Number of rows that each call of <c>sample</c> gets.</param>
-public sealed record StepProbe(
+/// <param name="Outputs">The tensors of a sample. Empty if a Python step has no method <c>sample</c>.</param>
+/// <param name="Inputs">Names of the values of the data that the sampler reads. A Dataset's may be no tensors.</param>
+/// <param name="Sized">Names of the tensors of which it reads only the shape.</param>
+/// <param name="IsRandom">True if it draws random numbers.</param>
+/// <param name="Measures">Names of the results of <c>measure</c>. Empty if there is no such method.</param>
+/// <param name="Rows">The most rows in one of its batches.</param>
+public sealed record SampleProbe(
     IReadOnlyList<TensorField> Batch,
     IReadOnlyList<TensorField> Outputs,
     IReadOnlyList<string> Inputs,
@@ -28,6 +28,9 @@ public sealed record StepProbe(
 
     private const int LongestSampleName = 64;
 
+    /// <summary>True if a sample is an image of the data, so that it can be compared with real ones.</summary>
+    public bool HasImage => GeneratedImages.Any();
+
     /// <summary>The images [C, H, W] of the data for which there is a sample with the same name and shape.</summary>
     internal IEnumerable<TensorField> GeneratedImages =>
         from sample in Outputs
@@ -36,17 +39,20 @@ public sealed record StepProbe(
         where real.Shape.SequenceEqual(sample.Shape)
         select real;
 
-    /// <summary>Returns the names of the metrics by which a sweep can rank the step's checkpoints, except for the losses.</summary>
-    public IReadOnlyList<string> ListMetrics()
+    /// <summary>Returns the probe of a built-in task with these data.</summary>
+    internal static SampleProbe ForBuiltIn(Dataset data, bool isRandom, int rows)
     {
-        List<string> names = [.. Measures];
-        if (GeneratedImages.Any())
+        // The fields are image and label, input and target, or a and b.
+        var fields = BatchSource.For(data).Fields;
+        return data switch
         {
-            names.AddRange(MetricNames.ImageDistance, MetricNames.RealismGap, MetricNames.FitGap);
-            names.AddRange(IsRandom ? [MetricNames.Diversity] : []);
-        }
+            LabelledImages => Create([fields[0]], [fields[1].Name]),
+            ImagePairs => Create([fields[1]], [fields[0].Name]),
+            _ => Create([fields[1], fields[0]], [DataRow.DomainA, DataRow.DomainB]),
+        };
 
-        return names;
+        SampleProbe Create(TensorField[] outputs, string[] inputs) =>
+            new(fields, outputs, inputs, Sized: [], isRandom, Measures: [], rows);
     }
 
     /// <summary>Checks the names of samples, which become those of folders, and the names of metrics.</summary>

@@ -3,28 +3,41 @@ using DivCo.Training.Data;
 
 namespace DivCo.Training.Export;
 
-/// <summary>The values from which a user's step makes a sample. They are read when they are needed.</summary>
+/// <summary>The values from which a trial makes a sample. They are read when they are needed.</summary>
 /// <param name="Name">Start of the paths of its samples, below the output folder.</param>
 /// <param name="Caption">The text beside it in a picture.</param>
-public sealed record StepRow(string Name, string Caption)
+public sealed record DataRow(string Name, string Caption)
 {
     /// <summary>Name of the class or the attributes.</summary>
     public const string Label = "label";
 
-    /// <summary>Returns the tensors, unless the row has a <see cref="Place"/>.</summary>
+    /// <summary>Names of the images of two domains.</summary>
+    internal const string DomainA = "a",
+        DomainB = "b";
+
+    /// <summary>Returns the tensors.</summary>
     internal Func<IReadOnlyList<RowTensor>> Read { get; init; } = () => [];
 
-    /// <summary>The row's place in the step's own Dataset, from which the child reads it. Null for the server's data.</summary>
+    /// <summary>The row's place in a Python step's Dataset, from which the child reads it. Null for the server's data.</summary>
     internal (int Index, bool IsHeldOut)? Place { get; init; }
 
+    /// <summary>Returns the name of the other domain. Null if the name isn't a domain's.</summary>
+    internal static string? FindOtherDomain(string name) =>
+        name switch
+        {
+            DomainA => DomainB,
+            DomainB => DomainA,
+            _ => null,
+        };
+
     /// <summary>Returns a row of zeros with the tensors of a data set. It reads none of the data set's rows.</summary>
-    public static StepRow CreateBlank(Dataset form) =>
+    public static DataRow CreateBlank(Dataset form) =>
         new("blank", "") { Read = () => [.. BatchSource.For(form).Fields.Select(RowTensor.CreateZeros)] };
 
     /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>.</summary>
     /// <param name="isScaled">True to crop or scale the image as in training.</param>
     /// <exception cref="InvalidDataException">The file isn't a usable image.</exception>
-    public static StepRow FromImage(
+    public static DataRow FromImage(
         InputImage image,
         IReadOnlyList<TensorField> fields,
         TrainingConfig config,
@@ -37,14 +50,14 @@ public sealed record StepRow(string Name, string Caption)
         RowTensor ReadTensor(TensorField field)
         {
             var model = config.Model with { ImageSize = new((int)field.Shape[1], (int)field.Shape[2]) };
-            var format = TrainedStep.FindFormat(field, config)!;
+            var format = InputImages.FindFormat(field, config)!;
             var pixels = InputImages.Read(image, format, config with { Model = model }, isScaled);
             return RowTensor.FromFloats(field.Name, pixels.Size.Shape(format.ModelChannels), pixels.ToValues());
         }
     }
 
     /// <summary>Returns this row with one of the classes or the vectors of <paramref name="labels"/>.</summary>
-    public StepRow WithLabel(LabelledImages labels, int label)
+    public DataRow WithLabel(LabelledImages labels, int label)
     {
         var tensor = labels.Vectors is null
             ? new RowTensor(new(Label, [], IsInteger: true), BitConverter.GetBytes((long)label))

@@ -1,0 +1,248 @@
+using DivCo.Protocol;
+using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Evaluation.Metrics;
+using DivCo.Training.Export;
+using Measures = System.Collections.Generic.IReadOnlyDictionary<string, double>;
+
+namespace DivCo.Training.Evaluation;
+
+/// <summary>
+/// The choice of images for the default metric: see <see cref="ImageDistance"/>. The real images and the conditions depend only on the data, and one
+/// thread computes everything in fixed batches. So the same weights always get the same values.
+/// </summary>
+/// <param name="heldOut">Null if there are no held-out rows.</param>
+internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, CancellationToken abort)
+{
+    private const int MostReal = 2 * ImageDistance.Samples;
+
+    /// <summary>More classes would get too few real images each to be recognised.</summary>
+    private const int MostClasses = 32;
+
+    private const int MostDescribed = 16;
+
+    private static readonly DatasetMemo<Reference> _shared = new();
+
+    /// <summary>The descriptions of a Python step's child. Other trials never get them, because its code could have changed them.</summary>
+    private readonly Dictionary<string, Reference> _own = [];
+
+    /// <summary>Returns the reason why <c>fit_gap</c> can't be measured, as far as the probe shows it. Null if there is none.</summary>
+    public static string? FindFitObstacle(Comparison comparison) =>
+        comparison switch
+        {
+            { Probe.Inputs.Count: 0 } => "needs samples that read a label or an input",
+            { Fit: FitKind.None } => "needs images a and b of one shape",
+            { Classes.Conditions: 1 } => "needs two classes or more",
+            _ => null,
+        };
+
+    /// <summary>Returns the comparison with the held-out rows, or with the training rows if those are too few.</summary>
+    public Comparison ChooseComparison(SampleProbe probe)
+    {
+        var comparison = new Comparison(probe, heldOut ?? training);
+        var fewest = Enumerable.Range(0, comparison.Names.Count).Min(comparison.CountReal);
+        return fewest >= ImageDistance.LeastHeldOut ? comparison : new(probe, training);
+    }
+
+    /// <summary>Makes and describes the samples.</summary>
+    /// <param name="measuredRows">Number of held-out rows that the caller will measure. Samples that suit both purposes are made only once.</param>
+    /// <returns>A function that computes the metrics and no longer needs the sampler, and the results of <c>measure</c> by row.</returns>
+    public (Func<MetricSet> Judge, Dictionary<int, Measures> Measured) Prepare(
+        Sampler sampler,
+        ulong seed,
+        int measuredRows
+    )
+    {
+        var comparison = ChooseComparison(sampler.Probe);
+        var suitsMeasure =
+            comparison is { Classes: null, Fit: not FitKind.Label } && comparison.Rows == (heldOut ?? training);
+        Dictionary<int, Measures> measured = [];
+        Direction[] directions = [.. comparison.Names.Select(Generate)];
+        return (() => Compare(comparison, directions), measured);
+
+        Direction Generate(string name, int direction)
+        {
+            var sources = GetReference(sampler, comparison, comparison.GetSource(name));
+            var samples = Spread(comparison, sources, direction);
+            var rows = samples.Count(sample => sample.Number == 0);
+            var request = new SampleRequest(seed, SampleRequest.Judged)
+            {
+                Names = [name],
+                Measured = suitsMeasure && direction == 0 && rows <= measuredRows ? rows : 0,
+            };
+            var draws = samples.Select(sample => comparison.CreateDraw(sample.Condition, sample.Number));
+            var images = sampler.Sample(draws, request).Select(TakeImage);
+            return new(
+                Describe(sampler, comparison, images),
+                samples,
+                sources,
+                GetReference(sampler, comparison, name)
+            );
+
+            float[] TakeImage(SampleResult result, int position)
+            {
+                if (position < request.Measured)
+                {
+                    measured[comparison.GetRow(samples[position].Condition)] = result.Measures;
+                }
+
+                return comparison.GetImage(result.Tensors, name);
+            }
+        }
+    }
+
+    /// <summary>Spreads the samples of a direction evenly over real images. The first samples of all conditions come first.</summary>
+    private static Sample[] Spread(Comparison comparison, Reference sources, int direction)
+    {
+        var count = ImageDistance.Samples / comparison.Names.Count;
+        if (!comparison.Probe.IsRandom)
+        {
+            // More samples would be repeats. An error needs two.
+            count = Math.Clamp(sources.Rows.Length, 2, count);
+        }
+
+        return
+        [
+            .. from sample in Enumerable.Range(0, count)
+            let source = sample * sources.Rows.Length / count
+            group source by comparison.GetCondition(direction, sources.Rows[source]) into ofCondition
+            from one in ofCondition.Index()
+            orderby one.Index
+            select new Sample(ofCondition.Key, one.Index, one.Item),
+        ];
+    }
+
+    /// <summary>Returns each row's attributes, or a one-hot vector for its class. Null unless all rows have labels of one form, and some differ.</summary>
+    private static float[][]? FindLabels(DataRows data, int[] rows)
+    {
+        var tensors = rows.Chunk(MostDescribed)
+            .SelectMany(batch => data.Read(batch, [DataRow.Label]))
+            .SelectMany(row => row)
+            .ToList();
+        var labels = tensors.ConvertAll(tensor => tensor.ToFloats());
+        var haveOneForm = labels.Count == rows.Length && labels.TrueForAll(label => label.Length == labels[0].Length);
+        if (!haveOneForm || labels.TrueForAll(label => label.SequenceEqual(labels[0])))
+        {
+            return null;
+        }
+
+        if (!tensors[0].Field.IsInteger || labels[0].Length > 1)
+        {
+            return [.. labels];
+        }
+
+        var classes = labels.Select(label => label[0]).Distinct().ToArray();
+        return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label[0] ? 1f : 0f))];
+    }
+
+    /// <summary>Returns null if the fit can't be measured.</summary>
+    private static Estimate? MeasureFit(FitKind kind, Direction[] directions)
+    {
+        var first = directions[0];
+        return kind switch
+        {
+            FitKind.Label when first.Real.Labels is { } labels => ImageDistance.MeasureLabelFit(
+                first.Generated,
+                Array.ConvertAll(first.Samples, sample => labels[sample.Source]),
+                first.Real.Images,
+                labels
+            ),
+            FitKind.Target => ImageDistance.MeasureTargetFit(first.Generated, first.SourceImages),
+            FitKind.Input when directions.Length == 1 => ImageDistance.MeasureInputFit(
+                first.Generated,
+                first.SourceImages
+            ),
+            FitKind.Input => ImageDistance.MeasureDomainFit(
+                Array.ConvertAll(directions, one => one.Generated),
+                Array.ConvertAll(directions, one => one.SourceImages),
+                Array.ConvertAll(directions, one => one.Real.Images)
+            ),
+            _ => null,
+        };
+    }
+
+    private MetricSet Compare(Comparison comparison, Direction[] directions)
+    {
+        var realism = Array.ConvertAll(directions, one => ImageDistance.MeasureRealism(one.Generated, one.Real.Images));
+        var fit = MeasureFit(comparison.Fit, directions);
+        var metrics = ImageDistance.Report(ImageDistance.Average(realism), fit);
+        ImageDescription[] generated = [.. directions.SelectMany(one => one.Generated)];
+
+        // For the input of a training row, a copy of its target is the right answer.
+        var mayCopy = comparison.Fit == FitKind.Target && comparison.Rows == training;
+        if (!mayCopy && TrainingCopies.Measure(generated, new(comparison.Probe, training), abort) is { } share)
+        {
+            metrics[MetricNames.CopiedShare] = share;
+        }
+
+        Dictionary<string, string> leftOut = [];
+        if (fit is null)
+        {
+            leftOut[MetricNames.FitGap] = FindFitObstacle(comparison) ?? "needs labels of one shape that differ";
+        }
+
+        var against = CountText.Format(
+            directions.Sum(one => one.Real.Images.Length),
+            comparison.Rows == training ? "training image" : "test image"
+        );
+        var net = comparison.Form.ArePhotos ? "ResNet18" : "fixed filters";
+        return new(net, $"{against}, with {generated.Length} samples", metrics) { LeftOut = leftOut };
+    }
+
+    /// <summary>Chooses and describes real images, unless that was done before.</summary>
+    private Reference GetReference(Sampler sampler, Comparison comparison, string name)
+    {
+        var data = comparison.Rows;
+        var most = MostReal / comparison.Names.Count;
+        var isByClass = comparison.Fit == FitKind.Label || comparison.Classes is not null;
+        var key = $"{name} {comparison.Form} {comparison.Fit} {most} {data == training}";
+        if (sampler.Device is not null)
+        {
+            return _shared.GetOrCompute(data.Dataset!, key, Read, abort);
+        }
+
+        return _own.TryGetValue(key, out var known) ? known : _own[key] = Read();
+
+        Reference Read()
+        {
+            var rows = isByClass
+                ? data.ChooseByClass(most, MostClasses)
+                : RealImages.Choose(data.CountDifferent(name), most, seed: 0);
+            var images = Describe(sampler, comparison, comparison.ReadReal(name, rows));
+            return new(rows, images, comparison.Fit == FitKind.Label ? FindLabels(data, rows) : null);
+        }
+    }
+
+    private ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
+    {
+        List<ImageDescription> all = [];
+        foreach (var batch in images.Chunk(comparison.CountBatch(MostDescribed)))
+        {
+            abort.ThrowIfCancellationRequested();
+            var described = sampler.Describe(comparison.Image, comparison.Form.ArePhotos, Comparison.Join(batch));
+            foreach (var (image, (features, layout)) in batch.Zip(described))
+            {
+                all.Add(new(features, layout, ImageDescription.CreateThumbnail(image, comparison.Form.Size)));
+            }
+        }
+
+        return [.. all];
+    }
+
+    /// <summary>An image to generate.</summary>
+    /// <param name="Number">Distinguishes the samples of the condition.</param>
+    /// <param name="Source">Position of the real image that provides the condition.</param>
+    private sealed record Sample(int Condition, int Number, int Source);
+
+    /// <summary>Real images with their rows.</summary>
+    /// <param name="Labels">Null unless the fit is measured by labels.</param>
+    private sealed record Reference(int[] Rows, ImageDescription[] Images, float[][]? Labels);
+
+    /// <summary>The generated images with one name.</summary>
+    /// <param name="Sources">The real images that provide their conditions.</param>
+    /// <param name="Real">The real images that they should look like.</param>
+    private sealed record Direction(ImageDescription[] Generated, Sample[] Samples, Reference Sources, Reference Real)
+    {
+        /// <summary>The source of each generated image.</summary>
+        public ImageDescription[] SourceImages => Array.ConvertAll(Samples, sample => Sources.Images[sample.Source]);
+    }
+}

@@ -1,0 +1,207 @@
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation.Metrics;
+using DivCo.Training.Export;
+
+namespace DivCo.Training.Evaluation;
+
+/// <summary>
+/// The picture and the metrics that every checkpoint gets, from any <see cref="Sampler"/>. They always come from the same rows, in the same batches.
+/// So they depend only on the weights, the data and the seed. One thread at a time may use a judge.
+/// </summary>
+/// <remarks>
+/// The training of a Python step waits while its sampler is in use. So the methods only make the samples, and return a function for the rest.
+/// </remarks>
+/// <param name="heldOut">Null if there are no held-out rows. Training rows then take their place.</param>
+public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToken abort)
+{
+    /// <summary>The most rows over which a checkpoint's results of <c>measure</c> are averaged.</summary>
+    public const int MeasuredRows = 256;
+
+    /// <inheritdoc cref="ImageDistance.Samples"/>
+    public const int Samples = ImageDistance.Samples;
+
+    private const int MostOwnMetricRows = 16;
+
+    private readonly DistanceJudge _distance = new(training, heldOut, abort);
+    private readonly DataRows _rows = heldOut ?? training;
+
+    /// <summary>The metrics of <see cref="PrepareMetrics"/> for a sampler that generates an image of the data.</summary>
+    public static IReadOnlyList<string> DistanceMetrics { get; } =
+    [
+        MetricNames.ImageDistance,
+        MetricNames.ImageDistanceError,
+        MetricNames.RealismGap,
+        MetricNames.FitGap,
+        MetricNames.CopiedShare,
+    ];
+
+    /// <summary>The row with which to probe a Python step.</summary>
+    public DataRow Example => _rows.Get(0);
+
+    /// <summary>Makes the samples for the mean results of <c>measure</c>, and for the default metric if they are images of the data.</summary>
+    /// <param name="seed">0 for the values of a checkpoint.</param>
+    /// <param name="measuredRows">The most rows that <c>measure</c> gets.</param>
+    /// <exception cref="DatasetException">The rows are damaged.</exception>
+    /// <exception cref="TrainingConfigException">A result of <c>measure</c> has a name that isn't allowed.</exception>
+    public Func<IReadOnlyList<MetricSet>> PrepareMetrics(Sampler sampler, ulong seed, int measuredRows = MeasuredRows)
+    {
+        var rows = _rows.Choose(sampler.Probe.Measures.Count > 0 ? measuredRows : 0);
+        Func<MetricSet>? judge = null;
+        Dictionary<int, IReadOnlyDictionary<string, double>> shared = [];
+        if (sampler.Probe.HasImage)
+        {
+            (judge, shared) = _distance.Prepare(sampler, seed, rows.Length);
+        }
+
+        var others = rows.Except(shared.Keys).Take(rows.Length - shared.Count);
+        var request = new SampleRequest(seed, SampleRequest.MeasuredAlone) { Names = [], Measured = rows.Length };
+        var alone = sampler.Sample(others.Select(row => new Draw(_rows.Get(row), row, Number: 0)), request);
+        var means = Average(shared.Values.Concat(alone.Select(sample => sample.Measures)));
+        var against = CountText.Format(rows.Length, heldOut is null ? "training row" : "test row");
+        MetricSet[] measured = means.Count > 0 ? [new("measure", against, means)] : [];
+        return () => judge is null ? measured : [.. measured, judge()];
+    }
+
+    /// <summary>Computes the default metric of training images instead of generated ones. If they don't fit the conditions, there is only their realism.</summary>
+    /// <param name="sampler">A sampler that generates an image of the data.</param>
+    public MetricSet JudgeReal(Sampler sampler, ulong seed)
+    {
+        var comparison = _distance.ChooseComparison(sampler.Probe);
+        var real = RealImages.CreateStandIns(new(sampler.Probe, training), comparison, seed);
+        var all = _distance.Prepare(new StandInSampler(sampler, real), seed, measuredRows: 0).Judge();
+        var meaningful = RealImages.StandInsFitConditions(comparison)
+            ? all.Metrics.Where(metric => metric.Key != MetricNames.CopiedShare)
+            : all.Metrics.Where(metric => metric.Key == MetricNames.RealismGap);
+        return all with { Metrics = meaningful.ToDictionary() };
+    }
+
+    /// <summary>Makes the samples of a few rows, with the trial's seed. They give the picture as PNG, and the diversity of generated images.</summary>
+    internal Func<(byte[] Png, Dictionary<string, double> Metrics)> PreparePicture(
+        Sampler sampler,
+        TrainingConfig config
+    )
+    {
+        var probe = sampler.Probe;
+        var comparison = probe.HasImage ? new Comparison(probe, _rows) : null;
+        var shown = _rows.ChooseShown();
+        var picture = new SamplePicture(config, shown.Select(_rows.Get));
+        var draws = probe.IsRandom ? SamplePicture.MostDraws : Math.Min(1, probe.Outputs.Count);
+        var conditions = shown.Select(row => comparison?.GetCondition(direction: 0, row) ?? row).ToList();
+
+        // Rows of one class must not repeat each other's samples.
+        var wanted =
+            from draw in Enumerable.Range(0, draws)
+            from row in conditions.Index()
+            let earlier = conditions.Take(row.Index).Count(condition => condition == row.Item)
+            select new Draw(_rows.Get(shown[row.Index]), row.Item, (earlier * draws) + draw);
+        List<((int Row, string Name) Group, float[] Values)> images = [];
+        foreach (var (position, sample) in sampler.Sample(wanted, new(config.Seed, SampleRequest.Shown)).Index())
+        {
+            abort.ThrowIfCancellationRequested();
+            var row = position % shown.Count;
+            picture.AddDraw(row, sample.Tensors);
+            var names = comparison?.Names ?? [];
+            images.AddRange(names.Select(name => ((row, name), Shrink(comparison!, sample, name))));
+        }
+
+        return () => (picture.EncodePng(), MeasureDiversity([.. images.GroupBy(one => one.Group, one => one.Values)]));
+    }
+
+    /// <summary>Returns the mean of each of a trial's own metrics. All trials and checkpoints compute them from the same rows and latents.</summary>
+    /// <param name="sampler">A sampler that generates an image of the data.</param>
+    internal Dictionary<string, double> MeasureOwn(Sampler sampler, OwnMetrics metrics)
+    {
+        var comparison = new Comparison(sampler.Probe, _rows);
+        var values = comparison.Names.SelectMany(Measure).SelectMany(batch => batch);
+        return values
+            .GroupBy(metric => metric.Key, metric => metric.Value)
+            .ToDictionary(metric => metric.Key, metric => metric.SelectMany(rows => rows).Average());
+
+        IEnumerable<Dictionary<string, double[]>> Measure(string name, int direction)
+        {
+            var count = _rows.CountDifferent(comparison.GetSource(name));
+            var rows = RealImages.Choose(count, OwnMetrics.Samples / comparison.Names.Count, seed: 0);
+            var draws = Array.ConvertAll(rows, row => new Draw(_rows.Get(row), (direction * count) + row, Number: 0));
+            var request = new SampleRequest(Seed: 0, SampleRequest.OwnMetrics)
+            {
+                Names = [name, BuiltInSampler.Latents],
+            };
+            return draws
+                .Zip(sampler.Sample(draws, request), (draw, sample) => ListInputs(comparison, name, draw, sample))
+                .Chunk(_rows.Dataset is null ? 1 : comparison.CountBatch(MostOwnMetricRows))
+                .Select(batch => metrics.Measure([.. batch[0].Select((_, input) => Stack(batch, input))], abort));
+        }
+    }
+
+    /// <summary>Returns the tensors that own metrics can take for one sample.</summary>
+    private static List<RowTensor> ListInputs(Comparison comparison, string name, Draw draw, SampleResult sample)
+    {
+        var row = draw.Row.Read();
+        var shape = comparison.Image.Shape;
+        List<RowTensor> inputs = [RowTensor.FromFloats("generated", shape, comparison.GetImage(sample.Tensors, name))];
+        inputs.AddRange(sample.Tensors.Where(tensor => tensor.Field.Name == BuiltInSampler.Latents));
+        var isTranslation = comparison.Fit == FitKind.Input;
+        if (!isTranslation)
+        {
+            inputs.Add(RowTensor.FromFloats("real", shape, comparison.GetImage(row, name)));
+        }
+
+        var sources = isTranslation ? [comparison.GetSource(name)] : comparison.Probe.Inputs;
+        if (row.FirstOrDefault(tensor => sources.Contains(tensor.Field.Name)) is { } source)
+        {
+            var values = source.ToCondition(comparison.Rows.Dataset);
+            long[] own = source.Field.Shape is [] ? [values.Length] : source.Field.Shape;
+            inputs.Add(RowTensor.FromFloats("condition", own, values));
+        }
+
+        return inputs;
+    }
+
+    /// <summary>Joins one input of all rows of a batch.</summary>
+    private static MetricInput Stack(List<RowTensor>[] rows, int input)
+    {
+        var field = rows[0][input].Field;
+        var values = Comparison.Join(Array.ConvertAll(rows, row => row[input].ToFloats()));
+        return new(field.Name, [rows.Length, .. field.Shape], values);
+    }
+
+    /// <summary>Returns the mean of each result of <c>measure</c>, over the rows that have it.</summary>
+    private static Dictionary<string, double> Average(IEnumerable<IReadOnlyDictionary<string, double>> rows)
+    {
+        var means = rows.SelectMany(row => row)
+            .GroupBy(measure => measure.Key, measure => measure.Value)
+            .ToDictionary(values => values.Key, values => values.Average());
+        SampleProbe.CheckNames(samples: [], means.Keys);
+        return means;
+    }
+
+    private static float[] Shrink(Comparison comparison, SampleResult sample, string name)
+    {
+        var (channels, size, _) = comparison.Form;
+        return AreaResize.Apply(comparison.GetImage(sample.Tensors, name), size, FixedSamples.SizeOf(channels, size));
+    }
+
+    /// <summary>Compares the draws of each row. Without random numbers, equal images are no sign of a collapse, so there is no variance.</summary>
+    private static Dictionary<string, double> MeasureDiversity(List<IEnumerable<float[]>> rows)
+    {
+        if (rows.Count == 0)
+        {
+            return [];
+        }
+
+        var draws = rows[0].Count();
+        if (draws == 1)
+        {
+            return new() { [MetricNames.Diversity] = 0 };
+        }
+
+        var images = Comparison.Join([.. rows.SelectMany(row => row)]);
+        return new()
+        {
+            [MetricNames.Diversity] = Diversity.Compute(images, rows.Count, draws),
+            [MetricNames.SampleVariance] = Diversity.LeastVariance(images, rows.Count, draws),
+        };
+    }
+}

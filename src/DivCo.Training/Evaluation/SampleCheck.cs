@@ -1,0 +1,88 @@
+using DivCo.Protocol;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.Export;
+
+namespace DivCo.Training.Evaluation;
+
+/// <summary>The metrics that a Python step's checkpoints will get, as far as its probe shows that before the training.</summary>
+/// <param name="Metrics">The names by which a sweep can rank the checkpoints, except for the losses.</param>
+/// <param name="Remarks">A line for each usual metric that can't be measured.</param>
+/// <param name="Warnings">Lines that start with the field that asks for something impossible.</param>
+public sealed record SampleCheck(
+    IReadOnlyList<string> Metrics,
+    IReadOnlyList<string> Remarks,
+    IReadOnlyList<string> Warnings
+)
+{
+    /// <param name="heldOut">Null if there are no held-out rows.</param>
+    /// <exception cref="TrainingConfigException">Own metrics can't be computed, or have the names of results of <c>measure</c>.</exception>
+    internal static SampleCheck Create(TrainingConfig config, SampleProbe probe, DataRows training, DataRows? heldOut)
+    {
+        CheckOwnMetrics(config, probe);
+        List<string> metrics = [.. probe.Measures, .. config.Metrics.Keys];
+        List<string> remarks = [];
+        if (probe.HasImage)
+        {
+            var comparison = new Comparison(probe, heldOut ?? training);
+            var obstacle = DistanceJudge.FindFitObstacle(comparison);
+            metrics.AddRange(MetricNames.ImageDistance, MetricNames.RealismGap);
+            metrics.AddRange(obstacle is null ? [MetricNames.FitGap] : []);
+            remarks.AddRange(obstacle is null ? [] : [$"{MetricNames.FitGap} is left out: it {obstacle}"]);
+            metrics.Add(MetricNames.Diversity);
+            metrics.AddRange(probe.IsRandom ? [MetricNames.SampleVariance] : []);
+            var isEvaluated = config.Spec.Evaluation is not null && heldOut is not null;
+            metrics.AddRange(MetricNames.Evaluated.Where(metric => isEvaluated && Exists(metric, comparison)));
+        }
+
+        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)]);
+    }
+
+    private static void CheckOwnMetrics(TrainingConfig config, SampleProbe probe)
+    {
+        var errors =
+            from name in config.Metrics.Keys
+            where !probe.HasImage || probe.Measures.Contains(name)
+            let error = probe.HasImage
+                ? "is also a result of the step's method measure; rename one of them"
+                : $"{Evaluator.NoImage}; compute it in the step's method measure"
+            select $"trial.metrics.{name}: {error}.";
+        if (errors.ToList() is [_, ..] lines)
+        {
+            throw new TrainingConfigException(string.Join('\n', lines));
+        }
+    }
+
+    private static bool Exists(string metric, Comparison comparison) =>
+        metric switch
+        {
+            MetricNames.TargetError or MetricNames.NearestError => comparison.Fit == FitKind.Target,
+            MetricNames.ModeCoverage or MetricNames.ModeHits => comparison is { Classes: Modes } or { Fills: not null },
+            _ => true,
+        };
+
+    private static IEnumerable<string> ListWarnings(
+        TrainingConfig config,
+        SampleProbe probe,
+        DataRows training,
+        DataRows? heldOut
+    )
+    {
+        var (field, advice) = training.Dataset is null
+            ? ("trial.step", "give divco.Data the argument held_out")
+            : ("trial.dataset.path", "add a folder test (or testA and testB), or write the pack with held_out");
+        if (heldOut is null && probe.Measures.Count > 0)
+        {
+            yield return $"{field}: there are no held-out rows, so measure gets training rows and can't show overfitting; {advice}";
+        }
+
+        if (config.Spec.Evaluation is not null && !probe.HasImage)
+        {
+            yield return $"trial.evaluation: is left out, because it {Evaluator.NoImage}";
+        }
+        else if (config.Spec.Evaluation is not null && heldOut is null)
+        {
+            yield return $"trial.evaluation: is left out, because there are no held-out rows; {advice}";
+        }
+    }
+}

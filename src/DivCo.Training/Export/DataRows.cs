@@ -1,0 +1,156 @@
+using DivCo.Training.Data;
+using DivCo.Training.PythonSteps;
+using DivCo.Training.Tasks;
+
+namespace DivCo.Training.Export;
+
+/// <summary>
+/// The rows of one split of the data, for samples and metrics. They come from a folder, a pack or a Python step's Dataset. Images get the centre crop,
+/// and aren't mirrored. All choices depend only on the data.
+/// </summary>
+public sealed class DataRows
+{
+    private const int UsuallyShown = 8;
+
+    /// <summary>The most rows that are read to find their classes. Only the images of a folder have classes that are known without reading.</summary>
+    private const int MostSearchedRows = 640;
+
+    private const int RowsPerRead = 32;
+
+    private readonly Reader _read;
+    private readonly bool _isHeldOut;
+    private List<(int Index, int Class)>? _classes;
+
+    /// <summary>Creates the rows of a folder or a pack.</summary>
+    public DataRows(Dataset dataset)
+    {
+        var source = BatchSource.For(dataset);
+        Dataset = dataset;
+        Count = source.Count;
+        _read = (indexes, names) => [.. indexes.Select(index => ReadRow(source, index, names))];
+    }
+
+    private DataRows(int count, bool isHeldOut, Reader read)
+    {
+        Count = count;
+        _isHeldOut = isHeldOut;
+        _read = read;
+    }
+
+    private delegate List<IReadOnlyList<RowTensor>> Reader(IReadOnlyList<int> indexes, IReadOnlyList<string>? names);
+
+    public int Count { get; }
+
+    /// <summary>Null for the rows of a Python step's Dataset.</summary>
+    internal Dataset? Dataset { get; }
+
+    /// <summary>Returns rows of a Python step's Dataset, which only its child can read. Null if there are none of that kind.</summary>
+    /// <param name="getStep">Returns the step. Its child may change between two calls.</param>
+    /// <param name="cancel">Ends a wait for the child.</param>
+    internal static DataRows? Find(Func<PythonStep> getStep, bool areHeldOut, CancellationToken cancel)
+    {
+        var rows = getStep().Definition.Rows;
+        var count = areHeldOut ? rows?.HeldOut : rows?.Count;
+        return count > 0 ? new(count.Value, areHeldOut, Read) : null;
+
+        List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names)
+        {
+            var step = getStep();
+            using var loan = step.Borrow(cancel);
+            using var messages = new SamplingMessages(step.Child);
+            return messages.ReadRows(indexes, areHeldOut, names);
+        }
+    }
+
+    public DataRow Get(int index) =>
+        new($"{index}".PadLeft(Math.Max(4, $"{Count - 1}".Length), '0'), CreateCaption(index))
+        {
+            Read = () => _read([index], names: null)[0],
+            Place = Dataset is null ? (index, _isHeldOut) : null,
+        };
+
+    /// <summary>Returns the few rows that pictures show. They have as many classes as possible.</summary>
+    public IReadOnlyList<int> ChooseShown()
+    {
+        var classes = ListClasses().DistinctBy(row => row.Class).Count();
+        return ChooseByClass(Math.Clamp(classes, UsuallyShown, GanTask.LargestPicture), GanTask.LargestPicture);
+    }
+
+    /// <summary>Returns the tensors of rows.</summary>
+    /// <param name="names">The tensors to return, as far as the rows have them.</param>
+    /// <exception cref="DatasetException">A row of a folder or a pack is damaged.</exception>
+    /// <exception cref="StepException">A row of a Dataset can't be read.</exception>
+    internal List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string> names) =>
+        _read(indexes, names);
+
+    /// <summary>Returns the number of different values of a tensor. Later rows repeat the images of the smaller of two domains.</summary>
+    internal int CountDifferent(string name) =>
+        (Dataset, name) switch
+        {
+            (ImageDomains domains, DataRow.DomainA) => domains.CountA,
+            (ImageDomains domains, _) => domains.CountB,
+            _ => Count,
+        };
+
+    /// <summary>Returns random rows, in random order. A larger choice begins with each smaller one.</summary>
+    internal int[] Choose(int most) => [.. Shuffle().Take(most)];
+
+    /// <summary>Returns random rows, equally many of each class if possible. They are sorted by class.</summary>
+    /// <param name="classes">The most classes, unless these have less than half of the rows.</param>
+    internal int[] ChooseByClass(int most, int classes)
+    {
+        List<IGrouping<int, (int Index, int Class)>> chosen = [];
+        var count = 0;
+        foreach (var rows in ListClasses().GroupBy(row => row.Class))
+        {
+            if (chosen.Count < classes || count < most / 2)
+            {
+                chosen.Add(rows);
+                count += rows.Count();
+            }
+        }
+
+        return
+        [
+            .. chosen
+                .SelectMany(rows => rows.Take(most).Index())
+                .OrderBy(row => row.Index)
+                .Take(most)
+                .Select(row => row.Item)
+                .OrderBy(row => (row.Class, row.Index))
+                .Select(row => row.Index),
+        ];
+    }
+
+    private static List<RowTensor> ReadRow(BatchSource source, int index, IReadOnlyList<string>? names) =>
+        [
+            .. source
+                .Fields.Zip(source.ReadRow(index), (field, bytes) => new RowTensor(field, bytes))
+                .Where(tensor => names is null || names.Contains(tensor.Field.Name)),
+        ];
+
+    /// <summary>Returns null unless the tensors are a single whole number.</summary>
+    private static int? FindClass(IReadOnlyList<RowTensor> tensors) =>
+        tensors is [{ Field.IsInteger: true, Bytes.Length: sizeof(long) } label] ? (int)label.ToFloats()[0] : null;
+
+    /// <summary>Returns rows in random order, each with its class. All have class 0 if the data have no classes.</summary>
+    private List<(int Index, int Class)> ListClasses()
+    {
+        return _classes ??= Dataset switch
+        {
+            LabelledImages { Vectors: null } images => [.. Shuffle().Select(index => (index, images.Label(index)))],
+            _ when FindClass(_read([0], [DataRow.Label])[0]) is null => [.. Shuffle().Select(index => (index, 0))],
+            _ => [.. Choose(MostSearchedRows).Chunk(RowsPerRead).SelectMany(ReadClasses)],
+        };
+
+        IEnumerable<(int, int)> ReadClasses(int[] indexes) =>
+            indexes.Zip(_read(indexes, [DataRow.Label]), (index, tensors) => (index, FindClass(tensors) ?? 0));
+    }
+
+    private int[] Shuffle() => ShardedSampler.Order(seed: 0, epoch: 0, Count);
+
+    private string CreateCaption(int index) =>
+        Dataset is LabelledImages { Conditions: > 1 } images
+            ? SampleGrid.Label(images.NameOf(images.Label(index)), images.Label(index))
+            : $"row {index}";
+}

@@ -1,0 +1,30 @@
+using DivCo.Training.Data;
+using DivCo.Training.PythonSteps;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Export;
+
+/// <summary>
+/// The networks of a trial with the averaged weights of one checkpoint. They make samples for rows of the data, on plain arrays. All metrics and
+/// pictures come from a sampler, whether the trial has a built-in task or a Python step.
+/// </summary>
+public abstract class Sampler
+{
+    /// <summary>The tensors that the sampler reads and returns.</summary>
+    public abstract SampleProbe Probe { get; }
+
+    /// <summary>The device on which libtorch computes the features of images. Null if a child Python must compute them.</summary>
+    internal abstract ComputeDevice? Device { get; }
+
+    /// <summary>The place for children that compute features or metrics.</summary>
+    internal abstract StepHost Host { get; }
+
+    /// <summary>Returns a sample for each draw. Batches are computed as their samples are taken. Equal arguments give equal bits.</summary>
+    internal abstract IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request);
+
+    /// <summary>Returns the features and the layout of each image, for the default metric. All samplers agree on them within rounding.</summary>
+    /// <param name="field">The shape of one image, [C, H, W].</param>
+    /// <param name="arePhotos">True for ResNet18, and false for the fixed filters.</param>
+    /// <param name="images">[images, C, H, W] in [-1, 1].</param>
+    internal abstract (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images);
+}

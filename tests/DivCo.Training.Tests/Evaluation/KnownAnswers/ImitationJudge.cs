@@ -1,0 +1,17 @@
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
+
+/// <summary>The default metric of images that imitate a generator.</summary>
+internal sealed class ImitationJudge(Dataset training, Dataset? heldOut, CancellationToken abort)
+{
+    private readonly Judge _judge = new(new(training), heldOut is null ? null : new(heldOut), abort);
+
+    public MetricSet Judge(StandIn images)
+    {
+        TorchRuntime.Initialise();
+        return _judge.PrepareMetrics(new StandInSampler(training, ComputeDevice.Cpu, images), seed: 0)().Single();
+    }
+}

@@ -1,0 +1,214 @@
+"""Tests that built-in tasks and Python steps have one judge. PythonPackageTests runs each class; by hand:
+
+PYTHONPATH=src/python python tests/python/test_judge.py Labels
+"""
+
+import contextlib
+import io
+import os
+import runpy
+import unittest
+
+import divco
+import PIL.Image
+import torch
+from divco import _program
+from divco.metrics import PSNR
+from test_run import InFolder
+from torch import nn
+from torch.nn import functional as F
+
+CLASSES = 4
+SIZE = {"image_size": 16}
+SHORT = {"steps": 2, "batch_size": 8, "devices": "cpu:1", "progress": False}
+
+
+def draw_patterns(count, channels):
+    random = torch.Generator().manual_seed(count)
+    return 0.7 * F.interpolate(torch.randn(count, channels, 4, 4, generator=random), size=16, mode="bilinear").tanh()
+
+
+def draw_classes(count):
+    """Returns noisy patterns and their classes."""
+    labels = torch.arange(count) % CLASSES
+    noise = torch.randn(count, 1, 16, 16, generator=torch.Generator().manual_seed(count))
+    return (draw_patterns(CLASSES, 1)[labels] + 0.1 * noise).clamp(-1, 1), labels
+
+
+def write_classes(folder):
+    for split, count in (("train", 120), ("test", 40)):
+        images, labels = draw_classes(count)
+        divco.write_pack(f"{folder}/{split}.pack", images, classes=labels.tolist())
+    return folder
+
+
+def write_pairs(folder):
+    for split, count in (("train", 24), ("test", 14)):
+        for side, images in zip("AB", draw_patterns(2 * count, 3).split(count)):
+            os.makedirs(f"{folder}/{split}{side}")
+            for number, image in enumerate(images):
+                write_image(f"{folder}/{split}{side}/{number}.png", image)
+    return folder
+
+
+def write_image(path, image):
+    PIL.Image.fromarray((127.5 * (image + 1)).byte().permute(1, 2, 0).numpy()).save(path)
+
+
+def evaluate(trial, *options):
+    return _program.call("evaluate", trial.id, "--samples=100", "--devices=cpu:1", *options)["figures"]
+
+
+class Still(nn.Module):
+    """A step that learns nothing that its samples depend on."""
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Parameter(torch.ones(()))
+
+    @divco.update("G")
+    def g(self, batch):
+        return self.G.square()
+
+
+class Lookup(Still):
+    """Draws the pattern of a class, or with a shift, that of the next one."""
+
+    def __init__(self):
+        super().__init__()
+        self.shift = divco.number("shift", 0)
+        self.noise = divco.number("noise", 0.1)
+
+    def sample(self, batch):
+        mean = draw_patterns(CLASSES, 1)[(batch["label"] + self.shift.long()) % CLASSES]
+        return {"image": mean + self.noise * torch.randn_like(mean)}
+
+
+class Noisy(Lookup):
+    """Its training draws random numbers, and its samples depend on an average of its weights."""
+
+    optimizers = {"G": {"lr": 0.1, "average": 0.5}}
+
+    @divco.update("G")
+    def g(self, batch):
+        return (self.G - batch["image"] - torch.randn(())).square()
+
+    def sample(self, batch):
+        return {"image": self.G * super().sample(batch)["image"]}
+
+
+class Unconditional(Still):
+    def sample(self, batch):
+        return {"image": torch.rand_like(batch["image"])}
+
+
+class Exported(Still):
+    """Samples with the exported generator of a built-in pix2pix."""
+
+    def __init__(self, folder):
+        super().__init__()
+        self.generator = runpy.run_path(f"{folder}/generator.py")["load"](folder).requires_grad_(False)
+
+    def sample(self, batch):
+        return {"target": self.generator(batch["input"], torch.zeros(len(batch["input"]), 0))}
+
+
+class Swapping(Still):
+    def sample(self, batch):
+        return {"a": batch["b"] + torch.rand_like(batch["b"]), "b": batch["a"]}
+
+
+class Scores(InFolder):
+    def assert_close(self, one, other):
+        self.assertEqual(one.keys(), other.keys())
+        for name, value in one.items():
+            self.assertAlmostEqual(value, other[name], delta=1e-5 + 1e-3 * abs(value), msg=name)
+
+    def test_a_built_in_generator_gets_the_same_scores_in_a_python_step(self):
+        settings = {"task": "paired", "evaluation": {"samples": 100}, "metrics": {"psnr": PSNR()}, **SHORT}
+        model = {"architecture": "pix2pix", "latent_dim": 0, "width": 4, "image_size": 32}
+        built_in = divco.run(write_pairs("pairs"), model=model, objective="none", **settings).best
+        built_in.export("exported")
+        arguments = {"folder": os.path.abspath("exported")}
+        step = divco.run("pairs", step=Exported, arguments=arguments, model={"image_size": 32}, **settings).best
+
+        one, other = (
+            {name: value for name, value in trial.metrics.items() if not name.startswith(("loss_", "samples_per"))}
+            for trial in (built_in, step)
+        )
+        self.assertLessEqual({"image_distance", "fit_gap", "frechet_distance", "l1_error", "psnr"}, one.keys())
+        self.assert_close(one, other)
+
+    def test_real_images_get_the_same_scores_for_classes_and_for_domains(self):
+        cases = [
+            (write_classes("classes"), "class_conditional", {"channels": 1, **SIZE}, Lookup),
+            (write_pairs("domains"), "unpaired", {"image_size": 32}, Swapping),
+        ]
+        for folder, task, model, step in cases:
+            with self.subTest(task):
+                built_in = divco.run(folder, task=task, model={"width": 4, **model}, **SHORT).best
+                python = divco.run(folder, task=task, model=model, step=step, **SHORT).best
+                self.assert_close(evaluate(built_in, "--real"), evaluate(python, "--real"))
+
+
+class Labels(InFolder):
+    def test_the_wrong_class_gets_a_bad_fit_wherever_the_labels_come_from(self):
+        training, test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
+        rows = [{"image": image, "label": label} for image, label in training]
+        divco.write_tensor_pack("tensors", rows, held_out=40)
+        sources = {
+            "images": (write_classes("classes"), {"model": {"channels": 1, **SIZE}}),
+            "tensors": ("tensors", {}),
+            "Dataset": (divco.Data(training, held_out=test), {}),
+        }
+        for name, (source, settings) in sources.items():
+            with self.subTest(name):
+                search = {"method": "grid", "parameters": {"numbers.shift": [1, 0]}}
+                sweep = divco.run(source, step=Lookup(), **search, **settings, **SHORT)
+                self.assertEqual(sweep.best.parameters["numbers.shift"], 0)
+                self.assertGreater(sweep[0].metrics["fit_gap"], 1)
+                self.assertLess(sweep[1].metrics["fit_gap"], 0.05)
+
+    def test_without_a_condition_the_fit_is_left_out_and_the_user_is_told(self):
+        with contextlib.redirect_stderr(io.StringIO()) as remarks:
+            best = divco.run(torch.utils.data.TensorDataset(*draw_classes(40)), step=Unconditional, **SHORT).best
+            figures = evaluate(best, "--against=train", "--metrics=fit_gap")
+        self.assertNotIn("fit_gap", best.metrics | figures)
+        self.assertEqual(best.value, best.metrics["realism_gap"])
+        self.assertEqual(remarks.getvalue().count("fit_gap is left out"), 2)
+
+
+class Evaluations(InFolder):
+    def setUp(self):
+        super().setUp()
+        self.training, self.test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
+
+    def test_fid_ranks_steps_with_a_dataset_on_any_workers_and_leaves_no_trace(self):
+        data = divco.Data(self.training, held_out=self.test)
+        settings = SHORT | {"step": Noisy(), "steps": 4, "checkpoint": {"every": 2}, "shards": {"data": 2}}
+        evaluated = {"evaluation": {"samples": 100}, "goal": "frechet_distance", **settings}
+        sweep = divco.run(data, method="grid", parameters={"numbers.noise": [0.5, 0.1]}, **evaluated)
+        self.assertEqual(sweep.best.parameters["numbers.noise"], 0.1)
+
+        two = divco.run(data, **evaluated | {"devices": "cpu:2", "resources": {"workers": 2}, "results": "two"}).best
+        self.assertEqual(sweep.best.metrics | {"samples_per_s": 0}, two.metrics | {"samples_per_s": 0})
+        self.assertEqual(divco.run(data, results="plain", **settings).best.weights_sha256, two.weights_sha256)
+        figures = evaluate(sweep.best, "--metrics", "frechet_distance", "kernel_distance")
+        self.assertEqual(figures, {name: two.metrics[name] for name in ("frechet_distance", "kernel_distance")})
+
+    def test_without_held_out_rows_fid_is_no_goal_and_the_trial_says_why_it_has_none(self):
+        settings = {"step": Lookup(), "evaluation": {"samples": 100}, **SHORT}
+        self.assertRaisesRegex(ValueError, "held-out", divco.run, self.training, goal="frechet_distance", **settings)
+        best = divco.run(self.training, **settings).best
+        self.assertRegex(_program.call("get", best.id)["reason"], "left out evaluation.*held_out")
+
+    def test_a_step_that_ignores_its_noise_collapses(self):
+        search = {"method": "grid", "parameters": {"numbers.noise": [0, 0.1]}, "on_collapse": "stop"}
+        sweep = divco.run(self.training, step=Lookup(), **SHORT | {"steps": 200, "checkpoint": {"every": 50}}, **search)
+        collapses = [_program.call("get", sweep[index].id).get("collapse") for index in range(2)]
+        self.assertRegex(collapses[0]["reason"], "mode collapse")
+        self.assertIsNone(collapses[1])
+
+
+if __name__ == "__main__":
+    unittest.main()
