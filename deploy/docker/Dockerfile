@@ -6,7 +6,8 @@
 #
 # It has the precompiled program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 # TORCH_BACKEND says where libtorch comes from: cpu and cuda from NuGet, cuda-pip from PyPI, and cuda-conda from conda-forge.
-# Always pass it: Buildah 1.28 ignores the default when it chooses the stages.
+# It has no Python, because the built-in tasks need none. For steps, derive your own image with add-packages: see docs/kubernetes.md.
+# Always pass TORCH_BACKEND: Buildah 1.28 ignores the default when it chooses the stages.
 ARG TORCH_BACKEND=cpu
 ARG SDK=mcr.microsoft.com/dotnet/sdk:10.0.401-noble
 ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:10.0.12-noble
@@ -53,8 +54,9 @@ RUN CONDA_OVERRIDE_CUDA=12.9 micromamba create --quiet --yes --root-prefix /tmp/
 FROM ${TORCH_BACKEND}
 ARG TORCH_BACKEND
 COPY --from=build /layers/app /app/
+COPY deploy/docker/add-packages /usr/local/bin/
 # Show a container only the GPUs that it requests.
-ENV NVIDIA_VISIBLE_DEVICES=void NVIDIA_DRIVER_CAPABILITIES=compute,utility PATH=/app:${PATH}
+ENV NVIDIA_VISIBLE_DEVICES=void NVIDIA_DRIVER_CAPABILITIES=compute,utility PATH=/app:/opt/python/bin:${PATH}
 # The servers have their own ports. They would warn that they ignore the one of the base image.
 ENV ASPNETCORE_HTTP_PORTS=
 WORKDIR /

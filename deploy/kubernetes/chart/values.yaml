@@ -15,6 +15,13 @@ storage:                       # the results: checkpoints, metrics, pictures and
 datasets:
   claim: ""                    # your PersistentVolumeClaim with images. A sweep names a folder in it: dataset: {path: shared/shoes}
 
+python:                        # steps in Python, own metrics, InceptionV3 and LPIPS; they run in the workers
+  allowCode: false             # true: every submitter can run any code in the workers' pods, and read their Secrets; see SECURITY.md
+  image: ""                    # the workers' image with your packages, such as registry.example.com/my-divco:1; derive it from the version of the others
+  mounts: []                   # your claims with data and base models, mounted read-only, such as [{claim: my-data, path: /data}]
+  scratch: 20Gi                # room in /tmp, which is also the home folder. A pod that needs more is evicted
+  sharedMemory: 1Gi            # room in /dev/shm, for your libraries; divco needs none. What is used counts as the pod's memory
+
 # Gateway, control, worker and redis also take nodeSelector, tolerations, affinity, priorityClassName and podAnnotations.
 gateway:
   replicas: 2

@@ -9,10 +9,12 @@ public sealed class ContainerTests
     private static readonly string[] _probed = ["/health/startup", "/health/ready", "/health/live"];
 
     [Theory]
-    [MemberData(nameof(Manifests.All), MemberType = typeof(Manifests))]
-    public async Task Every_container_is_restricted(string name)
+    [InlineData("local")]
+    [InlineData("gpu")]
+    [InlineData("gpu", Manifests.WithPython)]
+    public async Task Every_container_is_restricted(string name, params string[] values)
     {
-        var manifests = await Manifests.Render(name);
+        var manifests = await Manifests.Render(name, values);
         Assert.All(manifests.Workloads, workload =>
         {
             var pod = workload.Pod.SecurityContext;

@@ -83,6 +83,15 @@ public sealed class ImageTests
         );
     }
 
+    [Fact]
+    public void An_image_with_Python_gets_the_dependencies_of_the_package()
+    {
+        var list = Source.Read("src/python/pyproject.toml").Split("\ndependencies = [")[1].Split(']')[0];
+        var packages = list.Split(", ").Select(package => package.Trim('"'));
+        var script = Source.Read("deploy/docker/add-packages").Replace("'", "", StringComparison.Ordinal);
+        Assert.Contains($"--no-cache-dir {string.Join(' ', packages)}\n", script, StringComparison.Ordinal);
+    }
+
     /// <summary>libtorch is most of the image, so it has its own layer. That layer must contain none of our own files.</summary>
     [Fact]
     public void The_layer_of_libtorch_holds_its_natives()

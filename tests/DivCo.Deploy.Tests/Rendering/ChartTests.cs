@@ -110,6 +110,31 @@ public sealed class ChartTests
     }
 
     [Fact]
+    public async Task All_servers_allow_code_but_only_the_workers_get_Python_and_its_data()
+    {
+        var chart = await Manifests.Render("local", Manifests.WithPython);
+        Assert.All(chart.Workloads.Where(workload => workload.IsServer), workload =>
+        {
+            var isWorker = workload.Component == "worker";
+            Assert.Contains(workload.Container.Env, it => it is { Name: "DIVCO_SERVER_ALLOW_CODE", Value: "true" });
+            Assert.Equal(isWorker, workload.Container.Image == "mine:1");
+            Assert.Equal(isWorker, workload.Pod.Volumes.Any(it => it.PersistentVolumeClaim?.ClaimName == "data"));
+        });
+
+        var worker = chart.Workload("worker");
+        var home = worker.Container.Env.Single(it => it.Name == "HOME").Value;
+        Assert.Equal("20Gi", $"{VolumeAt(home).EmptyDir.SizeLimit}");
+        Assert.Equal("Memory", VolumeAt("/dev/shm").EmptyDir.Medium);
+        Assert.True(VolumeAt("/data").PersistentVolumeClaim is { ClaimName: "data", ReadOnlyProperty: true });
+        Assert.DoesNotContain("ALLOW_CODE", (await Manifests.Render("local")).Yaml, StringComparison.Ordinal);
+
+        V1Volume VolumeAt(string path) =>
+            worker.Pod.Volumes.Single(volume =>
+                worker.Container.VolumeMounts.Any(mount => mount.Name == volume.Name && mount.MountPath == path)
+            );
+    }
+
+    [Fact]
     public async Task An_existing_claim_and_an_existing_Redis_replace_the_chart_s()
     {
         var chart = await Manifests.Render("gpu", "storage.existingClaim=mine,redis.address=db:6380,redis.user=me");
@@ -133,6 +158,8 @@ public sealed class ChartTests
     [InlineData("env[0].name=A,env[0].value=500", "value")]
     [InlineData("elastic.enabled=true", "monitoring.enabled")]
     [InlineData("elastic.queue=divco", "elastic.enabled")]
+    [InlineData("python.allowCode=true", "python.image")]
+    [InlineData("python.image=mine:1,python.mounts[0].claim=data,python.mounts[0].path=data", "path")]
     public async Task Values_that_would_have_no_effect_are_refused(string value, string named)
     {
         await Manifests.SkipIfToolsAreMissing();

@@ -7,6 +7,10 @@ namespace DivCo.Deploy.Tests.Rendering;
 /// <summary>Manifests that Helm or Kustomize rendered, as text and as typed objects.</summary>
 internal sealed class Manifests
 {
+    /// <summary>Values that allow steps in Python, with an image and a claim.</summary>
+    public const string WithPython =
+        "python.allowCode=true,python.image=mine:1,python.mounts[0].claim=data,python.mounts[0].path=/data";
+
     private static readonly ConcurrentDictionary<string, Lazy<Task<Manifests>>> _rendered = [];
     private static readonly Lazy<Task<string?>> _skipReason = new(FindSkipReason);
 

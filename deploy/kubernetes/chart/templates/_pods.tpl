@@ -75,6 +75,8 @@ securityContext:
 {{- $datasets := and (eq $component "worker") $values.datasets.claim }}
 {{- $tag := $values.image.tag | default (index . 0).Chart.AppVersion }}
 {{- $image := printf "%s%s:%s" $values.image.repository (empty $own.gpus | ternary "" "-cuda") $tag }}
+{{- $python := and (eq $component "worker") $values.python.image }}
+{{- $image = $python | default $image }}
 {{- include "divco.pod" (list $values $component 1654) }}
   # Longer than any shutdown, which usually takes seconds. A worker may use 5 minutes to save its state, and 20 s for the rest.
   terminationGracePeriodSeconds: 340
@@ -127,6 +129,13 @@ securityContext:
         # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
         - {name: DIVCO_CACHE, value: /results/.cache}
         - {name: DIVCO_DATA, value: /usr/share/datasets}
+        {{- if $values.python.allowCode }}
+        - {name: DIVCO_SERVER_ALLOW_CODE, value: "true"}
+        {{- end }}
+        {{- if $python }}
+        # Libraries keep their caches in the home folder, and the image's is read-only.
+        - {name: HOME, value: /tmp}
+        {{- end }}
         {{- if $values.monitoring.enabled }}
         - {name: DIVCO_SERVER_METRICS, value: "true"}
         {{- end }}
@@ -186,6 +195,12 @@ securityContext:
         {{- if $datasets }}
         - {name: datasets, mountPath: /usr/share/datasets/shared, readOnly: true}
         {{- end }}
+        {{- if $python }}
+        - {name: shared-memory, mountPath: /dev/shm}
+        {{- range $number, $mount := $values.python.mounts }}
+        - {name: python-{{ $number }}, mountPath: {{ quote $mount.path }}, readOnly: true}
+        {{- end }}
+        {{- end }}
   volumes:
     - name: tls
       secret:
@@ -204,7 +219,7 @@ securityContext:
           - secret: {name: divco-redis, items: [{key: password, path: password}]}
           - secret: {name: divco-redis-tls, items: [{key: ca.crt, path: ca.crt}]}
     - name: tmp
-      emptyDir: {sizeLimit: 1Gi}
+      emptyDir: {sizeLimit: {{ empty $python | ternary "1Gi" $values.python.scratch }}}
     - name: results
       persistentVolumeClaim: {claimName: {{ $values.storage.existingClaim | default "divco-checkpoints" | quote }}}
     {{- if $isGateway }}
@@ -214,5 +229,13 @@ securityContext:
     {{- if $datasets }}
     - name: datasets
       persistentVolumeClaim: {claimName: {{ quote $datasets }}, readOnly: true}
+    {{- end }}
+    {{- if $python }}
+    - name: shared-memory
+      emptyDir: {medium: Memory, sizeLimit: {{ $values.python.sharedMemory }}}
+    {{- range $number, $mount := $values.python.mounts }}
+    - name: python-{{ $number }}
+      persistentVolumeClaim: {claimName: {{ quote $mount.claim }}, readOnly: true}
+    {{- end }}
     {{- end }}
 {{- end }}

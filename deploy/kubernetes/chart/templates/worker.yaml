@@ -1,3 +1,6 @@
+{{- if and (or .Values.python.allowCode .Values.python.mounts) (not .Values.python.image) }}
+{{- fail "python.allowCode and python.mounts need python.image, because divco's own image has no Python; docs/kubernetes.md shows how to add it" }}
+{{- end }}
 {{- if not .Values.elastic.enabled }}
 {{- if .Values.elastic.queue }}{{ fail "elastic.queue needs elastic.enabled: true, because only the Jobs of elastic workers wait in a queue" }}{{ end }}
 # Silos with devices.
