@@ -1,7 +1,7 @@
 """Runs a test program for tests/run, and records each test method as soon as it ends, so that a later run can skip it.
 
     results.py run FILE SOURCES finish|repeat COMMAND...   runs the tests that FILE lacks; `repeat` adds its failed ones
-    results.py slowest FOLDER                              prints the 20 slowest tests
+    results.py slowest FOLDER                              prints the 20 costliest classes, and the 20 slowest tests
     results.py failures FOLDER                             prints the failed tests
     results.py count FOLDER SOURCES                        prints the counts, and fails unless all tests have passed
 
@@ -12,8 +12,10 @@ tests, or the program's regular end.
 import json
 import subprocess
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from pathlib import Path
+
+from processor_time import ProcessorTime
 
 OUTCOMES = {"test-passed": "passed", "test-failed": "failed", "test-skipped": "skipped"}
 
@@ -56,7 +58,7 @@ def describe_failure(message):
     return "\n".join(parts)
 
 
-def parse(lines):
+def parse(lines, time):
     """Yields records from the lines of xUnit's JSON reporter. Prints failures, skipped tests and all other output."""
     names = {}
     tests = defaultdict(list)
@@ -70,6 +72,9 @@ def parse(lines):
         method = message.get("TestMethodUniqueID")
         if kind == "test-class-starting":
             names[message["TestClassUniqueID"]] = message["TestClassName"]
+            time.begin(message["TestClassName"])
+        elif kind == "test-class-finished":
+            time.end(names[message["TestClassUniqueID"]])
         elif kind == "test-method-starting":
             names[method] = f"{names[message['TestClassUniqueID']]}.{message['MethodName']}"
         elif kind == "test-starting":
@@ -84,7 +89,8 @@ def parse(lines):
                 print(f"{name} [SKIP] {message['Reason']}", flush=True)
             tests[method].append(test)
         elif kind == "test-method-finished":
-            yield {"method": names[method], "tests": tests.pop(method, [])}
+            seconds = time.take(names[message["TestClassUniqueID"]])
+            yield {"method": names[method], "tests": tests.pop(method, []), "processor_seconds": seconds}
         elif "ExceptionTypes" in message:
             error = {"name": kind, "text": describe_failure(message)}
             print(f"{kind}\n{error['text']}", flush=True)
@@ -108,8 +114,8 @@ def run(file, sources, mode, *command):
     has_ended = False
     new_records = []
     program = subprocess.Popen(command, stdout=subprocess.PIPE, encoding="utf-8", errors="replace")
-    with program, file.open("a", buffering=1) as output:
-        for record in parse(program.stdout):
+    with program, file.open("a", buffering=1) as output, ProcessorTime(program.pid) as time:
+        for record in parse(program.stdout, time):
             has_ended = "end" in record
             if has_ended:
                 break  # A process that a test has left behind may keep the pipe open.
@@ -128,7 +134,16 @@ def run(file, sources, mode, *command):
 
 
 def slowest(folder):
-    tests = sorted(list_tests(read_folder(folder)), key=lambda test: -test["seconds"])
+    records = read_folder(folder)
+    classes = Counter()
+    for record in records:
+        if "method" in record:
+            classes[record["method"].rpartition(".")[0]] += record["processor_seconds"]
+    print("The classes with the most processor time:")
+    for name, seconds in classes.most_common(20):
+        print(f"{seconds:6.1f} s  {name.removeprefix('DivCo.')}")
+
+    tests = sorted(list_tests(records), key=lambda test: -test["seconds"])
     print("The slowest tests:")
     for test in tests[:20]:
         print(f"{test['seconds']:6.1f} s  {test['name'].removeprefix('DivCo.')[:180]}")

@@ -37,7 +37,7 @@ jobs:
         run: .ci/run
         timeout-minutes: 90
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: .ci/run --all
+        run: .ci/run --release
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

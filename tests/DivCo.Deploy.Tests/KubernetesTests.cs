@@ -3,7 +3,7 @@ using DivCo.Deploy.Tests.Rendering;
 namespace DivCo.Deploy.Tests;
 
 /// <summary>The test on a real Kubernetes. It runs shell commands from a page, so it's written in shell too; see tests/kubernetes.</summary>
-[Trait("speed", "long")]
+[Trait("speed", "release")]
 [Collection(nameof(Installations))]
 public sealed class KubernetesTests
 {

@@ -3,7 +3,7 @@ using DivCo.Deploy.Tests.Rendering;
 namespace DivCo.Deploy.Tests;
 
 /// <summary>The wheel and the workflows that build it; see tests/wheel/run.</summary>
-[Trait("speed", "long")]
+[Trait("speed", "release")]
 [Collection(nameof(Installations))]
 public sealed class WheelTests
 {

@@ -7,7 +7,7 @@ using DivCo.Deploy.Tests.Rendering;
 namespace DivCo.Deploy.Tests.Slurm;
 
 /// <summary>Tests of <c>srun divco run</c> on a real Slurm. The trials write no regular checkpoints, so every step that isn't saved at the end is lost.</summary>
-[Trait("speed", "long")]
+[Trait("speed", "release")]
 [Collection(nameof(Installations))]
 public sealed partial class SlurmTests : IAsyncLifetime
 {

@@ -13,7 +13,9 @@ namespace DivCo.EndToEnd.Tests.Processes;
 internal sealed class MarkedProcesses(string scenarioFolder)
 {
     private const string Variable = "DIVCO_SCENARIO";
-    private readonly string _value = Guid.NewGuid().ToString("N");
+
+    /// <summary>tests/processor_time.py reads the name of the class.</summary>
+    private readonly string _value = $"{TestContext.Current.TestClass?.TestClassName} {Guid.NewGuid():N}";
 
     public KeyValuePair<string, string> Mark => new(Variable, _value);
 

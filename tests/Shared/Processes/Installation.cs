@@ -24,7 +24,7 @@ internal static class Installation
     private static string? Release => IsLongTest ? Environment.GetEnvironmentVariable("DIVCO_TEST_RELEASE") : null;
 
     private static bool IsLongTest =>
-        TestContext.Current.Test?.Traits.GetValueOrDefault("speed")?.Contains("long") == true;
+        TestContext.Current.Test?.Traits.GetValueOrDefault("speed")?.Any(speed => speed is "long" or "release") == true;
 
     public static string Find(string program)
     {
