@@ -70,15 +70,16 @@ internal static class ServeCommand
         string[] words = [.. arguments.Tokens.Select(token => token.Value), NoRestart.Name, .. parent, .. ready];
         var clock = Stopwatch.StartNew();
         var policy = new RestartPolicy();
+        var probe = new LivenessProbe(settings.StallMinutes);
         while (true)
         {
             var wasKilled = false;
             var code = await ForegroundProcess.RunAsync(server, words, cancel, async process =>
-                wasKilled = await LivenessProbe.WaitForExitAsync(process, readyFile, settings.Results, cancel)
+                wasKilled = await probe.WaitForExitAsync(process, readyFile, settings.Results, cancel)
             );
             if (wasKilled)
             {
-                terminal.WriteError($"the server {LivenessProbe.Verdict}");
+                terminal.WriteError($"the server {probe.Verdict}");
                 code = (ExitCode)ServerExitCode.Restart;
             }
 

@@ -6,29 +6,25 @@ using DivCo.Protocol;
 namespace DivCo.Cli.LocalCluster;
 
 /// <summary>A supervisor's test of whether its server still answers.</summary>
-internal static class LivenessProbe
+/// <param name="stallMinutes">The server's <c>--stall-minutes</c>. Less than a minute also shortens the time for an answer.</param>
+internal sealed class LivenessProbe(double stallMinutes)
 {
-    /// <summary>Probes are counted, not seconds, so a job that was suspended as a whole misses at most one.</summary>
-    private const int MaxMisses = 12;
-
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(5);
 
     /// <summary>Completes a sentence that starts with the server.</summary>
-    public static string Verdict =>
-        $"was killed, because it hadn't answered for {(_period * MaxMisses).TotalSeconds} s";
+    public string Verdict => $"was killed, because it hadn't answered for {(_period * MaxMisses).TotalSeconds} s";
+
+    /// <summary>Probes are counted, not seconds, so a job that was suspended as a whole misses at most one.</summary>
+    private int MaxMisses => (int)Math.Clamp(Math.Ceiling(stallMinutes * 60 / _period.TotalSeconds), 3, 12);
 
     /// <summary>Waits until a server has exited, and kills it if it no longer answers. Returns true if it was killed.</summary>
     /// <param name="readyFile">The file with the server's address. The probes begin when it exists.</param>
     /// <param name="results">The results folder. While it hangs, no miss counts: a kill would only lose the steps in memory.</param>
     /// <param name="cancel">Ends only the wait. The probes go on, so that a shutdown doesn't wait for a frozen server to save.</param>
-    public static Task<bool> WaitForExitAsync(
-        Process server,
-        string readyFile,
-        string results,
-        CancellationToken cancel
-    ) => ProbeAsync(server, readyFile, results).WaitAsync(cancel);
+    public Task<bool> WaitForExitAsync(Process server, string readyFile, string results, CancellationToken cancel) =>
+        ProbeAsync(server, readyFile, results).WaitAsync(cancel);
 
-    private static async Task<bool> ProbeAsync(Process server, string readyFile, string results)
+    private async Task<bool> ProbeAsync(Process server, string readyFile, string results)
     {
         using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { Timeout = _period };
         var exit = server.WaitForExitAsync();

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text;
 using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
@@ -81,6 +82,10 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
 
         // The results may have a stranger's sweep, whose code must not run.
         start.Environment.Remove("DIVCO_SERVER_ALLOW_CODE");
+
+        // A run trains with the Python and the user that have checked its step.
+        start.Environment.Remove("DIVCO_SERVER_PYTHON");
+        start.Environment.Remove("DIVCO_SERVER_PYTHON_USER");
         if (options.KillPoint is { } point)
         {
             start.Environment["DIVCO_FAULT_KILL"] = point;
@@ -125,8 +130,9 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
     /// <summary>Waits until the process has exited, and returns the reason.</summary>
     public async Task<ServerEndedException> WaitForExitAsync(CancellationToken cancel)
     {
-        var wasKilled = await LivenessProbe.WaitForExitAsync(process, options.ReadyFile, options.Folder.Path, cancel);
-        var end = wasKilled ? LivenessProbe.Verdict : DescribeExit(process.ExitCode);
+        var probe = new LivenessProbe(ServerCommand.Configure([]).Settings.StallMinutes);
+        var wasKilled = await probe.WaitForExitAsync(process, options.ReadyFile, options.Folder.Path, cancel);
+        var end = wasKilled ? probe.Verdict : DescribeExit(process.ExitCode);
         return CreateEndedException($"server {options.Name} {end}", process.ExitCode);
     }
 

@@ -30,6 +30,12 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
             from setting in Setting.All
             where parsed.GetResult(setting.Flag) is OptionResult { Implicit: false }
             select KeyValuePair.Create(setting.Key, setting.IsSwitch ? "true" : parsed.GetValue<string?>(setting.Flag));
+        return Configure(typed);
+    }
+
+    /// <summary>Returns the configuration of a server that has these values on its command line, and this process's environment.</summary>
+    public static ServerConfiguration Configure(IEnumerable<KeyValuePair<string, string?>> typed)
+    {
         var environment = Environment
             .GetEnvironmentVariables()
             .Keys.Cast<string>()

@@ -151,23 +151,23 @@ public sealed class BadNightTests(ITestOutputHelper output)
     [Fact]
     public async Task A_run_kills_its_only_server_if_that_no_longer_answers()
     {
-        await using var scenario = new Scenario();
+        await using var scenario = CreateImpatientScenario();
         var command = scenario.Divco(
             "run",
-            scenario.Write("sweep.yaml", Specs.Tiny(steps: 150, workers: 1, every: 50)),
+            scenario.Write("sweep.yaml", Specs.Tiny(steps: 60, workers: 1, every: 20)),
             "-o",
             "json"
         );
         await command.WaitForLine("trains on");
         Signals.Send(scenario.Processes.Servers().Single(), Signal.Stop);
         Assert.True(await command.WaitForExit(Deadline.Training) == 0, $"{command}");
-        Assert.Mentions(command.Errors.Text, "silo-0", "killed", "60 s");
+        Assert.Mentions(command.Errors.Text, "silo-0", "killed", "15 s");
     }
 
     [Fact]
     public async Task Serve_replaces_a_server_that_no_longer_answers()
     {
-        await using var scenario = new Scenario();
+        await using var scenario = CreateImpatientScenario();
         string[] ports = ["--api-port=0", "--admin-port=0", "--exchange-port=0", "--silo-port=0", "--gateway-port=0"];
         var serve = scenario.Divco(["serve", "--devices", "sim:1", .. ports]);
         await serve.WaitForLine("is up as");
@@ -179,7 +179,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
             Deadline.Training,
             serve.ToString
         );
-        Assert.Mentions(serve.Errors.Text, "killed", "60 s");
+        Assert.Mentions(serve.Errors.Text, "killed", "15 s");
         Assert.NotEqual(frozen, scenario.Processes.Servers().Single());
     }
 
@@ -215,9 +215,8 @@ public sealed class BadNightTests(ITestOutputHelper output)
     [Fact]
     public async Task A_hanging_file_system_is_no_hang_of_the_device()
     {
-        await using var scenario = new Scenario();
+        await using var scenario = CreateImpatientScenario();
         using var disk = SmallDisk.MountFreezable(scenario.Results);
-        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "0.25";
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 40, workers: 1, every: 10));
         var command = scenario.Divco("run", "sweep.yaml", "--id", "frozen", "-o", "json");
         var metrics = Path.Combine(scenario.Results, "frozen/trials/0/metrics.jsonl");
@@ -226,7 +225,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
             () => new FileInfo(metrics) is { Exists: true, Length: > 0 },
             Deadline.Training
         );
-        disk.Freeze(seconds: 100);
+        disk.Freeze(seconds: 35);
 
         var sweep = Parse(new(await command.WaitForExit(Deadline.Training), command.Output.Text, command.Errors.Text));
         output.WriteLine($"{command.Errors.Text}\n{ReadLog(scenario, "silo-0")}");
@@ -239,14 +238,13 @@ public sealed class BadNightTests(ITestOutputHelper output)
     [Fact]
     public async Task A_suspended_job_is_no_hang_and_uses_up_no_time_limit()
     {
-        await using var scenario = new Scenario();
-        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "0.25";
-        var spec = Specs.Tiny(steps: 100, workers: 1, every: 50).Replace("max_failed: 2", "max_trial_hours: 0.02");
+        await using var scenario = CreateImpatientScenario();
+        var spec = Specs.Tiny(steps: 30, workers: 1, every: 15).Replace("max_failed: 2", "max_trial_hours: 0.008");
         var command = scenario.Divco("run", scenario.Write("sweep.yaml", spec), "-o", "json");
         await command.WaitForLine("trains on");
         List<int> job = [command.Id, .. scenario.Processes.Servers()];
         job.ForEach(process => Signals.Send(process, Signal.Stop));
-        await Task.Delay(TimeSpan.FromSeconds(75), TestContext.Current.CancellationToken);
+        await Task.Delay(TimeSpan.FromSeconds(30), TestContext.Current.CancellationToken);
         job.ForEach(process => Signals.Send(process, Signal.Continue));
 
         var sweep = Parse(new(await command.WaitForExit(Deadline.Training), command.Output.Text, command.Errors.Text));
@@ -300,6 +298,10 @@ public sealed class BadNightTests(ITestOutputHelper output)
             "/bin/bash",
             ["-c", $"exec \"$@\" {redirection}", "bash", Installation.Divco, .. arguments]
         );
+
+    /// <summary>Returns a scenario in which 15 s without progress, or without an answer to the supervisor, count as a hang.</summary>
+    private static Scenario CreateImpatientScenario() =>
+        new() { Environment = { ["DIVCO_SERVER_STALL_MINUTES"] = "0.25" } };
 
     private static Scenario CreateScenario(int gpus)
     {
