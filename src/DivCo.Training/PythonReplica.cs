@@ -45,6 +45,9 @@ public sealed class PythonReplica : Replica
     /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(StepLosses.NameMetric)];
 
+    /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
+    public string Versions => _state.Definition.DescribeVersions();
+
     /// <inheritdoc cref="StepProcess.PeakBytes"/>
     public long PeakChildBytes => Python.Child.PeakBytes;
 
@@ -166,19 +169,21 @@ public sealed class PythonReplica : Replica
 
         if (change is not null)
         {
-            var causes = outline
-                .CompareVersions(_state.Definition)
-                .DefaultIfEmpty("a file that the step reads may have changed");
+            var versions = outline.CompareVersions(_state.Definition).ToList();
+            var causes = versions.DefaultIfEmpty("a file that the step reads may have changed");
             var problem =
                 $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)})";
 
             // A checkpoint that was copied from an earlier trial has the epoch 0. The trial then starts over by itself.
-            throw new TrainingConfigException(
-                manifest.Epoch == 0
-                    ? problem
-                    : $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
-                        + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
-            );
+            if (manifest.Epoch == 0)
+            {
+                throw new TrainingConfigException(problem);
+            }
+
+            var message =
+                $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
+                + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
+            throw versions.Count > 0 ? StepException.Missing(message) : new TrainingConfigException(message);
         }
     }
 

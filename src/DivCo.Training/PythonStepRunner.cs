@@ -92,11 +92,10 @@ internal sealed class PythonStepRunner : IStepRunner
         var all = _communicator.GatherRecords(new Operation(_state.Updates, FingerprintBucket), own, _ => own.Length);
         if (_communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)
         {
-            var versions = _state.Definition.Versions.Select(version => $"{version.Key} {version.Value}");
             throw new StepException(
                 StepFault.Refused,
                 $"{string.Join(", ", others)} and {_communicator.Device} compute different bits from the step's initial weights and first rows. "
-                    + $"Give all workers the same files and libraries ({_communicator.Device} has {string.Join(", ", versions)}), "
+                    + $"Give all workers the same files and libraries ({_communicator.Device} has {_state.Definition.DescribeVersions()}), "
                     + "and draw initial weights from PyTorch's generator"
             );
         }

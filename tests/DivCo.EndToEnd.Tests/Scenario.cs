@@ -52,6 +52,9 @@ internal sealed class Scenario : IAsyncDisposable
     /// <summary>Token of the scenario's clients, and the certificate authority that they trust. Null if the servers need neither.</summary>
     public Identity? Identity { get; set; }
 
+    /// <summary>A command that runs the servers from now on, such as one that changes the user. Empty to start them directly.</summary>
+    public string[] ServerLauncher { get; set; } = [];
+
     /// <summary>Every server started so far, including killed ones.</summary>
     public IReadOnlyList<Server> Servers => _servers;
 

@@ -63,10 +63,12 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
         var (api, admin) = isAtSameAddress ? (Address.Port, Admin.Port) : (0, 0);
         File.Delete(ReadyFile);
         string[] place = node is null ? [] : ["--listen", node.Address, "--insecure"];
+        string[] command = [.. scenario.ServerLauncher, Installation.Divco];
         _process = scenario.Start(
             name,
-            Installation.Divco,
+            command[0],
             [
+                .. command[1..],
                 .. Installation.Serve,
                 "--name",
                 name,

@@ -35,7 +35,9 @@ internal static class DeviceLeases
         var classes = requester.FindClasses(usable, sizes);
         if (classes.Count == 0)
         {
-            return ExplainShortage(requester, announced, usable);
+            return HasNoFitServers(requester, usable, sizes)
+                ? new LeaseDecision(null, "waiting for a server that can train it") { HasNoFitServers = true }
+                : ExplainShortage(requester, announced, usable);
         }
 
         // A trial further ahead claims every class that it can use.
@@ -174,6 +176,18 @@ internal static class DeviceLeases
             ? $"server {limited.Silo} only trains steps in Python: {limited.WithoutLibtorch}"
             : null;
 
+    /// <summary>Returns true if only the unfit servers keep a trial from training. A crowded GPU is worth waiting for.</summary>
+    private static bool HasNoFitServers(
+        WaitingTrial waiter,
+        IReadOnlyCollection<Device> usable,
+        IReadOnlyDictionary<string, int> sizes
+    )
+    {
+        var withoutNeeds = waiter with { Needs = DeviceNeeds.None };
+        var withoutFaults = waiter with { Needs = new() { UnfitProcesses = waiter.Needs.UnfitProcesses } };
+        return withoutFaults.FindClasses(usable, sizes).Count == 0 && withoutNeeds.FindClasses(usable, sizes).Count > 0;
+    }
+
     /// <summary>Explains the wait of a trial for which the whole cluster has too few devices.</summary>
     private static LeaseDecision ExplainShortage(
         WaitingTrial waiter,
@@ -185,6 +199,7 @@ internal static class DeviceLeases
         var sizes = CountByClass(suitable, waiter.HasStep);
         var absent = announced
             .Except(suitable)
+            .Where(device => !waiter.Needs.IsUnfit(device))
             .FirstOrDefault(device =>
                 device.IsUntested
                 || waiter.HardwareClass is null

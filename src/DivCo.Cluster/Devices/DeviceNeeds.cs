@@ -1,6 +1,6 @@
 namespace DivCo.Cluster.Devices;
 
-/// <summary>The devices that a trial stays away from, after faults that it has met.</summary>
+/// <summary>The devices that a trial stays away from, after faults and lacks that it has met.</summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record DeviceNeeds
 {
@@ -12,7 +12,12 @@ public sealed record DeviceNeeds
     /// <summary>The memory that other programs must leave on a GPU. An empty GPU is always worth a try.</summary>
     public long RoomBytes { get; init; }
 
-    internal bool AreNone => Suspects.Count == 0 && RoomBytes == 0;
+    /// <summary>The random ids of the server processes that can't train the trial, for example because they lack a package.</summary>
+    public IReadOnlyList<string> UnfitProcesses { get; init; } = [];
+
+    internal bool AreNone => Suspects.Count == 0 && RoomBytes == 0 && UnfitProcesses.Count == 0;
+
+    internal bool IsUnfit(Device device) => UnfitProcesses.Contains(device.GetProcess());
 
     /// <summary>Returns the devices that the trial may get.</summary>
     /// <param name="min">The smallest number of devices that the trial can train on.</param>
@@ -24,6 +29,7 @@ public sealed record DeviceNeeds
         }
 
         var roomy = devices
+            .Where(device => !IsUnfit(device))
             .Where(device => device.TakenBytes == 0 || device.MemoryBytes - device.TakenBytes >= RoomBytes)
             .ToList();
         var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)), hasStep);

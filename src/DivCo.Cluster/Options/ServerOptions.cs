@@ -4,6 +4,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Options;
@@ -85,6 +86,9 @@ internal sealed record ServerOptions
     /// set.
     /// </summary>
     public TokenFile? Tokens { get; init; }
+
+    /// <summary>The user as which Python runs. Null for the server's own.</summary>
+    public ChildUser? PythonUser { get; init; }
 
     /// <summary>Trials stop after this step, with a checkpoint. Null to train trials to their last step.</summary>
     public int? StopAfterStep { get; init; }

@@ -89,8 +89,21 @@ internal static class ServerOptionsRules
             );
         }
 
+        if (options.Devices.Count > 0 && settings.Python is { } python && IsMissingProgram(python))
+        {
+            configuration.AddError(
+                nameof(settings.Python),
+                "there is no such file; name the program, such as /opt/training/bin/python"
+            );
+        }
+
+        options = options with { PythonUser = isForHere ? ChildUserRules.Resolve(configuration, options) : null };
         return configuration.Errors.Count > 0 ? null : options;
     }
+
+    /// <summary>Returns true for a path without a file. A bare name is looked up on the PATH when a child starts.</summary>
+    private static bool IsMissingProgram(string name) =>
+        name.Contains('/', StringComparison.Ordinal) && !File.Exists(name);
 
     /// <summary>Returns the folder of the records: the folder that the user chose, or the one that belongs to the results folder.</summary>
     private static string DataOf(ServerConfiguration configuration, Func<string, string> own, string results)

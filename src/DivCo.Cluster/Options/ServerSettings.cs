@@ -124,8 +124,18 @@ internal sealed class ServerSettings
     [Description("Allow plaintext and no tokens beyond loopback: anyone who reaches the server can control it")]
     public bool Insecure { get; init; }
 
-    [Description("Train steps in Python: whoever may submit a sweep can then run any code with this server's rights")]
+    [Description(
+        "Train steps in Python: whoever may submit a sweep can then run any code, with the rights of --python-user or else of this server"
+    )]
     public bool AllowCode { get; init; }
+
+    [Description("Python that runs steps, with PyTorch and their libraries (default: DIVCO_PYTHON, or else python3)")]
+    public string? Python { get; init; }
+
+    [Description(
+        "Run Python as this user, who can't read the server's keys and tokens; needs root, or CAP_SETUID, CAP_SETGID and CAP_KILL"
+    )]
+    public string? PythonUser { get; init; }
 
     [
         Description("Train only the steps with these SHA-256 hashes, separated by commas; used by 'divco run'"),

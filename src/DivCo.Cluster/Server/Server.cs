@@ -7,6 +7,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
 using Microsoft.AspNetCore.Connections;
 
@@ -49,6 +50,7 @@ internal static class Server
     {
         // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
         using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));
+        ChildEnvironment.Configure(options.Settings.Python, options.PythonUser);
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
         var warnings = options.Redis is { } redis
             ? await RedisCheck.Wait(

@@ -116,7 +116,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             Max = state.Order.Size.Max,
             MaxConcurrent = state.Order.MaxConcurrent,
             WasInterrupted = state.WasInterrupted,
-            Needs = state.Faults.Needs,
+            Needs = state.GetNeeds(),
             IsExclusive = state.Crashes.IsLastTry,
             HasStep = state.Order.Trial.HasStep,
             HardwareClass = HardwareClass,
@@ -137,6 +137,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         return new TrialView(answer.Lease, answer.Reason, null, now)
         {
             HasProblem = answer.HasProblem,
+            HasNoFitServers = answer.HasNoFitServers,
             Alone = isAlone ? ToSource(order) : null,
         };
     }

@@ -12,6 +12,9 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <summary>True if the trial has no devices because of a problem, which <see cref="Pool"/> names.</summary>
     public bool HasProblem { get; init; }
 
+    /// <inheritdoc cref="LeaseDecision.HasNoFitServers"/>
+    public bool HasNoFitServers { get; init; }
+
     public TrialConflict Conflict { get; init; }
 
     /// <summary>
@@ -20,7 +23,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// </summary>
     public QuorumSource? Alone { get; init; }
 
-    /// <summary>All devices of the cluster. Empty unless the trial has <see cref="DeviceFaults.Open"/> faults.</summary>
+    /// <summary>All devices of the cluster. Empty unless the trial has <see cref="DeviceFaults.Open"/> faults, or <see cref="HasNoFitServers"/>.</summary>
     public IReadOnlyList<Device> Announced { get; init; } = [];
 
     /// <inheritdoc cref="LeaseExtension.MakeRoomFor"/>

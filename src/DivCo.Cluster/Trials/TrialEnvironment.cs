@@ -54,7 +54,7 @@ internal sealed class TrialEnvironment(
     public async Task<TrialView> Observe(TrialState state, FoundCheckpoints? found)
     {
         var view = await ObserveLease(state, found);
-        return state.Faults.Open.Count == 0
+        return state.Faults.Open.Count == 0 && !view.HasNoFitServers
             ? view
             : view with
             {
@@ -95,7 +95,7 @@ internal sealed class TrialEnvironment(
             state.Lease!.Token,
             order.Size.Max,
             state.Crashes.IsLastTry,
-            state.Faults.Needs
+            state.GetNeeds()
         );
         if (_extension is not { Yield: false, Lease: { } lease })
         {
@@ -165,9 +165,8 @@ internal sealed class TrialEnvironment(
     private QuorumView BuildQuorumView(TrialState state, LeaseExtension extension, ResumePoint? resume)
     {
         var lease = state.Lease!;
-        var lost = extension
-            .Lost.Concat(lease.Devices.Where(device => !silos.Contains(device.Silo)).Select(device => device.Id))
-            .ToHashSet();
+        var unusable = lease.Devices.Where(device => !silos.Contains(device.Silo) || state.Servers.IsUnfit(device));
+        var lost = extension.Lost.Concat(unusable.Select(device => device.Id)).ToHashSet();
         var durable = resume?.ToSource(state.Order!) ?? QuorumSource.Beginning; // only used while members are chosen
         return new QuorumView(lease.Devices, lost, _workers.Reports, durable, state.Order!.Stop, time.GetUtcNow());
     }

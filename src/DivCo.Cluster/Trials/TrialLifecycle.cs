@@ -18,6 +18,11 @@ internal static class TrialLifecycle
     /// <summary>Returns the trial's next decision. The grain carries it out and asks again, until there is nothing more to do.</summary>
     public static TrialDecision Next(TrialState state, TrialView view, QuorumTimeouts timeouts)
     {
+        if (ServerChoice.Check(state, view) is { } choice)
+        {
+            return choice;
+        }
+
         if (FaultBlame.Check(state, view) is { } verdict)
         {
             return verdict;
@@ -196,7 +201,7 @@ internal static class TrialLifecycle
 
         if (view.Lease is not { } lease)
         {
-            return new(state, view.Pool)
+            return new(state, string.Join("; it ", [view.Pool, .. ServerChoice.ListAvoided(state)]))
             {
                 IsWaiting = true,
                 HasProblem = view.HasProblem,

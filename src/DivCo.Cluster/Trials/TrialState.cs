@@ -69,8 +69,14 @@ public sealed record TrialState
 
     public MemoryShortages Shortages { get; init; } = new();
 
+    public ServerFindings Servers { get; init; } = new();
+
     /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
     public string? MakesRoomFor { get; init; }
+
+    /// <summary>Returns the devices that the trial stays away from.</summary>
+    internal DeviceNeeds GetNeeds() =>
+        Servers.ListUnfitProcesses() is [_, ..] unfit ? Faults.Needs with { UnfitProcesses = unfit } : Faults.Needs;
 
     /// <summary>Returns the state with a further remark. Returns the same state object if it has this remark already.</summary>
     internal TrialState AddRemark(string remark)

@@ -38,11 +38,29 @@ public static class ChildEnvironment
     /// <summary>Variables of this program that hold no secret, and that a step or a test may need.</summary>
     private static readonly string[] _kept = [DatasetCatalog.DataRootVariable, CacheFolder.Variable, "DIVCO_SCENARIO"];
 
-    public static string Python =>
-        Environment.GetEnvironmentVariable(PythonVariable) is { Length: > 0 } python ? python : "python3";
+    private static string? _chosenPython;
+    private static ChildUser? _user;
+
+    public static string Python
+    {
+        get
+        {
+            var named = _chosenPython ?? Environment.GetEnvironmentVariable(PythonVariable);
+            return string.IsNullOrEmpty(named) ? "python3" : named;
+        }
+    }
 
     /// <summary>The folder with this program's copy of the Python package.</summary>
     public static string PackageFolder => Path.Combine(AppContext.BaseDirectory, "python");
+
+    /// <summary>Applies a server's options to all children of this process, so that no caller can forget them. Call it before the first child.</summary>
+    /// <param name="python">Null to use <see cref="PythonVariable"/>.</param>
+    /// <param name="user">Null for the user of this process.</param>
+    public static void Configure(string? python, ChildUser? user)
+    {
+        _chosenPython = python;
+        _user = user;
+    }
 
     /// <summary>Returns the command that starts a child on a device.</summary>
     /// <param name="gpu">Null for a CPU thread.</param>
@@ -56,12 +74,11 @@ public static class ChildEnvironment
     /// <summary>Returns a command that runs the Python with the variables of a child, but with all GPUs of this process.</summary>
     public static ProcessStartInfo CreateCommand(params string[] arguments)
     {
-        var start = new ProcessStartInfo(Python, arguments)
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
+        var program = Python.Contains('/', StringComparison.Ordinal) ? Path.GetFullPath(Python) : Python;
+        var start = _user?.CreateCommand(program, arguments) ?? new ProcessStartInfo(program, arguments);
+        start.RedirectStandardInput = true;
+        start.RedirectStandardOutput = true;
+        start.RedirectStandardError = true;
         var variables = start.Environment;
         foreach (var name in variables.Keys.Where(IsWithheld).ToList())
         {

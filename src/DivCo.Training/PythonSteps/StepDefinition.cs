@@ -26,6 +26,15 @@ internal sealed record StepDefinition(
     /// <summary>The longest sum that workers can exchange.</summary>
     private const long MaxLength = int.MaxValue - (1 << 20);
 
+    /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
+    public string DescribeVersions()
+    {
+        const int MaxLetters = 2000;
+        var versions = Versions.Select(version => $"{version.Key} {version.Value}").Order(StringComparer.Ordinal);
+        var line = string.Join(", ", versions).ReplaceLineEndings(" ");
+        return line[..Math.Min(line.Length, MaxLetters)];
+    }
+
     /// <summary>Names of the networks that are trained.</summary>
     public IEnumerable<string> ListNetworks() => Updates.SelectMany(update => update.Networks).Distinct();
 

@@ -5,6 +5,13 @@ namespace DivCo.Training.PythonSteps;
 public sealed class StepException(StepFault fault, string message, Exception? inner = null) : Exception(message, inner)
 {
     public StepFault Fault => fault;
+
+    /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
+    public bool IsMissing { get; init; }
+
+    /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
+    public static StepException Missing(string message, Exception? inner = null) =>
+        new(StepFault.Refused, message, inner) { IsMissing = true };
 }
 
 /// <summary>The cause of a <see cref="StepException"/>.</summary>

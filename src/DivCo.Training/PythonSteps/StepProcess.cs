@@ -20,6 +20,9 @@ internal sealed class StepProcess : IDisposable
 {
     private const int MaxErrorLength = 8000;
 
+    /// <summary>An exit code above this one stands for a signal.</summary>
+    private const int Signalled = 128;
+
     /// <summary>The child connects before it imports anything, but its Python may be on a slow file system.</summary>
     private static readonly TimeSpan _connectDeadline = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(10);
@@ -163,14 +166,16 @@ internal sealed class StepProcess : IDisposable
         }
         catch (Win32Exception e)
         {
-            throw new StepException(
-                StepFault.Refused,
-                $"{Environment.MachineName} can't start {ChildEnvironment.Python} for the step ({new Win32Exception(e.NativeErrorCode).Message}); "
-                    + $"set {ChildEnvironment.PythonVariable} to a Python that has PyTorch",
-                e
-            );
+            throw RefusePython(new Win32Exception(e.NativeErrorCode).Message, e);
         }
     }
+
+    private static StepException RefusePython(string cause, Exception? inner) =>
+        StepException.Missing(
+            $"{Environment.MachineName} can't start {ChildEnvironment.Python} ({cause}); "
+                + $"install Python with PyTorch, or name one with {ChildEnvironment.PythonVariable} or divco serve --python",
+            inner
+        );
 
     /// <summary>Anybody on this machine can connect to an abstract socket, so the child must prove itself with a token.</summary>
     private void Connect(CancellationToken cancel)
@@ -194,13 +199,26 @@ internal sealed class StepProcess : IDisposable
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            throw DescribeEnd(e);
+            throw DescribeFailedStart(e);
         }
 
         if (_socket is null)
         {
-            throw DescribeEnd(inner: null);
+            throw DescribeFailedStart(inner: null);
         }
+    }
+
+    /// <summary>No code of the user has run yet. So if the child has ended by itself, its Python is missing or broken.</summary>
+    private StepException DescribeFailedStart(Exception? inner)
+    {
+        var end = DescribeEnd(inner);
+        if (!_process.HasExited || _process.ExitCode > Signalled)
+        {
+            return end;
+        }
+
+        var cause = _output.Finish() is [.., var last] ? last : $"exit code {_process.ExitCode}";
+        return RefusePython(cause, inner);
     }
 
     private static ChildSocket? Accept(Socket listener, byte[] token)
@@ -243,13 +261,17 @@ internal sealed class StepProcess : IDisposable
         }
 
         ComputeCounter.Add();
-        return answer.Error is { } error ? throw (_failure = new(error.Kind, Shorten(error.Message))) : answer.Result;
+        if (answer.Error is { } error)
+        {
+            throw _failure = new(error.Kind, Shorten(error.Message)) { IsMissing = error.IsMissing };
+        }
+
+        return answer.Result;
     }
 
     private StepException DescribeEnd(Exception? inner)
     {
-        const int Signalled = 128,
-            Killed = Signalled + 9;
+        const int Killed = Signalled + 9;
         var hasExited = _process.WaitForExit(_exitDeadline);
         Kill();
         var ending = hasExited ? _process.ExitCode : (int?)null;
@@ -278,5 +300,5 @@ internal sealed class StepProcess : IDisposable
         public Error? Error { get; init; }
     }
 
-    private sealed record Error(StepFault Kind, string Message);
+    private sealed record Error(StepFault Kind, string Message, bool IsMissing = false);
 }

@@ -190,7 +190,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             State.Lease!.Token,
             size.Max,
             State.Crashes.IsLastTry,
-            State.Faults.Needs
+            State.GetNeeds()
         );
         if (
             extension is not { Yield: false, Lease: { } lease }

@@ -16,7 +16,8 @@ internal enum QuorumExit
     PeerLost,
 
     /// <summary>
-    /// The worker's GPU has run short of memory, or the workers' states differ. The worker reports its state, as after <see cref="PeerLost"/>.
+    /// The worker's GPU has run short of memory, the worker lacks a package or data, or the workers' states differ. The worker reports its state,
+    /// as after <see cref="PeerLost"/>.
     /// </summary>
     Interrupted,
 

@@ -43,6 +43,9 @@ public sealed record QuorumReport(
     /// <summary>The worker's progress in reading its images. Empty if there is none to show yet, and null once it has read them.</summary>
     public string? Reading { get; init; }
 
+    /// <summary>Null until the worker has created a Python step, or has found that it lacks something.</summary>
+    public WorkerFitness? Fitness { get; init; }
+
     /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates, which changes all the time.</summary>
     public bool IsNews(QuorumReport? before) => this != (before is null ? null : before with { Updates = Updates });
 }

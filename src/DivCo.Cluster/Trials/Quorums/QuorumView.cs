@@ -4,7 +4,7 @@ namespace DivCo.Cluster.Trials;
 
 /// <summary>Everything that a decision about a trial's quorum is based on.</summary>
 /// <param name="Leased">The trial's devices, as their silos announce them now.</param>
-/// <param name="Lost">Ids of the devices whose silo is dead or has stopped announcing them.</param>
+/// <param name="Lost">Ids of the devices whose silo is dead, has stopped announcing them, or is unfit for the trial.</param>
 /// <param name="Reports">Latest reports by device id.</param>
 /// <param name="Durable">The training state to continue from if no worker has a newer one: the newest checkpoint, or the untrained state.</param>
 /// <param name="Stop">True if the trial must save a checkpoint and stop.</param>

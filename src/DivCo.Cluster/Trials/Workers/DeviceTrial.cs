@@ -7,6 +7,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Steps;
 
@@ -145,6 +146,17 @@ internal abstract class DeviceTrial<TReplica>(
 
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure)
     {
+        // The children of metrics and feature networks only start at the first checkpoint.
+        if (failure is EvaluationException { InnerException: StepException { IsMissing: true } })
+        {
+            ReportLack(failure.Message);
+        }
+
+        if (Fitness?.Lack is { } lack)
+        {
+            return (QuorumExit.Interrupted, lack);
+        }
+
         switch (failure)
         {
             case TrainingConfigException { InnerException: not (IOException or UnauthorizedAccessException) }:
@@ -167,6 +179,13 @@ internal abstract class DeviceTrial<TReplica>(
 
     /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
     protected virtual void CheckMemory(TrainingConfig config, int workers) { }
+
+    /// <summary>Records what this machine lacks. The trial then leaves this server, and tries others.</summary>
+    protected void ReportLack(string lack)
+    {
+        Log.LogWarning("{Trial}: {Device} can't train it: {Lack}", Ticket.TrialId, owner.Device.Id, lack);
+        Fitness = new() { Lack = lack };
+    }
 
     /// <summary>Saves the step that the worker is in.</summary>
     protected virtual void SaveNewestStep(uint epoch) => SaveAlone(epoch);
@@ -355,18 +374,31 @@ internal abstract class DeviceTrial<TReplica>(
 
     private TReplica GetOrCreateReplica(CancellationToken cancel)
     {
-        if (Replica is null)
+        if (Fitness?.Lack is { } lack)
         {
-            if (options.CheckCode(new() { Trial = Ticket.Trial }) is [var refusal, ..])
-            {
-                throw new TrainingConfigException($"{refusal}");
-            }
-
-            var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
-            CheckMemory(config, workers: 1);
-            Replica = CreateReplica(config, _images.Open(config, cancel), cancel);
+            throw new TrainingConfigException(lack);
         }
 
-        return Replica;
+        try
+        {
+            if (Replica is null)
+            {
+                if (options.CheckCode(new() { Trial = Ticket.Trial }) is [var refusal, ..])
+                {
+                    throw StepException.Missing($"{refusal}");
+                }
+
+                var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
+                CheckMemory(config, workers: 1);
+                Replica = CreateReplica(config, _images.Open(config, cancel), cancel);
+            }
+
+            return Replica;
+        }
+        catch (Exception e) when (e is DatasetException or StepException { IsMissing: true })
+        {
+            ReportLack(e.Message);
+            throw;
+        }
     }
 }

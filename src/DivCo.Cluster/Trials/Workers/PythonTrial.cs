@@ -82,6 +82,7 @@ internal sealed class PythonTrial(
             Kill = _kill.Token,
         };
         var replica = new PythonReplica(config, dataset, host, _dismissed);
+        Fitness = new() { Versions = replica.Versions };
         foreach (var line in replica.Summary)
         {
             Log.LogInformation("{Trial}: {Line}", Ticket.TrialId, line);
@@ -98,7 +99,16 @@ internal sealed class PythonTrial(
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
     {
         Replica?.Restart(_dismissed);
-        return base.TakeState(source, epoch, abort);
+        try
+        {
+            return base.TakeState(source, epoch, abort);
+        }
+        catch (StepException e) when (e.IsMissing && Fitness?.Lack is null)
+        {
+            // Another server may have the versions that the checkpoint needs.
+            ReportLack(e.Message);
+            throw;
+        }
     }
 
     protected override (int Step, bool Stopped) Train(

@@ -135,6 +135,7 @@ internal sealed class TrainingSession : IDisposable
                 Warning = warning,
                 Updates = _trial.Updates,
                 Reading = _trial.Reading,
+                Fitness = _trial.Fitness,
             };
         }
     }

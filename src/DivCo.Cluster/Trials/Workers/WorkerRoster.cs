@@ -52,8 +52,18 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
     }
 
     /// <summary>Makes the workers on these devices leave the trial and delete its state. Used when the trial ends or gives devices back.</summary>
-    public Task Dismiss(string trialId, IEnumerable<Device> devices, bool save) =>
-        Task.WhenAll(
+    public Task Dismiss(string trialId, IReadOnlyList<Device> devices, bool save)
+    {
+        // The user may install what a worker has lacked, and resume the trial.
+        foreach (var device in devices)
+        {
+            if (_reports.GetValueOrDefault(device.Id) is { Report.Fitness: not null } old)
+            {
+                _reports[device.Id] = old with { Report = old.Report with { Fitness = null } };
+            }
+        }
+
+        return Task.WhenAll(
             devices
                 .Where(device => silos.Contains(device.Silo))
                 .Select(device => InTime(Receive(device, async worker =>
@@ -62,6 +72,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
                             return null;
                         })))
         );
+    }
 
     private static WorkerTicket Ticket(string trialId, TrialState state) =>
         new(

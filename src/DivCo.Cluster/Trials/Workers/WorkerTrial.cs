@@ -42,6 +42,9 @@ internal abstract class WorkerTrial(
     /// <inheritdoc cref="QuorumReport.Reading"/>
     public virtual string? Reading => null;
 
+    /// <inheritdoc cref="QuorumReport.Fitness"/>
+    public WorkerFitness? Fitness { get; protected set; }
+
     protected OutputGate Output { get; } = new();
 
     /// <summary>The last update in the worker's state when its last action ended. Null if the worker has no state.</summary>

@@ -8,6 +8,8 @@ import select
 import signal
 import sys
 
+OLDEST_TORCH = (2, 10)
+
 
 def main() -> None:
     # Slurm and systemd signal all processes of a job. The server needs its children to save the last step.
@@ -23,12 +25,16 @@ def main() -> None:
 
     connection = channel.connect(address, token)
     try:
+        import torch
+
+        if tuple(map(int, torch.__version__.split(".")[:2])) < OLDEST_TORCH:
+            raise ImportError(f"it has PyTorch {torch.__version__}")
         from divco._child import worker
-    except ImportError as error:
+    except Exception as error:  # a broken PyTorch raises all kinds
         channel.refuse(
             connection,
             f"{sys.executable} can't run a step: {error}; install PyTorch 2.10 or later there, "
-            "or set DIVCO_PYTHON to the python that has it",
+            "or name another Python with DIVCO_PYTHON or divco serve --python",
         )
     else:
         channel.serve(connection, worker.Worker())

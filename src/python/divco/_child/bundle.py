@@ -29,7 +29,7 @@ import torch
 from torch import nn
 from torch.nn.utils import parametrize
 
-from .errors import StepError
+from .errors import MissingError, StepError
 from .sources import BundledSources, is_own, remember_lines
 from .variables import compare_variables, describe_variables
 
@@ -111,7 +111,7 @@ class Bundle:
         if OBJECTS not in self._archive.namelist():
             return None, None
         if self._contents["python"] != PYTHON:
-            raise StepError(
+            raise MissingError(
                 f"{self.name} comes from Python {self._contents['python']}, but {sys.executable} is Python {PYTHON}; "
                 "set DIVCO_PYTHON to a Python of that version, or put the step into a file: step='train.py:Step'"
             )
@@ -119,7 +119,7 @@ class Bundle:
             entry = _StoredEntry(self._file, self._archive.getinfo(OBJECTS))
             return torch.load(io.BufferedReader(entry), map_location="cpu", weights_only=False)
         except ModuleNotFoundError as error:
-            raise StepError(
+            raise MissingError(
                 f"{self.name} needs the module {error.name}, which {sys.executable} doesn't have; "
                 "install it there, or set DIVCO_PYTHON to the Python that has packed the step"
             ) from error

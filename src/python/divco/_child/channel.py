@@ -5,7 +5,7 @@ import os
 import socket
 from typing import Any
 
-from .errors import StepError
+from .errors import MissingError, StepError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
@@ -40,11 +40,11 @@ def serve(connection: socket.socket, worker: Any) -> None:
 def refuse(connection: socket.socket, reason: str) -> None:
     """Answers each request with an error."""
     while _receive(connection):
-        _send(connection, _describe(StepError(reason)))
+        _send(connection, _describe(MissingError(reason)))
 
 
 def _describe(error: StepError) -> dict[str, Any]:
-    return {"error": {"kind": error.kind, "message": str(error)}}
+    return {"error": {"kind": error.kind, "message": str(error), "is_missing": isinstance(error, MissingError)}}
 
 
 def _receive(connection: socket.socket) -> tuple[list[Any], list[int]] | None:

@@ -11,7 +11,7 @@ from torch.utils.data import DataLoader, IterableDataset, default_collate
 
 from ..data import Data
 from . import objects, tensors
-from .errors import StepError, format_names, format_traceback
+from .errors import MissingError, StepError, explain_lack, format_names, format_traceback
 from .gpu import Device
 from .loaders import Loaders
 from .seeds import Generators
@@ -96,7 +96,10 @@ class Rows:
             try:
                 rows.append(dataset[index])
             except Exception as error:
-                raise StepError(f"row {index} of the Dataset can't be read:\n{format_traceback(error)}") from None
+                start = f"row {index} of the Dataset can't be read"
+                if lack := explain_lack(error):
+                    raise MissingError(f"{start}: {lack}") from None
+                raise StepError(f"{start}:\n{format_traceback(error)}") from None
         self._generators.seed(request.seed, "collate", request.rows)
         collate = self._data.collate_fn or getattr(dataset, "collate_fn", None) or _collate
         return _name(collate(rows))
@@ -135,7 +138,7 @@ def _count(dataset: Any, field: str) -> int:
             "random stream, return any length, and let __getitem__ draw a row and ignore its index"
         )
     if len(dataset) == 0:
-        raise StepError(f"{field}: {name} has 0 rows; give at least one")
+        raise MissingError(f"{field}: {name} has 0 rows; give at least one, or check the path of its files")
     return len(dataset)
 
 

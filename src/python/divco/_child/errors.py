@@ -1,6 +1,9 @@
 """The errors that a child reports to its server. Any other exception is the user's, and gets its traceback."""
 
+from __future__ import annotations
+
 import os
+import sys
 import traceback
 
 _CHILD = os.path.dirname(__file__)
@@ -11,6 +14,10 @@ class StepError(Exception):
     """A step that can't be trained as it's written. The message says why, and what to do."""
 
     kind = "refused"
+
+
+class MissingError(StepError):
+    """A package or a file that this machine lacks. Another machine may have it."""
 
 
 class ChangedError(StepError):
@@ -35,6 +42,28 @@ class DeviceError(StepError):
     """A fault of the GPU, which says nothing about the step."""
 
     kind = "device"
+
+
+def explain_lack(error: BaseException) -> MissingError | None:
+    """Returns the error for a missing module or file, also if a library has wrapped it. None for other errors."""
+    seen = set()
+    cause = error
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
+        if isinstance(cause, ImportError):
+            advice = f"install it for {sys.executable}"
+        elif isinstance(cause, (FileNotFoundError, NotADirectoryError, PermissionError)):
+            advice = "put it at the same path on all workers, where the user who runs steps can read it"
+        else:
+            cause = cause.__cause__
+            continue
+        return MissingError(f"{summarize(cause)}; {advice}\n{format_traceback(error)}")
+    return None
+
+
+def summarize(error: BaseException) -> str:
+    """Returns the type of an exception, and the first line of its message."""
+    return f"{type(error).__name__}: {error}".splitlines()[0]
 
 
 def format_traceback(error: BaseException) -> str:

@@ -7,7 +7,7 @@ import torch
 from torch import Tensor
 
 from . import replacements
-from .errors import DeviceError, ShortageError, StepError
+from .errors import DeviceError, MissingError, ShortageError, StepError
 
 _ON_CPU = "to train without GPUs, use --devices cpu"
 _TEST_SIZE = 16
@@ -22,7 +22,7 @@ _SIZES = re.compile(r"Tried to allocate ([0-9.]+ \w+)\..*?capacity of ([0-9.]+ \
 class Device:
     """A CPU thread, or the only GPU that this process sees. Creating it doesn't start CUDA.
 
-    Raises StepError for a GPU if this PyTorch only supports CPUs.
+    Raises MissingError for a GPU if this PyTorch only supports CPUs.
     """
 
     def __init__(self, name: str):
@@ -32,7 +32,7 @@ class Device:
         self._counts_shortages = False
         self._replacements: torch.library.Library | None = None
         if self.is_gpu and torch.version.cuda is None:
-            raise StepError(
+            raise MissingError(
                 f"{_describe_pytorch()} only supports CPUs; install one for CUDA there, "
                 f"or set DIVCO_PYTHON to a python that has one; {_ON_CPU}"
             )

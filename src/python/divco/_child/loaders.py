@@ -94,7 +94,7 @@ class _Loader:
 class Failure:
     """Takes the place of a batch that couldn't be read. It's only an error once the training needs that batch."""
 
-    message: str
+    error: StepError
 
 
 class Loaders:
@@ -136,7 +136,7 @@ class Loaders:
                 self._batches[request] = _read_safely(self._read, request)
         batch = self._batches[request].unpack(device)
         if isinstance(batch, Failure):
-            raise StepError(batch.message)
+            raise batch.error
         return batch
 
     def forget(self, request: Hashable) -> None:
@@ -209,9 +209,9 @@ def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
     try:
         return PackedBatch.pack(read(request))
     except StepError as error:
-        return PackedBatch.pack(Failure(str(error)))
+        return PackedBatch.pack(Failure(error))
     except (Exception, SystemExit) as error:
-        return PackedBatch.pack(Failure(f"reading {request} has failed:\n{format_traceback(error)}"))
+        return PackedBatch.pack(Failure(StepError(f"reading {request} has failed:\n{format_traceback(error)}")))
 
 
 def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:

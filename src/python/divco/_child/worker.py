@@ -20,7 +20,7 @@ from . import bundle, objects, tensors
 from .audit import Auditor, Plan
 from .buffers import BufferChanges
 from .data import Request, Rows
-from .errors import StepError, format_traceback
+from .errors import MissingError, StepError, explain_lack, format_traceback, summarize
 from .gpu import Device
 from .losses import Losses
 from .modules import Module
@@ -35,8 +35,6 @@ from .switches import Switches
 from .training import Computed, Pairs, Places, Training
 
 Json = dict[str, Any]
-
-_OLDEST_TORCH = "2.10"
 
 
 class Worker:
@@ -68,8 +66,6 @@ class Worker:
         loaders: int | None,
     ) -> Json:
         """Creates the step in a bundle, and describes it. `loaders` is None if the server has the data."""
-        if torch.__version__ < _OLDEST_TORCH:
-            raise StepError(f"{sys.executable} has PyTorch {torch.__version__}; a step needs {_OLDEST_TORCH} or later")
         self.device = Device(device)
         self.seed = seed
         self.is_exact = is_exact
@@ -293,10 +289,10 @@ class Worker:
         """Returns the error that the server gets for an exception."""
         if isinstance(error, StepError):
             return error
-        if fault := self.device.explain(error):
+        if fault := self.device.explain(error) or explain_lack(error):
             return fault
         text = format_traceback(error)
-        last = f"{type(error).__name__}: {error}".splitlines()[0]
+        last = summarize(error)
         if "use_deterministic_algorithms" in str(error):
             last = f"{last.partition(', but you set')[0]}; use another operator, or set exact: false"
         return StepError(f"{last}\n{text}")
@@ -347,7 +343,14 @@ def _create(
 
     # All trials get the same data, even if load_data splits them at random.
     Generators().seed("data")
-    return module, module.load_data()
+    try:
+        return module, module.load_data()
+    except (StepError, MemoryError):
+        raise
+    except Exception as error:
+        # Libraries report missing data in many ways, such as torchvision with a RuntimeError.
+        message = f"load_data has failed with {summarize(error)}\n{format_traceback(error)}"
+        raise explain_lack(error) or MissingError(message) from error
 
 
 def _set_numbers(module: nn.Module, given: Mapping[str, float]) -> Json:
