@@ -31,8 +31,8 @@ internal sealed class JobRun(
     private readonly RunCommand _run = new(arguments, terminal, stop.Token);
     private ServerGroup? _servers;
 
-    /// <summary>The hashes of the sweep's steps in Python. The followers learn them from the leader.</summary>
-    private IReadOnlyList<string> _steps = [];
+    /// <summary>The sweep's code. The followers learn it from the leader.</summary>
+    private SweepCode _code = SweepCode.None;
 
     /// <summary>Folder of the records on this node, if the results folder can't keep them. Otherwise null.</summary>
     private string? _localRecords;
@@ -152,8 +152,8 @@ internal sealed class JobRun(
             name => name,
             sweep =>
             {
-                _steps = UploadFields.ListCodeHashes(sweep);
-                folder.Write(note => note with { Steps = _steps });
+                _code = SweepCode.Of(sweep);
+                folder.Write(note => note with { Code = _code });
                 return ListDevicesAsync(stop.Token);
             }
         );
@@ -267,8 +267,8 @@ internal sealed class JobRun(
     /// <summary>Runs a follower's server until it's cancelled. The server then hands its trials over, or saves them.</summary>
     private async Task ServeAsync(CancellationToken cancel)
     {
-        await WaitUntilAsync(() => folder.Tasks[0].Note?.Steps is not null, cancel);
-        _steps = folder.Tasks[0].Note!.Steps!;
+        await WaitUntilAsync(() => folder.Tasks[0].Note?.Code is not null, cancel);
+        _code = folder.Tasks[0].Note!.Code!;
         await ListDevicesAsync(cancel);
         await WaitUntilAsync(() => folder.Tasks[0].Note is { IsReady: true, HasEnded: false }, cancel);
         var leader = folder.Tasks[0].Note!;
@@ -292,7 +292,7 @@ internal sealed class JobRun(
         // A job that has GPUs must not spend its time on CPUs, for example with a PyTorch that was installed on a login node.
         var usual = job.HasGpus ? DeviceChoice.Parse("gpu")! : DeviceChoice.All;
         var given = arguments.GetValue(Arguments.Devices) ?? usual;
-        var found = await LocalMachine.ResolveForServersAsync(given, _steps.Count > 0, terminal, cancel);
+        var found = await LocalMachine.ResolveForServersAsync(given, _code.HasStep, terminal, cancel);
         var cores = File.ReadLines("/proc/self/status")
             .FirstOrDefault(line => line.StartsWith("Cpus_allowed_list", StringComparison.Ordinal));
         var devices = Enumerable
@@ -375,7 +375,7 @@ internal sealed class JobRun(
         string[] inJob = ["--job", Path.GetFileName(folder.Path), "--tls", folder.Path, "--listen", $"{address}"];
         return server with
         {
-            Steps = _steps,
+            Code = _code,
             Launch = folder.Path[^8..],
             ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more],
         };

@@ -107,11 +107,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             cancel
         );
         var options = devices.Select(
-            (each, i) =>
-                CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
-                {
-                    Steps = UploadFields.ListCodeHashes(spec),
-                }
+            (each, i) => CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with { Code = SweepCode.Of(spec) }
         );
         if (
             devices is [{ Gpus.Count: > 0 } only]

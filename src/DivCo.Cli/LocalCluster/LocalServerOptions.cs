@@ -18,8 +18,8 @@ internal sealed record LocalServerOptions(string? Executable, string Name, Resul
     /// <summary>Port of the gradient exchange. 0 for any free port.</summary>
     public int ExchangePort { get; init; }
 
-    /// <summary>The hashes of the steps in Python that the server may run. With any, it trains nothing else, and loads no libtorch.</summary>
-    public IReadOnlyList<string> Steps { get; init; } = [];
+    /// <summary>The code that the server may run.</summary>
+    public SweepCode Code { get; init; } = SweepCode.None;
 
     /// <summary>After this step, trials save a checkpoint and stop. Null to train to the end.</summary>
     public int? StopAfterStep { get; init; }

@@ -70,9 +70,8 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             "--parent-pid",
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
-            .. options.Steps.Count > 0
-                ? ["--steps-only", "--allowed-steps", string.Join(',', options.Steps)]
-                : (string[])[],
+            .. options.Code.HasStep ? ["--steps-only"] : (string[])[],
+            .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-steps", string.Join(',', hashes)] : (string[])[],
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };

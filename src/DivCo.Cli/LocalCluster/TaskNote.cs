@@ -3,8 +3,8 @@ namespace DivCo.Cli.LocalCluster;
 /// <summary>A task's message to the other tasks of its job.</summary>
 internal sealed record TaskNote(string Host)
 {
-    /// <summary>In the leader's note: the hashes of the sweep's steps in Python. Null until the leader has read the sweep.</summary>
-    public IReadOnlyList<string>? Steps { get; init; }
+    /// <summary>In the leader's note: the sweep's code. Null until the leader has read the sweep.</summary>
+    public SweepCode? Code { get; init; }
 
     /// <summary>The devices that the task can use. Null until it has looked for them.</summary>
     public IReadOnlyList<VisibleDevice>? Devices { get; init; }

@@ -5,7 +5,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cli.Verification;
@@ -62,7 +61,7 @@ internal sealed class VerificationRun(
                 (devices, i) =>
                     new LocalServerOptions(executable, $"silo-{i}", folder, $"{devices}")
                     {
-                        Steps = UploadFields.ListCodeHashes(spec),
+                        Code = SweepCode.Of(spec),
                         StopAfterStep = stage.StopAfter,
                         // Kill the process in the middle of a gradient exchange, when some ranks may finish the update and others can't.
                         KillPoint =

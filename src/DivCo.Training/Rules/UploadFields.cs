@@ -49,10 +49,6 @@ public static class UploadFields
     public static IEnumerable<(string Field, string Value)> ListCode(SweepSpec spec) =>
         ValuesIn(spec).Where(one => IsCode(one.Field, one.Value));
 
-    /// <summary>Returns the SHA-256 of each bundle that a spec names.</summary>
-    public static IReadOnlyList<string> ListCodeHashes(SweepSpec spec) =>
-        [.. ListCode(spec).Select(one => HashOf(one.Value)).Distinct()];
-
     /// <summary>Returns true for the user's code. Only an evaluation takes weights, so no name can make a step pass for them.</summary>
     /// <param name="field">A field of <see cref="ValuesIn"/>.</param>
     public static bool IsCode(string field, string value) => field.Split('.')[1] != "evaluation" || !IsWeights(value);

@@ -3,7 +3,6 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tasks;
@@ -16,8 +15,6 @@ internal abstract class GanTask : IDisposable
 {
     /// <summary>The largest number of rows in a sample picture.</summary>
     public const int LargestPicture = 10;
-
-    private static readonly Scalar _darkest = (-1).ToScalar();
 
     private readonly List<FlatTensors> _state = [];
     private readonly Dictionary<FlatTensors, string> _networks = [];
@@ -238,7 +235,7 @@ internal abstract class GanTask : IDisposable
         var images = perCall == rows ? Call(latents) : cat(Array.ConvertAll(latents.split(perCall), Call), 0);
         return images.MoveToOuterDisposeScope();
 
-        Tensor Call(Tensor part) => CallClamped(state, condition, part, given);
+        Tensor Call(Tensor part) => CallInScope(state, condition, part, given);
     }
 
     /// <summary>Generates one image for each of several conditions, as <see cref="Generate"/> does. They needn't be those of the task's data set.</summary>
@@ -254,7 +251,7 @@ internal abstract class GanTask : IDisposable
         var condition = isFromB ? Conditions - 1 : 0;
         var parts = latents
             .split(perCall)
-            .Zip(inputs.split(perCall), (drawn, given) => CallClamped(state, condition, drawn, given));
+            .Zip(inputs.split(perCall), (drawn, given) => CallInScope(state, condition, drawn, given));
         return cat(parts.ToList(), 0).MoveToOuterDisposeScope();
     }
 
@@ -289,11 +286,11 @@ internal abstract class GanTask : IDisposable
     private static IEnumerable<int> EvenlySpread(int count, int most) =>
         Enumerable.Range(0, Math.Min(count, most)).Select(row => (int)((long)row * count / Math.Min(count, most)));
 
-    /// <summary>Calls the generator, and limits its images to [-1, 1], which a linear output may leave.</summary>
-    private Tensor CallClamped(IReadOnlyList<FlatTensors> state, int condition, Tensor latents, Tensor input)
+    /// <summary>Calls the generator, and frees all tensors of the call except its images.</summary>
+    private Tensor CallInScope(IReadOnlyList<FlatTensors> state, int condition, Tensor latents, Tensor input)
     {
         using var scope = NewDisposeScope();
-        return CallGenerator(state, condition, latents, input).clamp(_darkest, Layers.One).MoveToOuterDisposeScope();
+        return CallGenerator(state, condition, latents, input).MoveToOuterDisposeScope();
     }
 
     private void Discard(Func<int?, bool> isOfShard)

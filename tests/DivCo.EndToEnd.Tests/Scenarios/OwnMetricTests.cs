@@ -60,7 +60,15 @@ public sealed class OwnMetricTests
     public async Task Only_the_users_code_needs_the_permission_and_a_submission_repairs_damaged_weights()
     {
         await using var scenario = CreateScenario();
-        Python.Run(scenario.Folder, "from divco import features as f; f.save(f.Classifier(), 'net.safetensors')");
+        Python.Run(
+            scenario.Folder,
+            $"""
+            import sys
+            sys.path.insert(0, "{Installation.PythonPath}")
+            from divco import features
+            features.save(features.Classifier(), "net.safetensors")
+            """
+        );
         await scenario.Server("gateway", devices: 0);
         var own = CreateSweep("metrics: {error: mine.py:Error}");
         var refused = await scenario.Run("submit", scenario.Write("own.yaml", own));
