@@ -360,7 +360,9 @@ internal static class CommandTree
                 ShapesCommand.Examples,
                 ShapesCommand.ForRun,
                 Arguments.OneDevice,
-            }.WithAction(invoke, ShapesCommand.RunAsync),
+            }
+                .WithAction(invoke, ShapesCommand.RunAsync)
+                .Hide(),
             new Subcommand(
                 "explain",
                 Computes.Never,

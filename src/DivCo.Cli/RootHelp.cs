@@ -14,7 +14,7 @@ internal static class RootHelp
         ("Monitor and control sweeps", ["list", "get", "watch", "board", "stop", "resume", "extend", "add", "delete"]),
         ("Understand results", ["why", "history", "logs", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints"]),
-        ("Write sweep files", ["explain", "plan", "shapes", "schema"]),
+        ("Write sweep files", ["explain", "plan", "schema"]),
         ("Servers", ["serve", "submit", "devices", "token", "certs"]),
         ("This machine", ["install-torch", "verify", "cache", "completion"]),
     ];

@@ -1,6 +1,6 @@
 """Runs the same tests for a built-in task, a Python step with a folder, and a Python step with a Dataset.
 
-They follow the table in docs/steps.md, and share one server. PythonPackageTests runs this file; by hand:
+They follow the table in docs/two-ways.md, and share one server. PythonPackageTests runs this file; by hand:
 
 PYTHONPATH=src/python python tests/python/test_both_ways.py StepWithDataset -k continue
 """
@@ -57,7 +57,7 @@ def draw_images(count, seed):
     return (noise + 150 * labels.view(-1, 1, 1)).byte(), labels
 
 
-SPLITS = {"train": draw_images(32, seed=0), "test": draw_images(16, seed=1)}
+SPLITS = {"train": draw_images(32, seed=0), "test": draw_images(40, seed=1)}
 
 
 def setUpModule():
@@ -151,6 +151,13 @@ class Features:
     def test_the_size_of_the_batch_can_be_searched(self):
         sweep = self.train(seed=4, steps=1, batch_size=None, parameters={"batch_size": [4, 6]}, method="grid")
         self.assertNotEqual(sweep[0].weights_sha256, sweep[1].weights_sha256)
+
+    def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
+        first = self.train(seed=7, steps=2)
+        sweep = self.train(seed=7, steps=2, evaluation={"samples": 100}, goal="frechet_distance")
+        self.assertEqual(f"{first.id}/0", self.get_status(sweep)["reused"]["trial_id"])
+        self.assertGreater(sweep.best.value, 0)
+        self.assertEqual(sweep.best.metrics["frechet_distance"], sweep.best.value)
 
 
 class BuiltIn(Features, unittest.TestCase):

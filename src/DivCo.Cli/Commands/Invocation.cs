@@ -119,6 +119,13 @@ internal static class CommandExtensions
             return ExitCode.Ok;
         });
 
+    /// <summary>Leaves a command out of the help, because only programs use it.</summary>
+    public static Command Hide(this Command command)
+    {
+        command.Hidden = true;
+        return command;
+    }
+
     /// <summary>Returns the words of a command, such as <c>divco</c> and <c>list</c>.</summary>
     public static IEnumerable<string> Path(this CommandResult command) =>
         command switch
