@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Training.Config;
-using DivCo.Training.Data;
 using DivCo.Training.Tasks;
 using SkiaSharp;
 using static System.FormattableString;

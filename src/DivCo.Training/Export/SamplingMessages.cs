@@ -139,7 +139,7 @@ internal sealed class SamplingMessages(StepProcess child) : IDisposable
 
     /// <summary>Returns a batch as messages name it. The tensors of the server's rows go into the file.</summary>
     private object WriteBatch(
-        IReadOnlyList<DataRow> rows,
+        DataRow[] rows,
         IEnumerable<IReadOnlyList<DataRow>> later,
         IReadOnlyList<TensorField> blanks
     )
@@ -161,7 +161,7 @@ internal sealed class SamplingMessages(StepProcess child) : IDisposable
         foreach (var (position, (field, _)) in read[rows[0]].Index())
         {
             entries.Add(
-                new(field.Name, field.IsInteger ? Integers : Floats, [rows.Count, .. field.Shape]) { Offset = offset }
+                new(field.Name, field.IsInteger ? Integers : Floats, [rows.Length, .. field.Shape]) { Offset = offset }
             );
             foreach (var bytes in rows.Select(row => read[row][position].Bytes))
             {
@@ -170,7 +170,7 @@ internal sealed class SamplingMessages(StepProcess child) : IDisposable
             }
         }
 
-        return new { Tensors = entries, Size = rows.Count };
+        return new { Tensors = entries, Size = rows.Length };
 
         List<RowTensor> ReadRow(DataRow row) =>
             [.. row.Read().UnionBy(blanks.Select(RowTensor.CreateZeros), tensor => tensor.Field.Name)];

@@ -150,7 +150,7 @@ internal sealed record StepDefinition(
         }
     }
 
-    private string? FindDefaultError(string path, Value value, TrainedNetworks networks)
+    private static string? FindDefaultError(string path, Value value, TrainedNetworks networks)
     {
         if (!IsSetting(path) || ParameterPath.Find(path) is null)
         {

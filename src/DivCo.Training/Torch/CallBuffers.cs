@@ -1,5 +1,3 @@
-using static TorchSharp.torch;
-
 namespace DivCo.Training.Torch;
 
 /// <summary>
