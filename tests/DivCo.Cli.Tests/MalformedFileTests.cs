@@ -7,7 +7,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Server;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
