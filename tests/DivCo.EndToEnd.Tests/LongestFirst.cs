@@ -1,5 +1,4 @@
 using DivCo.EndToEnd.Tests;
-using DivCo.EndToEnd.Tests.Scenarios;
 using Xunit.Sdk;
 using Xunit.v3;
 
@@ -8,8 +7,8 @@ using Xunit.v3;
 namespace DivCo.EndToEnd.Tests;
 
 /// <summary>
-/// Starts the tests of the Python package first. They take almost a third of this project's time, one after another.
-/// After a late start, they would run alone at the end. The other classes keep xUnit's order.
+/// Starts the tests of the Python package first. Some of their classes take many minutes.
+/// After a late start, these would run alone at the end. The other classes keep xUnit's order.
 /// </summary>
 public sealed class LongestFirst : ITestCollectionOrderer
 {
@@ -21,5 +20,5 @@ public sealed class LongestFirst : ITestCollectionOrderer
     }
 
     private static bool IsLongest(ITestCollection collection) =>
-        collection.TestCollectionDisplayName.Contains(nameof(PythonPackageTests), StringComparison.Ordinal);
+        collection.TestCollectionDisplayName.Contains("Scenarios.Python", StringComparison.Ordinal);
 }

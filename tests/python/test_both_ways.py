@@ -1,6 +1,6 @@
 """Runs the same tests for a built-in task, a Python step with a folder, and a Python step with a Dataset.
 
-They follow the table in docs/two-ways.md, and share one server. PythonPackageTests runs this file; by hand:
+They follow the table in docs/two-ways.md, and share one server. PythonBothWaysTests runs this file; by hand:
 
 PYTHONPATH=src/python python tests/python/test_both_ways.py StepWithDataset -k continue
 """

@@ -1,4 +1,4 @@
-"""Tests the child's code in this process, without the program. PythonPackageTests runs each class; by hand:
+"""Tests the child's code in this process, without the program. PythonChildTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_child.py HiddenState -k Pool
 """

@@ -1,4 +1,4 @@
-"""Tests that a result belongs to its inputs. PythonPackageTests runs each class; by hand:
+"""Tests that a result belongs to its inputs. PythonInputsTests runs each class; by hand:
 
     PYTHONPATH=src/python python tests/python/test_inputs.py Run -k table
 
@@ -7,8 +7,9 @@ A new sweep must then have
 another result. With the id of the first sweep, the command must refuse. A damaged input must always be refused.
 
 `CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep.
-Every case meets every class.
-The namings take turns, because all combinations would take hours; set DIVCO_TEST_ALL_NAMINGS=1 to try them anyway.
+Every case meets `Submit` and `SubmitAndSend`, which share a server. The other classes have three cases each, and
+SweepSourceTests tests the id of `divco.run` without a training. The namings take turns. All combinations would take
+hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
 """
 
 import dataclasses
@@ -31,6 +32,7 @@ import torch
 from divco import _program
 from torch import nn
 
+TRIES_ALL = bool(os.environ.get("DIVCO_TEST_ALL_INPUTS"))
 SIDE = 32
 TRIAL = {"steps": 2, "batch_size": 4, "shards.data": 1, "model.channels": 1, "model.image_size": SIDE}
 CLASSES = TRIAL | {"model.width": 2, "model.latent_dim": 4, "model.feature_dim": 4, "negatives": 2, "contrast_every": 1}
@@ -315,6 +317,18 @@ class Inputs:
     turn = 0  # decides which naming each case gets
     server = None
     has_token = None  # None: no server
+    cases = tuple(CASES)
+
+    def __init_subclass__(cls):
+        """Adds a test for each of the class's cases, and hides the others that it inherits."""
+        super().__init_subclass__()
+        assert CASES.keys() >= set(cls.cases), cls.cases
+        for number, (name, case) in enumerate(CASES.items()):
+
+            def test(self, number=number, case=case):
+                self.check_case(number, case)
+
+            setattr(cls, f"test_{name}", test if TRIES_ALL or name in cls.cases else None)
 
     @classmethod
     def setUpClass(cls):
@@ -377,7 +391,7 @@ class Inputs:
 
     def check_case(self, number, case):
         namings = list_namings(case)
-        if not os.environ.get("DIVCO_TEST_ALL_NAMINGS"):
+        if not TRIES_ALL:
             namings = [namings[(number + self.turn) % len(namings)]]
         for naming in namings:
             with self.subTest(naming):
@@ -442,14 +456,6 @@ class Inputs:
         self.check("start_from", project, change, is_damage=True)
 
 
-def add_tests():
-    for number, (name, case) in enumerate(CASES.items()):
-        setattr(Inputs, f"test_{name}", lambda self, number=number, case=case: self.check_case(number, case))
-
-
-add_tests()
-
-
 class Completeness(unittest.TestCase):
     def test_each_field_that_can_name_a_file_has_a_case(self):
         def list_texts(schema, path):
@@ -467,6 +473,8 @@ class Completeness(unittest.TestCase):
 
 
 class Run(Inputs, unittest.TestCase):
+    cases = ("image", "damaged_pack", "step")
+
     def train(self, project, id=None):
         changes = _program.to_changes(project.changes.items())
         options = _program.to_options(id=id, devices="cpu:1")
@@ -490,6 +498,7 @@ class SubmitAndSend(Submit):
 
 class Python(Inputs, unittest.TestCase):
     turn = 3
+    cases = ("label_in_a_pack", "metric", "held_out_row")
 
     def call(self, source, **arguments):
         devices = None if self.server else "cpu:1"
@@ -529,6 +538,7 @@ class Python(Inputs, unittest.TestCase):
 
 class PythonAndSend(Python):
     turn = 4
+    cases = ("table_of_classes", "pack", "step")
     has_token = True
 
 

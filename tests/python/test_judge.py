@@ -1,4 +1,4 @@
-"""Tests that built-in tasks and Python steps have one judge. PythonPackageTests runs each class; by hand:
+"""Tests that built-in tasks and Python steps have one judge. PythonJudgeTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_judge.py Labels
 """

@@ -1,4 +1,4 @@
-"""Trains steps with the real libraries, such as diffusers and peft. PythonPackageTests runs each class; by hand:
+"""Trains steps with the real libraries, such as diffusers and peft. PythonLibrariesTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_libraries.py Libraries -k lora
 """

@@ -1,4 +1,4 @@
-"""Tests divco.losses and the parts of the recipes in plain PyTorch. PythonPackageTests runs each class; by hand:
+"""Tests divco.losses and the parts of the recipes in plain PyTorch. PythonLossesTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_losses.py
 """

@@ -1,4 +1,4 @@
-"""Tests divco.onnx.export_network with ONNX Runtime. PythonPackageTests runs it; by hand:
+"""Tests divco.onnx.export_network with ONNX Runtime. PythonOnnxTests runs it; by hand:
 
 PYTHONPATH=src/python python tests/python/test_onnx.py
 """

@@ -1,4 +1,4 @@
-"""Tests divco.run(folder, generator=G, discriminator=D). PythonPackageTests runs each class; by hand:
+"""Tests divco.run(folder, generator=G, discriminator=D). PythonOwnNetworksTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_own_networks.py Calls
 """

@@ -1,4 +1,4 @@
-"""Trains the recipes and published GANs with divco and in plain PyTorch. PythonPackageTests runs each class; by hand:
+"""Trains the recipes and published GANs with divco and in plain PyTorch. PythonRecipesTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_recipes.py Recipes
 """

@@ -1,4 +1,4 @@
-"""Tests divco.run with the real program. PythonPackageTests runs each class; by hand:
+"""Tests divco.run with the real program. PythonRunTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_run.py Errors
 """

@@ -1,4 +1,4 @@
-"""Tests the samples of a step's child, without the program. PythonPackageTests runs each class; by hand:
+"""Tests the samples of a step's child, without the program. PythonSamplingTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_sampling.py Sessions
 """

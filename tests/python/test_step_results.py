@@ -1,4 +1,4 @@
-"""Tests what works with a trial that has its own step. PythonPackageTests runs each class; by hand:
+"""Tests what works with a trial that has its own step. PythonStepResultsTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_step_results.py FirstStep
 """

@@ -1,4 +1,4 @@
-"""Tests own steps with the real program. PythonPackageTests runs each class; by hand:
+"""Tests own steps with the real program. PythonStepsTests runs each class; by hand:
 
 PYTHONPATH=src/python python tests/python/test_steps.py AgainstPyTorch
 """

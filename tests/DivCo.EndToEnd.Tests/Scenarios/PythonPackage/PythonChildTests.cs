@@ -1,0 +1,30 @@
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Runs the classes of tests/python/test_child.py.</summary>
+public sealed class PythonChildTests
+{
+    [Fact]
+    public async Task A_child_trains_ordinary_code_as_PyTorch_does_and_names_hidden_state()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(
+            scenario,
+            "test_child.py",
+            "OrdinaryCode",
+            "HiddenState",
+            "Warnings",
+            "Forms",
+            "OwnOptimizers"
+        );
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Two_new_children_continue_ordinary_code_with_the_hash_of_one()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_child.py", "OrdinaryCodeOnTwoWorkers");
+    }
+}
