@@ -234,7 +234,7 @@ def save(network, path):
 def read(file):
     """Returns the network in an open file that `save` has written. A stranger's file can't make it run other code.
 
-    Raises ValueError for any other file, or if torchvision is missing.
+    Raises ValueError for any other file, and ImportError if its network needs torchvision, which is missing.
     """
     advice = "write it with python -m divco.features"
     try:
@@ -246,10 +246,7 @@ def read(file):
     except (struct.error, ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise ValueError(f"it names none of {', '.join(_NETWORKS)}; {advice}") from error
 
-    try:
-        network = create()
-    except ModuleNotFoundError as error:
-        raise ValueError(f"{name} needs {error.name}; install it, or set DIVCO_PYTHON to a Python with it") from error
+    network = create()
     if header != _lay_out(network):
         raise ValueError(f"its tensors aren't those of {name}; {advice}")
     for key, tensor in network.state_dict().items():

@@ -96,6 +96,37 @@ public sealed class OwnMetricTests
     }
 
     [Fact]
+    public async Task Add_and_extend_check_the_code_and_the_data_as_submit_does()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Environment["DIVCO_DATA"] = Path.Combine(scenario.Folder, "nowhere");
+        await scenario.Server("north", devices: 0);
+        await scenario.Submit(Search("modes"), "--id", "own");
+
+        var code = await scenario.Run("add", "own", "metrics.error=mine.py:Error");
+        code.MustEndWith(2);
+        Assert.Mentions(code.Errors, "metrics.error", "mine.py:Error", "--allow-code");
+        string[][] changes =
+        [
+            ["add", "own", "dataset.name=fashion-mnist"],
+            ["extend", "own", scenario.Write("more.yaml", Search("modes, fashion-mnist"))],
+        ];
+        foreach (var change in changes)
+        {
+            var data = await scenario.Run(change);
+            data.MustEndWith(1);
+            Assert.Mentions(data.Errors, "DIVCO_DATA");
+        }
+
+        static string Search(string datasets) =>
+            CreateSweep(
+                    "seed: 1",
+                    $$"""parameters: {dataset.name: {values: [{{datasets}}]}, metrics.error: {values: ["divco.metrics:PSNR"]} },"""
+                )
+                .Replace("dataset: {name: modes}, ", "");
+    }
+
+    [Fact]
     public async Task A_built_in_task_without_them_needs_no_Python()
     {
         await using var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = "/nowhere/python" } };
