@@ -38,7 +38,7 @@ class Child:
 
     def __init__(self, create, shards, precision, is_exact):
         self.worker = worker.Worker()
-        bundle = types.SimpleNamespace(create=lambda _: create(), data=None)
+        bundle = types.SimpleNamespace(create=lambda _: create(), data=None, list_warnings=list)
         settings = {"seed": 0, "shards": shards, "precision": precision, "is_exact": is_exact, "device": "cpu"}
         with mock.patch.object(worker.bundle, "load", lambda file: file.close() or bundle), create_files(1) as files:
             self.opened = self.send("open", *files, arguments={}, numbers={}, loaders=0, **settings)
