@@ -162,6 +162,7 @@ class RecipeBuilder:
             recipe = recipes.Classes(*networks, self.sizes.classes, **options)
         elif task == PAIRS:
             recipe = recipes.Pairs(*networks, **options)
+            recipe.measure = None  # its psnr would take that name from metrics=
             weights["l1"] = lambda_l1
         else:
             shape = (self.sizes.channels, *self.sizes.size)
