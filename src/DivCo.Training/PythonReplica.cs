@@ -11,18 +11,18 @@ using DivCo.Training.Torch;
 namespace DivCo.Training;
 
 /// <summary>The replica of a user's step. Its tensors are in a child Python, which runs the user's code with the user's PyTorch.</summary>
-/// <remarks>Every member may throw a <see cref="StepException"/>. The replica must then be discarded, unless <see cref="TryPark"/> succeeds.</remarks>
+/// <remarks>Every member may throw a <see cref="ChildException"/>. The replica must then be discarded, unless <see cref="TryPark"/> succeeds.</remarks>
 public sealed class PythonReplica : Replica
 {
-    private readonly StepHost _host;
+    private readonly ChildHost _host;
     private PythonState _state;
 
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses each update once.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
-    /// <exception cref="StepException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
     /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
-    public PythonReplica(TrainingConfig config, Dataset? dataset, StepHost host, CancellationToken cancel)
+    public PythonReplica(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
         : base(config)
     {
         Dataset = dataset;
@@ -43,12 +43,12 @@ public sealed class PythonReplica : Replica
     public IReadOnlyList<string> Warnings => _state.Probe.Warnings;
 
     /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
-    public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(StepLosses.NameMetric)];
+    public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(PythonStepLosses.NameMetric)];
 
     /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
     public string Versions => _state.Definition.DescribeVersions();
 
-    /// <inheritdoc cref="StepProcess.PeakBytes"/>
+    /// <inheritdoc cref="PythonChild.PeakBytes"/>
     public long PeakChildBytes => Python.Child.PeakBytes;
 
     /// <summary>The step in its child, for samples.</summary>
@@ -60,12 +60,12 @@ public sealed class PythonReplica : Replica
     internal override int ResultsBacklog =>
         _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits ? 0 : base.ResultsBacklog;
 
-    private protected override int UpdatesPerStep => StepFields.MaxUpdates;
+    private protected override int UpdatesPerStep => PythonStepFields.MaxUpdates;
 
     private protected override long TensorBytes => _state.Files.Bytes;
 
     /// <summary>
-    /// Keeps the state after a <see cref="StepFault.Shortage"/>, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
+    /// Keeps the state after a <see cref="ChildFault.Shortage"/>, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
     /// without a proof.
     /// </summary>
     /// <returns>False if the state is lost, because the memory ran out while it changed.</returns>
@@ -97,7 +97,9 @@ public sealed class PythonReplica : Replica
     {
         var (training, test) = OpenRows(heldOut);
         var example = (test ?? training).Get(0);
-        var probe = TrainedStep.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step => step.Probe);
+        var probe = PythonStepSampler.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step =>
+            step.Probe
+        );
         return SampleCheck.Create(Config, probe, training, test);
     }
 
@@ -127,9 +129,9 @@ public sealed class PythonReplica : Replica
     )
     {
         using var files = checkpoint is null
-            ? StepCheckpoint.Share(_state)
-            : StepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
-        return TrainedStep.Use(Python, files, new(Config, _host, example, abort), use);
+            ? PythonStepCheckpoint.Share(_state)
+            : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
+        return PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use);
     }
 
     private protected override void ResetTensors()
@@ -150,7 +152,7 @@ public sealed class PythonReplica : Replica
     )
     {
         var folder = Path.GetFullPath(path, checkpoints.Root);
-        var outline = StepOutline.Read(folder, manifest);
+        var outline = PythonStepOutline.Read(folder, manifest);
         using var files = StateFiles.Read(folder, manifest);
 
         // A child that has trained further may have changed tensors that this checkpoint leaves out.
@@ -162,7 +164,7 @@ public sealed class PythonReplica : Replica
             var mustProve = outline.Proof is not null && ComputesAlike(manifest);
             change = mustProve ? outline.FindChange(_state.Definition, _state.Prove(outline.IsLast)) : null;
         }
-        catch (StepException e) when (e.Fault == StepFault.Changed)
+        catch (ChildException e) when (e.Fault == ChildFault.Changed)
         {
             change = e.Message;
         }
@@ -183,7 +185,7 @@ public sealed class PythonReplica : Replica
             var message =
                 $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
                 + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
-            throw versions.Count > 0 ? StepException.Missing(message) : new TrainingConfigException(message);
+            throw versions.Count > 0 ? ChildException.Missing(message) : new TrainingConfigException(message);
         }
     }
 
@@ -216,7 +218,7 @@ public sealed class PythonReplica : Replica
             : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
     }
 
-    private sealed class Content(int step, StateFiles files, StepOutline outline) : ICheckpointContent
+    private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
     {
         public int Step => step;
 

@@ -52,10 +52,10 @@ internal sealed class PythonStepRunner : IStepRunner
 
     public TimeSpan HiddenExchange => TimeSpan.Zero;
 
-    private StepProcess Child => _state.Python.Child;
+    private PythonChild Child => _state.Python.Child;
 
     /// <inheritdoc/>
-    /// <exception cref="StepException">The child has failed, or an audit has.</exception>
+    /// <exception cref="ChildException">The child has failed, or an audit has.</exception>
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
         CompareWorkers();
@@ -92,8 +92,8 @@ internal sealed class PythonStepRunner : IStepRunner
         var all = _communicator.GatherRecords(new Operation(_state.Updates, FingerprintBucket), own, _ => own.Length);
         if (_communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)
         {
-            throw new StepException(
-                StepFault.Refused,
+            throw new ChildException(
+                ChildFault.Refused,
                 $"{string.Join(", ", others)} and {_communicator.Device} compute different bits from the step's initial weights and first rows. "
                     + $"Give all workers the same files and libraries ({_communicator.Device} has {_state.Definition.DescribeVersions()}), "
                     + "and draw initial weights from PyTorch's generator"
@@ -113,7 +113,7 @@ internal sealed class PythonStepRunner : IStepRunner
         {
             Step = step,
             Update = update.Name,
-            Nodes = _shares ? _nodes.Select(StepSums.ToPairs) : [StepSums.Join(_nodes)],
+            Nodes = _shares ? _nodes.Select(PythonStepSums.ToPairs) : [PythonStepSums.Join(_nodes)],
             Batches = batches,
             Later = later,
             Shares = _shares,

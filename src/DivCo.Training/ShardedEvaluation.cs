@@ -105,7 +105,7 @@ internal sealed class ShardedEvaluation
 
     /// <summary>Returns true if the same computation would fail again, and the training can continue without it.</summary>
     private static bool IsFinal(Exception failure) =>
-        failure is not (OperationCanceledException or MemoryShortageException or StepException);
+        failure is not (OperationCanceledException or MemoryShortageException or ChildException);
 
     /// <summary>Runs all calls together with the other ranks. Only rank 0 keeps their results.</summary>
     private Outcome Share(Sampler sampler, CancellationToken abort)

@@ -28,7 +28,7 @@ public static class TrainingLoop
     /// <exception cref="DivergedException">A loss of any rank is no longer finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="DifferentStatesException">The ranks have different states at a checkpoint. Every rank throws this exception.</exception>
     /// <exception cref="MemoryShortageException">This rank's GPU has run short of memory. Only a new process can continue.</exception>
-    /// <exception cref="PythonSteps.StepException">The child of a user's step has failed, or an audit has.</exception>
+    /// <exception cref="PythonSteps.ChildException">The child of a user's step has failed, or an audit has.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be written. If the file system is full or read-only, the run waits instead.

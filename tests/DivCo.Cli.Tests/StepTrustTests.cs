@@ -57,16 +57,16 @@ public sealed class StepTrustTests : IDisposable
         var bundle = File.ReadAllBytes(_upload);
         File.WriteAllBytes(_upload, StepBundles.CreateUnique());
         Assert.Mentions(Refuse(trustsCode: true), _upload, "damaged");
-        Assert.Null(StepStore.Find(_step));
+        Assert.Null(BundleStore.Find(_step));
 
         File.WriteAllBytes(_upload, bundle);
-        var trusted = StepStore.Locate(_step, checkpoint, trustsCode: true);
+        var trusted = BundleStore.Locate(_step, checkpoint, trustsCode: true);
         File.Delete(_upload);
-        Assert.Equal(trusted, StepStore.Locate(_step, checkpoint, trustsCode: false));
+        Assert.Equal(trusted, BundleStore.Locate(_step, checkpoint, trustsCode: false));
         Assert.Equal(bundle, File.ReadAllBytes(trusted));
 
         string Refuse(bool trustsCode) =>
-            Assert.Throws<CommandException>(() => StepStore.Locate(_step, checkpoint, trustsCode)).Message;
+            Assert.Throws<CommandException>(() => BundleStore.Locate(_step, checkpoint, trustsCode)).Message;
     }
 
     [Theory]
@@ -76,7 +76,7 @@ public sealed class StepTrustTests : IDisposable
     [InlineData("metrics: [{name: error}, {name: val/PSNR}]", "error", "minimize")]
     public void A_step_gives_its_sweep_the_goals_that_the_file_leaves_out(string field, string metric, string goal)
     {
-        StepStore.Locate(_step, _sweep.Root, trustsCode: true);
+        BundleStore.Locate(_step, _sweep.Root, trustsCode: true);
         var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, field));
         Assert.Empty(file.Errors);
         var complete = SweepDefaults.Apply(file.Spec);

@@ -86,7 +86,7 @@ internal sealed class Invocation(Terminal terminal)
                 or DivergedException
                 or EvaluationException
                 or MemoryShortageException
-                or StepException
+                or ChildException
                 or StoredFileException
                 or TorchUnusableException
                 or TrainingConfigException;

@@ -72,7 +72,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
         var devices = arguments.GetValue(Arguments.Devices);
-        var file = await new StepCheck(devices ?? DeviceChoice.All, terminal, cancel).RunAsync(written);
+        var file = await new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel).RunAsync(written);
         SpecInput.WriteFindings(file, terminal);
         return file;
     }
@@ -93,7 +93,12 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var machine = choice;
         var (spec, id) = await PrepareAsync(SweepId.Create, async complete =>
         {
-            machine = await LocalMachine.ResolveForServersAsync(choice, StepFields.HasStep(complete), terminal, cancel);
+            machine = await LocalMachine.ResolveForServersAsync(
+                choice,
+                PythonStepFields.HasStep(complete),
+                terminal,
+                cancel
+            );
             CheckMachine(complete, machine, processes);
         });
         var devices = AssignDevices(SweepDefaults.Apply(spec), machine, processes);
@@ -112,7 +117,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         if (
             devices is [{ Gpus.Count: > 0 } only]
             && arguments.GetValue(Arguments.Devices) is null
-            && !StepFields.HasStep(spec)
+            && !PythonStepFields.HasStep(spec)
         )
         {
             devices = [LocalMachine.ChooseAgain(only, folder.Layout)];
@@ -142,8 +147,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     {
         // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
         IReadOnlyList<Sweep> earlier;
-        var hasStep = StepFields.HasStep(spec);
-        var output = hasStep ? new StepOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
+        var hasStep = PythonStepFields.HasStep(spec);
+        var output = hasStep ? new PrintedOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
         output?.SkipEarlierLines();
         var mustBeFresh = EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent));
         using (var connection = servers.Connect(cancel))
@@ -265,7 +270,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         // A step takes no memory on the GPUs that it doesn't use, and they replace those that fail.
         var areAllTaken =
             given is { DependsOnGpus: true }
-            || (processes == 1 && machine.Gpus.Count > 0 && StepFields.HasStep(complete));
+            || (processes == 1 && machine.Gpus.Count > 0 && PythonStepFields.HasStep(complete));
         return DeviceAssignment.Assign(
             machine,
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),

@@ -20,7 +20,7 @@ internal static class VerifyCommand
     {
         // 1. Check the sweep and the options before starting a process.
         var trustsCode = arguments.GetValue(Arguments.TrustCode);
-        var file = await StepPacker.ReadAsync(arguments.GetValue(Arguments.File)!, trustsCode, terminal, cancel);
+        var file = await CodePacker.ReadAsync(arguments.GetValue(Arguments.File)!, trustsCode, terminal, cancel);
         var spec = SpecInput.Read(file.RequireFolders().RequireTrust(), terminal);
         if (spec.Trial is { HasStartFrom: true } trial)
         {
@@ -40,7 +40,7 @@ internal static class VerifyCommand
             throw new CommandException(ExitCode.Usage, [.. errors]);
         }
 
-        var hasStep = StepFields.HasStep(spec);
+        var hasStep = PythonStepFields.HasStep(spec);
         var machine = await LocalMachine.ResolveForServersAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
             hasStep,

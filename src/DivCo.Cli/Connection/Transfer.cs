@@ -26,7 +26,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     /// <summary>Number of bytes that were sent or received so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Sends the weights that a spec names, and its code if the <see cref="StepStore"/> has it.</summary>
+    /// <summary>Sends the weights that a spec names, and its code if the <see cref="BundleStore"/> has it.</summary>
     /// <returns>A copy of the spec with the <see cref="UploadName"/> of each file of weights instead of its path.</returns>
     /// <exception cref="CommandException">A file can't be read, or the server refuses it.</exception>
     public async Task<SweepSpec> UploadModulesAsync(SweepSpec spec)
@@ -38,7 +38,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         {
             try
             {
-                if (StepStore.Find(value) is { } bundle)
+                if (BundleStore.Find(value) is { } bundle)
                 {
                     await using var file = File.OpenRead(bundle);
                     var name = UploadName.Split(value).Name + UploadFields.BundleEnding;

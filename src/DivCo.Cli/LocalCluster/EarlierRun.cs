@@ -13,7 +13,9 @@ internal static class EarlierRun
     /// user already relies on the step's identity, so the sweep may.
     /// </summary>
     public static bool MustBeFresh(SweepSpec spec, bool hasIdFromContent) =>
-        !hasIdFromContent && StepFields.HasStep(spec) && StepFields.HasPythonData(SweepDefaults.Apply(spec).Trial);
+        !hasIdFromContent
+        && PythonStepFields.HasStep(spec)
+        && PythonStepFields.HasPythonData(SweepDefaults.Apply(spec).Trial);
 
     /// <summary>Passes on a sweep's revisions. When its first trial trains, writes the result of <see cref="Explain"/>.</summary>
     /// <param name="sweeps">The sweeps that the results folder had before this run.</param>
@@ -73,7 +75,7 @@ internal static class EarlierRun
             from path in ParameterPath.In(before, now)
             where !old.Spec.Parameters.ContainsKey(path) && !sweep.Spec.Parameters.ContainsKey(path)
             where !Equals(ParameterPath.Get(before, path), ParameterPath.Get(now, path))
-            select path == StepFields.Path
+            select path == PythonStepFields.Path
                 ? "its step has other code, weights or data"
                 : $"{path} is {ParameterPath.Get(now, path) ?? "absent"}, not {ParameterPath.Get(before, path) ?? "absent"}"
         ).ToList();

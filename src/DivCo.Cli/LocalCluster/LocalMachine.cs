@@ -81,7 +81,7 @@ internal static class LocalMachine
     public static string DescribeStepClass(DeviceChoice devices)
     {
         var first = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0];
-        return StepHardware.DescribeClass(first.Gpu?.Hardware);
+        return ChildHardware.DescribeClass(first.Gpu?.Hardware);
     }
 
     /// <summary>

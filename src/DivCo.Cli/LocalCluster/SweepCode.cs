@@ -13,6 +13,6 @@ internal sealed record SweepCode(IReadOnlyList<string> Hashes, bool HasStep)
     public static SweepCode Of(SweepSpec spec) =>
         new(
             [.. UploadFields.ListCode(spec).Select(one => UploadFields.HashOf(one.Value)).Distinct()],
-            StepFields.HasStep(spec)
+            PythonStepFields.HasStep(spec)
         );
 }

@@ -135,5 +135,5 @@ internal static class SweepEvents
                 or MetricNames.Diversity
                 or MetricNames.SampleVariance
         || MetricNames.IsEvaluated(name)
-        || (spec is not null && StepFields.IsMeasured(spec, name));
+        || (spec is not null && PythonStepFields.IsMeasured(spec, name));
 }

@@ -296,7 +296,7 @@ internal static class SweepTables
     private static string[] ChooseMetrics(Sweep sweep, params string[] losses)
     {
         var reported = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
-        if (sweep.Spec is null || !StepFields.HasStep(sweep.Spec))
+        if (sweep.Spec is null || !PythonStepFields.HasStep(sweep.Spec))
         {
             var gaps = reported.Intersect([MetricNames.RealismGap, MetricNames.FitGap]).ToList();
             var terms = KnownMetrics.DiversityTerms.Intersect(reported);

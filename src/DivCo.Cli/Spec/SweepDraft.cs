@@ -154,13 +154,13 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             .Aggregate(Suggested, (rest, parameter) => rest.Without(TrialKeys(parameter.Key)));
 
         // A step has its own optimizers and metrics.
-        if (IsGiven(StepFields.Path))
+        if (IsGiven(PythonStepFields.Path))
         {
             suggested = suggested.Without(TrialKeys("optimizer")).Without(TrialKeys("evaluation"));
         }
 
         // The suggested rates of single networks would come before the user's rate for all of them.
-        if (IsGiven(StepFields.Path) || IsGiven("optimizer.lr"))
+        if (IsGiven(PythonStepFields.Path) || IsGiven("optimizer.lr"))
         {
             suggested = suggested.Without(TrialKeys("optimizers"));
         }

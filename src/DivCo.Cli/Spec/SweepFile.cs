@@ -102,7 +102,7 @@ internal sealed record SweepFile(
         var ambiguous = DatasetPaths.Resolve(spec, FindFolder);
         spec = LocateWeights(spec, FindFolder, reader);
         spec = UploadFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
-        StepGoals.Apply(spec);
+        PythonStepGoals.Apply(spec);
         errors.AddRange(
             SweepSpecRules
                 .Check(spec)
@@ -139,10 +139,10 @@ internal sealed record SweepFile(
 
     public IEnumerable<Violation> FindUntrustedCode() =>
         from step in UploadFields.ListCode(Spec)
-        where UploadFields.IsUpload(step.Value) && StepStore.Find(step.Value) is null
+        where UploadFields.IsUpload(step.Value) && BundleStore.Find(step.Value) is null
         select new Violation(
             step.Field,
-            StepStore.DescribeDistrust(Violation.Shorten(UploadName.Split(step.Value).Name))
+            BundleStore.DescribeDistrust(Violation.Shorten(UploadName.Split(step.Value).Name))
         );
 
     /// <summary>Returns a copy that also contains the errors and warnings of a later check.</summary>

@@ -76,7 +76,7 @@ internal static class VerifyPlan
         if (kill)
         {
             // An own step skips the numbers of the updates that it doesn't have, but never the first number of a step.
-            var update = (steps - 2) * (hasStep ? StepFields.MaxUpdates : 1);
+            var update = (steps - 2) * (hasStep ? PythonStepFields.MaxUpdates : 1);
             runs.Add(new PlannedRun($"{most}-killed", [Stage(most, steps) with { KillAtUpdate = update }]));
         }
 

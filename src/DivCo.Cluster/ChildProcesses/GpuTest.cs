@@ -38,7 +38,7 @@ internal static class GpuTest
         deadline.CancelAfter(limit);
         try
         {
-            return StepGpuTest.Run(gpu.Id, deadline.Token) is { } failure ? $"{gpu} failed its test: {failure}" : null;
+            return ChildGpuTest.Run(gpu.Id, deadline.Token) is { } failure ? $"{gpu} failed its test: {failure}" : null;
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {

@@ -29,8 +29,8 @@ internal static class SweepDatasets
     public static IEnumerable<DatasetRequest> List(SweepSpec spec, string? dataRoot)
     {
         // It matters that a trial has a step, but not which one.
-        KeyValuePair<string, Value>[] step = spec.Parameters.TryGetValue(StepFields.Path, out var files)
-            ? [new(StepFields.Path, files.Values[0])]
+        KeyValuePair<string, Value>[] step = spec.Parameters.TryGetValue(PythonStepFields.Path, out var files)
+            ? [new(PythonStepFields.Path, files.Values[0])]
             : [];
         IEnumerable<KeyValuePair<string, Value>[]> drawn = [step];
         foreach (var path in _fields.Where(spec.Parameters.ContainsKey))
@@ -43,7 +43,7 @@ internal static class SweepDatasets
 
         return drawn
             .Select(values => SweepDefaults.Resolve(spec, values))
-            .Where(trial => !StepFields.HasPythonData(trial))
+            .Where(trial => !PythonStepFields.HasPythonData(trial))
             .Select(trial => DatasetRequest.For(trial, Split.Train, dataRoot));
     }
 

@@ -29,7 +29,7 @@ public sealed record TrainingConfig
     public IReadOnlyDictionary<string, ModuleFile> Metrics { get; init; } = new Dictionary<string, ModuleFile>();
 
     /// <summary>The user's own step. Null if the trial trains DivCo's.</summary>
-    public StepConfig? Step { get; init; }
+    public PythonStepConfig? Step { get; init; }
 
     public required DatasetConfig Dataset { get; init; }
 
@@ -321,7 +321,7 @@ public sealed record TrainingConfig
         return TrialSettings.Read<TrainingConfig>(trial) with
         {
             Spec = trial,
-            Step = StepConfig.Parse(trial, locate),
+            Step = PythonStepConfig.Parse(trial, locate),
             Terms = ObjectiveTerm.ParseAll(trial),
             Metrics = ModuleFile.ParseMetrics(trial, locate),
             Dataset = DatasetConfig.Parse(trial),

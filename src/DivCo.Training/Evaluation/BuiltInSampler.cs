@@ -35,7 +35,7 @@ public sealed class BuiltInSampler : Sampler
 
     internal override ComputeDevice Device => _task.Device;
 
-    internal override StepHost Host => StepHost.Beside(Device);
+    internal override ChildHost Host => ChildHost.Beside(Device);
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
         draws.Chunk(Probe.Rows).SelectMany(batch => SampleBatch(batch, request));

@@ -112,7 +112,7 @@ internal sealed class Comparison
             .Select(tensors => GetImage(tensors, name));
 
     /// <summary>Returns an image of a row or a sample, [C, H, W]. It's scaled to the size of all others, because only those can be compared.</summary>
-    /// <exception cref="StepException">There is no such image.</exception>
+    /// <exception cref="ChildException">There is no such image.</exception>
     public float[] GetImage(IReadOnlyList<RowTensor> tensors, string name)
     {
         var tensor = tensors.FirstOrDefault(one => one.Field.Name == name);
@@ -122,8 +122,8 @@ internal sealed class Comparison
         )
         {
             var found = tensor is null ? "no such tensor" : $"[{string.Join(", ", tensor.Field.Shape)}]";
-            throw new StepException(
-                StepFault.Refused,
+            throw new ChildException(
+                ChildFault.Refused,
                 $"{name} must be an image with {CountText.Format(Form.Channels, "channel")} in all rows and samples, but one has {found}"
             );
         }

@@ -58,7 +58,7 @@ internal sealed class EvaluationNets : IDisposable
         {
             return net.ComputeFeatures(Comparison.Join(images));
         }
-        catch (StepException e) when (!_kill.IsCancellationRequested)
+        catch (ChildException e) when (!_kill.IsCancellationRequested)
         {
             throw new EvaluationException(e.Message, e);
         }

@@ -17,16 +17,16 @@ namespace DivCo.Training.Evaluation;
 internal sealed class ModuleProcess(
     string subject,
     ModuleFile? module,
-    StepHost host,
+    ChildHost host,
     string opening,
     object openingFields
 ) : IDisposable
 {
-    private StepProcess? _child;
+    private PythonChild? _child;
 
     /// <summary>Sends a message, and waits for its result. Cancelling kills the child.</summary>
     /// <exception cref="EvaluationException">The module can't be loaded, or has failed. A new child would do the same.</exception>
-    /// <exception cref="StepException">The child has ended, or its device has failed.</exception>
+    /// <exception cref="ChildException">The child has ended, or its device has failed.</exception>
     /// <exception cref="StoredFileException">The module's stored file is missing or damaged.</exception>
     public T Call<T>(string kind, object fields, CancellationToken cancel, params ReadOnlySpan<SafeFileHandle> files)
         where T : class
@@ -37,16 +37,16 @@ internal sealed class ModuleProcess(
             using var onCancel = cancel.Register(_child.Kill);
             return _child.Call<T>(kind, fields, files);
         }
-        catch (StepException e)
+        catch (ChildException e)
         {
             Dispose();
             cancel.ThrowIfCancellationRequested();
-            if (e.Fault == StepFault.Refused)
+            if (e.Fault == ChildFault.Refused)
             {
                 throw new EvaluationException($"{subject}: {e.Message}", e);
             }
 
-            throw new StepException(e.Fault, $"{subject}: {e.Message}", e);
+            throw new ChildException(e.Fault, $"{subject}: {e.Message}", e);
         }
     }
 
@@ -56,7 +56,7 @@ internal sealed class ModuleProcess(
         _child = null;
     }
 
-    private StepProcess Start(CancellationToken cancel)
+    private PythonChild Start(CancellationToken cancel)
     {
         using var file = module?.Path is { } path ? Copy(path) : null;
         var request = new
@@ -65,7 +65,7 @@ internal sealed class ModuleProcess(
             IsCode = module?.Path is not null && !UploadFields.IsWeights(module.Path),
             Device = host.Gpu is null ? "cpu" : "cuda",
         };
-        var child = StepProcess.Start(host, cancel);
+        var child = PythonChild.Start(host, cancel);
         try
         {
             using var onCancel = cancel.Register(child.Kill);

@@ -19,7 +19,7 @@ public static class ModuleTest
         CancellationToken cancel
     )
     {
-        var host = new StepHost(HardwareClass: "") { Kill = cancel };
+        var host = new ChildHost(HardwareClass: "") { Kill = cancel };
         try
         {
             if (path.Split('.') is ["metrics", var name])
@@ -34,7 +34,7 @@ public static class ModuleTest
             FeatureNet.Open(use, module, form, device: null, host).Dispose();
             return null;
         }
-        catch (Exception e) when (e is EvaluationException or StepException)
+        catch (Exception e) when (e is EvaluationException or ChildException)
         {
             return e.Message.Replace($"trial.{path}: ", "", StringComparison.Ordinal);
         }

@@ -8,7 +8,7 @@ namespace DivCo.Training.Evaluation;
 /// The metrics that a trial names in <c>metrics</c>. Each runs in a child Python of its own, which starts at the first call. They run on the CPU,
 /// so they take none of a GPU's memory. One thread at a time may use this class.
 /// </summary>
-internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics, StepHost host) : IDisposable
+internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics, ChildHost host) : IDisposable
 {
     /// <summary>Number of images that a metric is averaged over, if the data set has so many.</summary>
     public const int Samples = 128;
@@ -31,7 +31,7 @@ internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics
     /// <summary>Returns the value of each metric for each row. A row's value doesn't depend on the other rows.</summary>
     /// <param name="inputs">At least one tensor. All have the same number of rows.</param>
     /// <exception cref="EvaluationException">A metric can't be loaded, or has failed. The message starts with its field.</exception>
-    /// <exception cref="StepException">A child has ended.</exception>
+    /// <exception cref="ChildException">A child has ended.</exception>
     public Dictionary<string, double[]> Measure(IReadOnlyList<MetricInput> inputs, CancellationToken cancel)
     {
         using var file = new SharedFile();
@@ -49,7 +49,7 @@ internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics
             var values = child.Call<double[]>("measure_rows", new { Entries = entries }, cancel, file.Handle);
             return values.Length == inputs[0].Shape[0]
                 ? values
-                : throw new StepException(StepFault.Crash, $"the Python of metrics.{name} has measured other rows");
+                : throw new ChildException(ChildFault.Crash, $"the Python of metrics.{name} has measured other rows");
         }
     }
 

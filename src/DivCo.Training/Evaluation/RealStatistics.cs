@@ -124,7 +124,7 @@ internal sealed class RealStatistics
             $"{MetricNames.Version} {subject}",
             FeatureCache.Describe(data),
             $"{images.Names[_direction]} {images.Form} {rows.Length} {_seed}",
-            StepHardware.DescribeClass(gpu: null),
+            ChildHardware.DescribeClass(gpu: null),
         ];
         return _cache.GetOrCompute(string.Join('\n', key), length, compute, _runner.Abort);
     }

@@ -34,14 +34,14 @@ internal sealed class StandInSampler : Sampler
         _images = images;
         Probe = SampleProbe.ForBuiltIn(data, isRandom: true, rows: 1);
         Device = device;
-        Host = StepHost.Beside(device);
+        Host = ChildHost.Beside(device);
     }
 
     public override SampleProbe Probe { get; }
 
     internal override ComputeDevice? Device { get; }
 
-    internal override StepHost Host { get; }
+    internal override ChildHost Host { get; }
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request)
     {

@@ -79,7 +79,7 @@ public sealed class DataRows
     /// <summary>Returns the tensors of rows.</summary>
     /// <param name="names">The tensors to return, as far as the rows have them.</param>
     /// <exception cref="DatasetException">A row of a folder or a pack is damaged.</exception>
-    /// <exception cref="StepException">A row of a Dataset can't be read.</exception>
+    /// <exception cref="ChildException">A row of a Dataset can't be read.</exception>
     internal List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string> names) =>
         _read(indexes, names);
 

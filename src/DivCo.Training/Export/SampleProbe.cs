@@ -84,9 +84,9 @@ public sealed record SampleProbe(
 
         foreach (var name in measures)
         {
-            if (!StepFields.IsName(name))
+            if (!PythonStepFields.IsName(name))
             {
-                yield return $"'{Violation.Shorten(name)}' can't name a metric; use 1 to {StepFields.MaxNameLength} printable characters";
+                yield return $"'{Violation.Shorten(name)}' can't name a metric; use 1 to {PythonStepFields.MaxNameLength} printable characters";
             }
             else if (
                 name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || KnownMetrics.All.Contains(name)

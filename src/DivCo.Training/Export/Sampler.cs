@@ -17,7 +17,7 @@ public abstract class Sampler
     internal abstract ComputeDevice? Device { get; }
 
     /// <summary>The place for children that compute features or metrics.</summary>
-    internal abstract StepHost Host { get; }
+    internal abstract ChildHost Host { get; }
 
     /// <summary>Returns a sample for each draw. Batches are computed as their samples are taken. Equal arguments give equal bits.</summary>
     internal abstract IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request);

@@ -7,8 +7,8 @@ using DivCo.Training.PythonSteps;
 namespace DivCo.Training.Export;
 
 /// <summary>The messages of <c>divco/_child/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
-/// <remarks>Every method may throw a <see cref="StepException"/>.</remarks>
-internal sealed class SamplingMessages(StepProcess child) : IDisposable
+/// <remarks>Every method may throw a <see cref="ChildException"/>.</remarks>
+internal sealed class SamplingMessages(PythonChild child) : IDisposable
 {
     private const string Floats = "F32";
     private const string Integers = "I64";
@@ -19,7 +19,7 @@ internal sealed class SamplingMessages(StepProcess child) : IDisposable
 
     /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
     /// <param name="checkpoint">Null for the weights that the step has now.</param>
-    public bool Begin(StepCheckpoint? checkpoint)
+    public bool Begin(PythonStepCheckpoint? checkpoint)
     {
         var request = new
         {
@@ -33,7 +33,7 @@ internal sealed class SamplingMessages(StepProcess child) : IDisposable
     }
 
     /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
-    public void LoadExtraState(StepCheckpoint checkpoint)
+    public void LoadExtraState(PythonStepCheckpoint checkpoint)
     {
         using var optimizer = checkpoint.OpenOptimizer();
         child.Call("load_extra_state", new { optimizer.Entries }, optimizer.File.Handle);
@@ -217,8 +217,8 @@ internal sealed class SamplingMessages(StepProcess child) : IDisposable
         );
         return entry.Shape.Count <= MaxRank && bytes <= Array.MaxLength
             ? new(entry.Name, [.. entry.Shape], entry.Dtype == Integers)
-            : throw new StepException(
-                StepFault.Refused,
+            : throw new ChildException(
+                ChildFault.Refused,
                 $"one row of {Violation.Shorten(entry.Name)} has {entry.Shape.Count} axes and {bytes:N0} bytes; samples and their data may have {MaxRank} axes and 2 GiB"
             );
     }

@@ -12,8 +12,8 @@ public sealed record PythonCheckpoint(bool HasProof, TrainedNetworks Networks)
     /// <exception cref="CheckpointException">The checkpoint's step.json is missing or damaged.</exception>
     public static PythonCheckpoint Read(WrittenCheckpoint checkpoint)
     {
-        var outline = StepOutline.Read(checkpoint.Path, checkpoint.Manifest);
-        var defaults = outline.Defaults.ToDictionary(one => one.Key, one => StepDefinition.ToValue(one.Value));
+        var outline = PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest);
+        var defaults = outline.Defaults.ToDictionary(one => one.Key, one => PythonStepDefinition.ToValue(one.Value));
         foreach (var (path, value) in defaults)
         {
             if (ParameterPath.Find(path) is null || TrialRules.FindError(path, value) is not null)

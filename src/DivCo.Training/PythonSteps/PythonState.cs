@@ -8,7 +8,7 @@ namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// The trained state of a user's step. Its tensors are in a child, and its number of updates and its losses are here. After a
-/// <see cref="StepException"/>, it must be discarded.
+/// <see cref="ChildException"/>, it must be discarded.
 /// </summary>
 internal sealed class PythonState : IDisposable
 {
@@ -29,16 +29,16 @@ internal sealed class PythonState : IDisposable
     /// <summary>Creates the step in a new child, and rehearses each update once.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
-    public PythonState(TrainingConfig config, Dataset? dataset, StepHost host, CancellationToken cancel)
+    public PythonState(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
     {
         Config = config;
         try
         {
             Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
             using var onCancel = cancel.Register(Python.Child.Kill);
-            Schedule = new StepSchedule(Definition, Python.Settings);
-            Batches = Own(StepBatches.Create(config, dataset, Python, host.Loaders));
-            Sums = Own(new StepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
+            Schedule = new PythonStepSchedule(Definition, Python.Settings);
+            Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
+            Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Configure();
             var request = new { Updates = Schedule.PlanProbe(), Batch = Batches.Get(step: 0, shard: 0) };
             Probe = Python.Child.Call<ProbeResult>("probe", request);
@@ -56,13 +56,13 @@ internal sealed class PythonState : IDisposable
 
     public PythonStep Python { get; }
 
-    public StepDefinition Definition => Python.Definition;
+    public PythonStepDefinition Definition => Python.Definition;
 
-    public StepSchedule Schedule { get; }
+    public PythonStepSchedule Schedule { get; }
 
-    public StepBatches Batches { get; }
+    public PythonStepBatches Batches { get; }
 
-    public StepSums Sums { get; }
+    public PythonStepSums Sums { get; }
 
     public ProbeResult Probe { get; }
 
@@ -72,14 +72,14 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if the child has ended, and only <see cref="Files"/> have the state.</summary>
     public bool IsParked { get; private set; }
 
-    /// <summary>Position in the trial. Each step counts as <see cref="StepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
+    /// <summary>Position in the trial. Each step counts as <see cref="PythonStepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
     public long Updates { get; private set; }
 
     /// <summary>Number of completed steps.</summary>
-    public int Step => (int)(Updates / StepFields.MaxUpdates);
+    public int Step => (int)(Updates / PythonStepFields.MaxUpdates);
 
     /// <summary>Position of the next update within its step. 0 between two steps.</summary>
-    public int Next => (int)(Updates % StepFields.MaxUpdates);
+    public int Next => (int)(Updates % PythonStepFields.MaxUpdates);
 
     /// <summary>Positions of the updates that the current step still has to run.</summary>
     public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
@@ -139,15 +139,15 @@ internal sealed class PythonState : IDisposable
         }
         else
         {
-            _losses = StepLosses.Merge(_losses, shards);
+            _losses = PythonStepLosses.Merge(_losses, shards);
         }
 
         Forget();
-        Updates += Remaining.Skip(1).FirstOrDefault(StepFields.MaxUpdates) - Next;
+        Updates += Remaining.Skip(1).FirstOrDefault(PythonStepFields.MaxUpdates) - Next;
     }
 
     /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
-    /// <exception cref="StepException">It wouldn't. The message names the cause.</exception>
+    /// <exception cref="ChildException">It wouldn't. The message names the cause.</exception>
     public void Audit(CancellationToken abort)
     {
         if (Config.Step!.IsExact)
@@ -157,15 +157,15 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
-    /// <param name="isLast">See <see cref="StepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
+    /// <param name="isLast">See <see cref="PythonStepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
     public IReadOnlyDictionary<string, string> Prove(bool isLast) => Rehearse("prove", isLast, CancellationToken.None);
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
-    public (StateFiles Files, StepOutline Outline) Copy()
+    public (StateFiles Files, PythonStepOutline Outline) Copy()
     {
         var proof = Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
         var files = _listed is null ? Save() : Files;
-        var outline = new StepOutline(
+        var outline = new PythonStepOutline(
             _listed!.Frozen,
             _listed.Keys,
             Definition.Versions,
@@ -192,7 +192,7 @@ internal sealed class PythonState : IDisposable
         {
             _ = _listed is null ? Save() : Files;
         }
-        catch (StepException)
+        catch (ChildException)
         {
             return false;
         }
@@ -224,7 +224,7 @@ internal sealed class PythonState : IDisposable
     /// <param name="taken">The rows to take of each tensor, or null to take all of it.</param>
     public void StartFrom(StateFiles source, int step, IReadOnlyDictionary<string, ClassRows?> taken)
     {
-        SetProgress((long)step * StepFields.MaxUpdates, new Dictionary<string, double>());
+        SetProgress((long)step * PythonStepFields.MaxUpdates, new Dictionary<string, double>());
         using var loan = Python.Borrow(CancellationToken.None);
         var request = new
         {
@@ -313,7 +313,7 @@ internal sealed class PythonState : IDisposable
             }
             catch (Exception e) when (e is InvalidDataException or ArgumentException)
             {
-                throw new StepException(StepFault.Refused, $"a checkpoint can't hold the step: {e.Message}", e);
+                throw new ChildException(ChildFault.Refused, $"a checkpoint can't hold the step: {e.Message}", e);
             }
         }
     }
@@ -324,7 +324,7 @@ internal sealed class PythonState : IDisposable
         {
             var request = new { Updates = _pending };
             var updates = Python.Child.Call<List<List<Dictionary<string, double>>>>("read_losses", request);
-            _losses = updates.Aggregate(_losses, StepLosses.Merge);
+            _losses = updates.Aggregate(_losses, PythonStepLosses.Merge);
             _pending.Clear();
         }
     }

@@ -13,7 +13,7 @@ internal sealed class PythonStep : IDisposable
     private readonly SemaphoreSlim _user = new(1);
     private volatile Thread? _borrower;
 
-    private PythonStep(StepProcess child, StepDefinition definition, StepSettings settings)
+    private PythonStep(PythonChild child, PythonStepDefinition definition, PythonStepSettings settings)
     {
         Child = child;
         Definition = definition;
@@ -21,20 +21,20 @@ internal sealed class PythonStep : IDisposable
     }
 
     /// <summary>The child. If several threads use the step, each must <see cref="Borrow"/> it first.</summary>
-    public StepProcess Child { get; }
+    public PythonChild Child { get; }
 
-    public StepDefinition Definition { get; }
+    public PythonStepDefinition Definition { get; }
 
-    public StepSettings Settings { get; }
+    public PythonStepSettings Settings { get; }
 
     /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
     /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
-    /// <exception cref="StepException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step.</exception>
     /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
-    public static PythonStep Open(TrainingConfig config, StepHost host, bool loadsData, CancellationToken cancel)
+    public static PythonStep Open(TrainingConfig config, ChildHost host, bool loadsData, CancellationToken cancel)
     {
-        var child = StepProcess.Start(host, cancel);
+        var child = PythonChild.Start(host, cancel);
         try
         {
             using var onCancel = cancel.Register(child.Kill);
@@ -46,15 +46,15 @@ internal sealed class PythonStep : IDisposable
                     argument => argument.Key,
                     argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
                 ),
-                Numbers = StepSettings.ListNumbers(config.Spec),
+                Numbers = PythonStepSettings.ListNumbers(config.Spec),
                 config.Seed,
                 Shards = config.DataShards,
                 config.Precision,
                 config.Step.IsExact,
                 Device = host.Gpu is null ? "cpu" : "cuda",
-                Loaders = loadsData && StepFields.HasPythonData(config.Spec) ? host.Loaders : (int?)null,
+                Loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : (int?)null,
             };
-            var definition = child.Call<StepDefinition>("open", request, bundle.Handle);
+            var definition = child.Call<PythonStepDefinition>("open", request, bundle.Handle);
             return new(child, definition, definition.ReadSettings(config));
         }
         catch

@@ -19,7 +19,7 @@ public static class CheckedTrials
         "model.image_size",
         "model.input_channels",
         "model.latent_dim",
-        StepFields.Path,
+        PythonStepFields.Path,
     ];
 
     /// <summary>Returns the trial with the first value of every searched field, and one for each other value of a field that decides shapes.</summary>

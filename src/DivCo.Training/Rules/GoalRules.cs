@@ -112,7 +112,7 @@ public static class GoalRules
     private static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
         from entry in MetricsOf(spec)
         from loss in _reported
-        where loss.Metric == entry.Name && !StepFields.HasStep(spec) && !space.Corners.Any(loss.IsIn)
+        where loss.Metric == entry.Name && !PythonStepFields.HasStep(spec) && !space.Corners.Any(loss.IsIn)
         select new Violation(
             entry.Field,
             $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.ImageDistance}"

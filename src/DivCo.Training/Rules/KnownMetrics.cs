@@ -43,8 +43,8 @@ public static class KnownMetrics
         sweep switch
         {
             null => Describe(metric),
-            _ when StepFields.IsMeasured(sweep, metric) => "a metric of the step's method measure",
-            _ when StepFields.HasStep(sweep) && metric.StartsWith(LossPrefix, StringComparison.Ordinal) =>
+            _ when PythonStepFields.IsMeasured(sweep, metric) => "a metric of the step's method measure",
+            _ when PythonStepFields.HasStep(sweep) && metric.StartsWith(LossPrefix, StringComparison.Ordinal) =>
                 "a loss of the step, on one batch",
             _ => Describe(metric),
         };

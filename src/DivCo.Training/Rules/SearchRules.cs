@@ -54,7 +54,7 @@ internal static class SearchRules
 
     /// <summary>Checks the name of a metric. Those of an own step are checked later, with its file.</summary>
     internal static Violation? CheckMetric(string field, string name, SweepSpec spec) =>
-        StepFields.HasStep(spec) && StepFields.IsMetric(name)
+        PythonStepFields.HasStep(spec) && PythonStepFields.IsMetric(name)
             ? null
             : OneOf(field, name, OwnMetricRules.MetricsIn(spec));
 

@@ -26,12 +26,12 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     public IReadOnlyList<string> OtherNames { get; init; } = [];
 
     internal bool HasMeaningIn(TrialSpec trial) =>
-        BelongsToOtherWay(trial) ? StepFields.Shorthands.ContainsKey(Path) : When is null || When.Holds(trial);
+        BelongsToOtherWay(trial) ? PythonStepFields.Shorthands.ContainsKey(Path) : When is null || When.Holds(trial);
 
     /// <summary>Like <see cref="IsReplacedIn"/>, but false for the fields of optimizers: a Python step only replaces their defaults.</summary>
     internal bool BelongsToOtherWay(TrialSpec trial) => IsReplacedIn(trial) && !OptimizerFields.Contains(Path);
 
     /// <summary>Returns true if the field is replaced by the trial's own step, or by its pack of tensors. The field then has no default.</summary>
     internal bool IsReplacedIn(TrialSpec trial) =>
-        trial.HasStep && (!StepFields.IsShared(Path) || StepFields.IsSetByPack(Path, trial));
+        trial.HasStep && (!PythonStepFields.IsShared(Path) || PythonStepFields.IsSetByPack(Path, trial));
 }

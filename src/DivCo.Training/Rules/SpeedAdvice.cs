@@ -29,7 +29,7 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
         var advice = new List<SpeedAdvice>();
 
         // A user's step is saved for one size of its shards.
-        var shards = StepFields.HasStep(complete) ? null : ShardsFor(complete, onGpus);
+        var shards = PythonStepFields.HasStep(complete) ? null : ShardsFor(complete, onGpus);
         if (shards is { } better && better != complete.Trial.Shards.Data)
         {
             advice.Add(

@@ -47,7 +47,7 @@ public static class SweepSpecRules
             .. ParameterRules.Check(complete),
             .. TrialRules.Check(complete),
             .. TrialDefaults.FindUnused(complete, space),
-            .. StepFields.Check(complete, space),
+            .. PythonStepFields.Check(complete, space),
             .. CombinationRules.Check(complete, space),
             .. OwnMetricRules.Check(complete),
             .. StartFields.Check(complete, space),

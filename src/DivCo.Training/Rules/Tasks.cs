@@ -22,7 +22,7 @@ public static class Tasks
         trial.Task switch
         {
             // Only the step's file knows its updates. So workers count as if it had the most, and skip the numbers of those that don't run.
-            _ when trial.HasStep => StepFields.MaxUpdates,
+            _ when trial.HasStep => PythonStepFields.MaxUpdates,
             // A single update trains discriminators, encoder and generator.
             Paired when !FieldConditions.IsTrainedInTurns(trial) => 1,
             Unpaired when trial.Reconstruction == "cycle" => 2,

@@ -78,7 +78,7 @@ internal static class TrialDefaults
         from field in TrialFields.In(spec)
         where space.IsSet(field.Path) && !space.Corners.Any(field.HasMeaningIn)
         let error = field.BelongsToOtherWay(space.Corners[0])
-            ? StepFields.DescribeUnused(field.Path)
+            ? PythonStepFields.DescribeUnused(field.Path)
             : field.When!.Error
         select new Violation(space.FieldOf(field.Path), error);
 

@@ -24,7 +24,7 @@ public static class UploadFields
 
     private static readonly string[] _paths =
     [
-        StepFields.Path,
+        PythonStepFields.Path,
         "evaluation.features",
         "evaluation.perceptual",
         "metrics.NAME",

@@ -133,7 +133,9 @@ public sealed class StepServerTests
     /// <summary>Returns a folder for PYTHONPATH that has a library with this version.</summary>
     private static string WriteModule(Scenario scenario, string name, string version)
     {
-        var folder = Directory.CreateDirectory(Path.Combine(scenario.Folder, $"{name}-{version}/site-packages")).FullName;
+        var folder = Directory
+            .CreateDirectory(Path.Combine(scenario.Folder, $"{name}-{version}/site-packages"))
+            .FullName;
         File.WriteAllText(Path.Combine(folder, $"{name}.py"), $"__version__ = '{version}'\nclass Part: pass\n");
         return folder;
     }

@@ -9,7 +9,7 @@ namespace DivCo.Training.Tests.Evaluation;
 /// <summary>Metrics and networks for children. The methods that write them skip the test without PyTorch.</summary>
 internal static class ModuleFiles
 {
-    public static StepHost Host { get; } = new(HardwareClass: "");
+    public static ChildHost Host { get; } = new(HardwareClass: "");
 
     [ModuleInitializer]
     public static void ChoosePython() =>

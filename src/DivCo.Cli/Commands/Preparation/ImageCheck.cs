@@ -17,7 +17,7 @@ internal static class ImageCheck
     private static readonly string[] _fields =
     [
         "task",
-        StepFields.Path,
+        PythonStepFields.Path,
         "dataset.name",
         "dataset.path",
         "dataset.load_size",
@@ -59,7 +59,7 @@ internal static class ImageCheck
         var code = ExitCode.Ok;
         var needsTest = spec.Metrics.Append(spec.Metric).Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
         var trials = SelectTrials(SweepDefaults.Apply(spec))
-            .Where(trial => !StepFields.HasPythonData(trial))
+            .Where(trial => !PythonStepFields.HasPythonData(trial))
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))
             )

@@ -64,8 +64,8 @@ internal static class MetricCheck
         CancellationToken cancel
     )
     {
-        var config = StepCheck.Parse(trial);
-        var module = ModuleFile.Parse(value, StepStore.LocateTrusted);
+        var config = PythonStepCheck.Parse(trial);
+        var module = ModuleFile.Parse(value, BundleStore.LocateTrusted);
         var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
         var program = typeof(ModuleTest).Module.ModuleVersionId;
         var key = $"{path} {TrialHash.CanonicalText(trial)}\n{ChildEnvironment.Python} {program}";

@@ -27,8 +27,8 @@ internal static class PlanCommand
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var written = source.Resolve().RequireTrust();
-        var hasStep = StepFields.HasStep(written.Spec);
-        var file = await new StepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written);
+        var hasStep = PythonStepFields.HasStep(written.Spec);
+        var file = await new PythonStepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written);
         var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
@@ -117,7 +117,7 @@ internal static class PlanCommand
     /// <summary>Returns the size of the packs for all images and sizes that the search can choose. Null if a size comes from a range.</summary>
     private static long? CountCacheBytes(SweepSpec spec)
     {
-        if (StepFields.HasPythonData(spec.Trial))
+        if (PythonStepFields.HasPythonData(spec.Trial))
         {
             return 0;
         }

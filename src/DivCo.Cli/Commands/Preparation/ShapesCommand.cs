@@ -54,11 +54,11 @@ internal static class ShapesCommand
             given.Change(FieldChanges.Create(field, _notPacked))
         );
         var file = (source with { Given = draft }).Resolve();
-        var hasStep = StepFields.HasStep(file.Spec);
+        var hasStep = PythonStepFields.HasStep(file.Spec);
         if (hasStep)
         {
             // Only the packed step knows its goals.
-            file = file with { Errors = [.. file.Errors.Where(error => !StepPacker.IsAboutGoal(error.Field))] };
+            file = file with { Errors = [.. file.Errors.Where(error => !CodePacker.IsAboutGoal(error.Field))] };
         }
 
         // The command that trains the sweep prints the warnings.
@@ -76,10 +76,10 @@ internal static class ShapesCommand
         }
 
         var first = CheckedTrials.Select(spec).First();
-        if (StepFields.HasPythonData(first))
+        if (PythonStepFields.HasPythonData(first))
         {
             terminal.WriteResult(
-                new { step = StepPacker.DescribeTrials(spec) },
+                new { step = CodePacker.DescribeTrials(spec) },
                 "the rows come from the step's Python"
             );
             return;
@@ -119,7 +119,7 @@ internal static class ShapesCommand
                 model.LatentDim,
                 labels,
                 given = _sizes.Where(draft.IsGiven),
-                step = hasStep ? StepPacker.DescribeTrials(spec) : null,
+                step = hasStep ? CodePacker.DescribeTrials(spec) : null,
                 tensors,
                 rows,
             },

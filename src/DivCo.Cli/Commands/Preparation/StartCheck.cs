@@ -46,7 +46,7 @@ internal static class StartCheck
                         or CommandException
                         or CheckpointException
                         or TrainingConfigException
-                        or StepException
+                        or ChildException
             )
         {
             var reason = e is RpcException failure ? $"can't be found: {RpcFailure.Reason(failure)}" : e.Message;
@@ -60,9 +60,9 @@ internal static class StartCheck
             var spec = SweepDefaults.Apply(file.Spec);
             spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
             file = file.With(SweepSpecRules.Check(spec), []);
-            var isHere = StepFields.ListSteps(spec).All(one => StepStore.Find(one.Value) is not null);
+            var isHere = PythonStepFields.ListSteps(spec).All(one => BundleStore.Find(one.Value) is not null);
             var trials = CheckedTrials.Select(spec);
-            var descriptions = StepFields.HasStep(spec)
+            var descriptions = PythonStepFields.HasStep(spec)
                 ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
                 : trials.Select(trial => Describe(trial, source.Folder));
             taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
@@ -71,12 +71,12 @@ internal static class StartCheck
 
     private static string DescribeStep(TrialSpec trial, string source, CancellationToken cancel)
     {
-        var config = StepCheck.Parse(trial);
-        var rows = StepCheck.OpenRows(config, trial);
+        var config = PythonStepCheck.Parse(trial);
+        var rows = PythonStepCheck.OpenRows(config, trial);
         using var replica = new PythonReplica(
             config,
             rows,
-            StepCheck.CreateHost(gpu: null) with
+            PythonStepCheck.CreateHost(gpu: null) with
             {
                 Kill = cancel,
             },

@@ -54,7 +54,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         CancellationToken cancel
     )
     {
-        var parsed = StepCheck.Parse(trial);
+        var parsed = PythonStepCheck.Parse(trial);
         var config = parsed with
         {
             Steps = Math.Max(trial.Steps, FewestSteps),
@@ -63,12 +63,12 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         };
         if (trial.HasStep)
         {
-            var host = StepCheck.CreateHost(slot.Gpu) with
+            var host = PythonStepCheck.CreateHost(slot.Gpu) with
             {
-                Loaders = StepHost.CountLoaders(resources, isGpu: slot.Gpu is not null, devices: 1),
+                Loaders = ChildHost.CountLoaders(resources, isGpu: slot.Gpu is not null, devices: 1),
                 Kill = cancel,
             };
-            return new PythonReplica(config, StepCheck.OpenRows(config, trial), host, cancel);
+            return new PythonReplica(config, PythonStepCheck.OpenRows(config, trial), host, cancel);
         }
 
         TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);

@@ -37,7 +37,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     {
         var source = await ReadAsync(arguments, terminal, cancel);
         var trustsCode = arguments.GetValue(Arguments.TrustCode);
-        var packed = await StepPacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
+        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
         return source with { Given = packed };
     }
 
@@ -66,7 +66,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
-        var hasStep = SweepDraft.Empty.Change(changes).IsGiven(StepFields.Path);
+        var hasStep = SweepDraft.Empty.Change(changes).IsGiven(PythonStepFields.Path);
         var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, hasStep);
         var task = changes.At("spec", "trial", "task") as YamlTree.Scalar;
         var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, new(task?.Text), cancel);

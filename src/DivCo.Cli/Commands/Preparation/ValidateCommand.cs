@@ -30,8 +30,8 @@ internal static class ValidateCommand
         using var snapshot = new FolderSnapshot();
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
         var device = arguments.GetValue(Arguments.OneDevice);
-        var hasStep = StepFields.HasStep(written.Spec);
-        var check = new StepCheck(device ?? DeviceChoice.All, terminal, cancel) { IsThorough = true };
+        var hasStep = PythonStepFields.HasStep(written.Spec);
+        var check = new PythonStepCheck(device ?? DeviceChoice.All, terminal, cancel) { IsThorough = true };
         var tested = await check.RunAsync(written);
         var (estimated, memory) = hasStep ? (tested, null) : EstimateMemory(tested);
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);

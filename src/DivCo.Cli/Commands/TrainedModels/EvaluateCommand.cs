@@ -111,7 +111,7 @@ internal static class EvaluateCommand
             Report(evaluation.Run(new BuiltInSampler(model), model.Step, training, test, runner));
         }
 
-        void EvaluateStep(StepInference inference)
+        void EvaluateStep(PythonStepInference inference)
         {
             var training = inference.OpenRows(Train);
             var test = evaluation.OpenConditions(training, () => inference.OpenRows(Test));
@@ -199,9 +199,9 @@ internal static class EvaluateCommand
             );
         }
 
-        var answer = await StepPacker.PackAsync(option.Name, value, Environment.CurrentDirectory, new(), cancel);
+        var answer = await CodePacker.PackAsync(option.Name, value, Environment.CurrentDirectory, new(), cancel);
         var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{option.Name}: {answer.Error}");
-        return ModuleFile.Parse(packed, StepStore.LocateTrusted);
+        return ModuleFile.Parse(packed, BundleStore.LocateTrusted);
     }
 
     private static void Write(EvaluationResult result, string subject, string against, Terminal terminal)

@@ -15,7 +15,7 @@ internal static class ExportCommand
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
         var own = checkpoint.Config.Step is null
             ? null
-            : StepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
+            : PythonStepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
         var files = own?.Files
             ?? PyTorchExport.Write(
                 checkpoint.Config,

@@ -109,7 +109,7 @@ internal static class GenerateCommand
                 arguments,
                 terminal,
                 inference => Generate(inference, arguments, terminal),
-                inference => StepGeneration.Run(inference, arguments, terminal),
+                inference => PythonStepGeneration.Run(inference, arguments, terminal),
                 cancel
             );
     }

@@ -27,7 +27,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         ParseResult arguments,
         Terminal terminal,
         Action<Inference> use,
-        Action<StepInference> useStep,
+        Action<PythonStepInference> useStep,
         CancellationToken cancel
     )
     {
@@ -59,7 +59,7 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
             CpuInstructions.Select(checkpoint.Manifest.HardwareClass);
             if (checkpoint.Config.Step is not null)
             {
-                StepInference.Run(checkpoint, arguments, terminal, useStep, cancel);
+                PythonStepInference.Run(checkpoint, arguments, terminal, useStep, cancel);
                 return;
             }
 

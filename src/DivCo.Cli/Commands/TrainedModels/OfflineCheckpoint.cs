@@ -155,10 +155,10 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     }
 
     /// <summary>Returns this checkpoint with the path of its step's bundle, which checkpoints don't hold.</summary>
-    /// <inheritdoc cref="StepStore.Locate"/>
+    /// <inheritdoc cref="BundleStore.Locate"/>
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
-        var bundle = StepStore.Locate(StepName!, Folder, trustsCode);
+        var bundle = BundleStore.Locate(StepName!, Folder, trustsCode);
         return this with { Config = Config with { Step = Config.Step! with { File = bundle } } };
     }
 

@@ -98,7 +98,7 @@ internal sealed class TransferService(
         if (first.Folder != "")
         {
             // The checkpoint of a step can't generate without the step's code.
-            var own = StepFields.HasStep(sweep.Spec) ? uploads.FindUsed([options.GetSweepFolder(id).Root]) : [];
+            var own = PythonStepFields.HasStep(sweep.Spec) ? uploads.FindUsed([options.GetSweepFolder(id).Root]) : [];
             var bundles = own.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
             await Send(download.ListUploads(bundles, mayReadUploads));
             return;
@@ -227,7 +227,7 @@ internal sealed class TransferService(
     {
         try
         {
-            _ = StepBundle.Read(path);
+            _ = CodeBundle.Read(path);
             return null;
         }
         catch (InvalidDataException e)

@@ -24,7 +24,7 @@ public sealed record TrialData(string? Train, string? Test)
     /// <summary>Reads the images and returns their hashes. Null if the trial can't train on them; the trial itself then reports the reason.</summary>
     internal static TrialData? Read(string sweep, string? identity, TrialSpec trial, ServerOptions options)
     {
-        if (StepFields.HasPythonData(trial))
+        if (PythonStepFields.HasPythonData(trial))
         {
             return new TrialData(Train: null, Test: null);
         }

@@ -44,7 +44,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         && (Assignment!.Source.Commit.Sha256 is "" || Assignment.Source.Commit.Sha256 == sha256);
 
     /// <summary>Handles a command. Repeated and outdated commands change nothing.</summary>
-    public QuorumStep Handle(QuorumCommand command)
+    public QuorumTransition Handle(QuorumCommand command)
     {
         if (command.Member.Id != DeviceId || command.Member.Incarnation != Incarnation)
         {
@@ -116,7 +116,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         };
     }
 
-    private QuorumStep HandleHalt(Halt halt)
+    private QuorumTransition HandleHalt(Halt halt)
     {
         if (halt.Epoch == Promised)
         {
@@ -146,7 +146,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             );
     }
 
-    private QuorumStep HandlePrepare(Prepare prepare)
+    private QuorumTransition HandlePrepare(Prepare prepare)
     {
         if (Phase != QuorumMemberPhase.Halted)
         {
@@ -182,7 +182,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         return new(ready, QuorumAction.None);
     }
 
-    private QuorumStep Refuse(string reason) => new(this, QuorumAction.None, reason);
+    private QuorumTransition Refuse(string reason) => new(this, QuorumAction.None, reason);
 }
 
 /// <summary>
@@ -190,4 +190,4 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
 /// must carry out. The details of the action are in <see cref="QuorumParticipant.Assignment"/>.
 /// </summary>
 /// <param name="Refusal">Why the command was refused, for metrics and logs. Null if it was accepted.</param>
-internal sealed record QuorumStep(QuorumParticipant State, QuorumAction Action, string? Refusal = null);
+internal sealed record QuorumTransition(QuorumParticipant State, QuorumAction Action, string? Refusal = null);

@@ -147,7 +147,7 @@ internal abstract class DeviceTrial<TReplica>(
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure)
     {
         // The children of metrics and feature networks only start at the first checkpoint.
-        if (failure is EvaluationException { InnerException: StepException { IsMissing: true } })
+        if (failure is EvaluationException { InnerException: ChildException { IsMissing: true } })
         {
             ReportLack(failure.Message);
         }
@@ -385,7 +385,7 @@ internal abstract class DeviceTrial<TReplica>(
             {
                 if (options.CheckCode(new() { Trial = Ticket.Trial }) is [var refusal, ..])
                 {
-                    throw StepException.Missing($"{refusal}");
+                    throw ChildException.Missing($"{refusal}");
                 }
 
                 var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
@@ -395,7 +395,7 @@ internal abstract class DeviceTrial<TReplica>(
 
             return Replica;
         }
-        catch (Exception e) when (e is DatasetException or StepException { IsMissing: true })
+        catch (Exception e) when (e is DatasetException or ChildException { IsMissing: true })
         {
             ReportLack(e.Message);
             throw;

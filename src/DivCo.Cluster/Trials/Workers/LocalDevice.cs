@@ -54,7 +54,7 @@ internal sealed class LocalDevice(
 
     /// <summary>The hardware class of the trials whose step runs in Python.</summary>
     public string StepHardwareClass { get; } =
-        options.Simulation is null ? StepHardware.DescribeClass(slot.Gpu?.Hardware) : Simulation.Name;
+        options.Simulation is null ? ChildHardware.DescribeClass(slot.Gpu?.Hardware) : Simulation.Name;
 
     /// <summary>Tests the device at the server's start. If a GPU fails in a way that may affect the others, ends the process to get a new one.</summary>
     /// <returns>Why libtorch can't use this GPU, if waiting won't help. Otherwise null.</returns>

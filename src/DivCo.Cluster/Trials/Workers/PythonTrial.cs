@@ -70,13 +70,13 @@ internal sealed class PythonTrial(
         // The child of Preload has hung.
         if (_hang is { } hang)
         {
-            throw new StepException(StepFault.Crash, hang);
+            throw new ChildException(ChildFault.Crash, hang);
         }
 
-        var host = new StepHost(Owner.StepHardwareClass)
+        var host = new ChildHost(Owner.StepHardwareClass)
         {
             Gpu = Owner.Gpu?.Id,
-            Loaders = StepHost.CountLoaders(Resources, isGpu: Owner.Gpu is not null, Options.Devices.Count),
+            Loaders = ChildHost.CountLoaders(Resources, isGpu: Owner.Gpu is not null, Options.Devices.Count),
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
@@ -103,7 +103,7 @@ internal sealed class PythonTrial(
         {
             return base.TakeState(source, epoch, abort);
         }
-        catch (StepException e) when (e.IsMissing && Fitness?.Lack is null)
+        catch (ChildException e) when (e.IsMissing && Fitness?.Lack is null)
         {
             // Another server may have the versions that the checkpoint needs.
             ReportLack(e.Message);
@@ -123,7 +123,7 @@ internal sealed class PythonTrial(
         {
             return base.Train(communicator, reports, stopRequested, abort);
         }
-        catch (StepException e) when (e.Fault == StepFault.Shortage)
+        catch (ChildException e) when (e.Fault == ChildFault.Shortage)
         {
             if (!Replica.TryPark())
             {
@@ -153,14 +153,14 @@ internal sealed class PythonTrial(
 
         switch (failure)
         {
-            case StepException { Fault: StepFault.Refused }:
+            case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, failure.Message);
-            case StepException { Fault: StepFault.Shortage }:
+            case ChildException { Fault: ChildFault.Shortage }:
                 Dispose();
                 return (QuorumExit.Interrupted, ReportShortage(failure.Message));
-            case StepException { Fault: StepFault.Device } when Owner.Gpu is not null:
+            case ChildException { Fault: ChildFault.Device } when Owner.Gpu is not null:
                 return Retire(DeviceFaultKind.Error, $"{Place} failed ({failure.Message})");
-            case not StepException:
+            case not ChildException:
                 Log.LogError(failure, "{Trial} failed", Ticket.TrialId);
                 break;
         }

@@ -32,7 +32,7 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     {
         try
         {
-            if (StepFields.HasPythonData(ticket.Trial))
+            if (PythonStepFields.HasPythonData(ticket.Trial))
             {
                 ReadEvaluation(() => null);
                 return null;

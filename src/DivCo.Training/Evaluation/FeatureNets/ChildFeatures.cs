@@ -26,7 +26,7 @@ internal sealed class ChildFeatures : IFeatureNet
     private readonly Func<ModuleProcess> _create;
 
     /// <inheritdoc cref="FeatureNet.Open" path="/exception"/>
-    public ChildFeatures(FeatureUse use, ModuleFile? file, ImageForm form, StepHost host)
+    public ChildFeatures(FeatureUse use, ModuleFile? file, ImageForm form, ChildHost host)
     {
         var builtIn = form.ArePhotos ? "ResNet18" : "fixed filters";
         var shown = file?.Name ?? builtIn;
@@ -71,7 +71,7 @@ internal sealed class ChildFeatures : IFeatureNet
         var bytes = MemoryMarshal.AsBytes(features.AsSpan());
         if (results.Length < bytes.Length)
         {
-            throw new StepException(StepFault.Crash, $"the Python of {Name} has written too few features");
+            throw new ChildException(ChildFault.Crash, $"the Python of {Name} has written too few features");
         }
 
         results.Read(0, bytes);

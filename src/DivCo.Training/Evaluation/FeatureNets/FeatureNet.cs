@@ -15,13 +15,13 @@ internal static class FeatureNet
     /// <param name="device">The device of a built-in network. Null if this process has no libtorch: a child then runs that network too.</param>
     /// <param name="host">The place for the network's children.</param>
     /// <exception cref="EvaluationException">The network can't be used. The message names it, the problem and what to do.</exception>
-    /// <exception cref="StepException">The child has ended, or its device has failed.</exception>
+    /// <exception cref="ChildException">The child has ended, or its device has failed.</exception>
     public static IFeatureNet Open(
         FeatureUse use,
         ModuleFile? file,
         ImageForm images,
         ComputeDevice? device,
-        StepHost host
+        ChildHost host
     ) =>
         file is null && device is not null
             ? new DeviceFeatures(use, images, device)

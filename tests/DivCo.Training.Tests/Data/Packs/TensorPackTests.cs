@@ -108,7 +108,9 @@ public sealed class TensorPackTests : IDisposable
     [Fact]
     public void An_upload_gives_the_same_rows_and_identity()
     {
-        var source = Write("""divco.write_tensor_pack(".", np.arange(60).reshape(6, 10), crop={"image": 3}, held_out=1)""");
+        var source = Write(
+            """divco.write_tensor_pack(".", np.arange(60).reshape(6, 10), crop={"image": 3}, held_out=1)"""
+        );
         var (list, packs) = UploadedImages.Prepare([Request]);
         Assert.Equal(2, packs.Count);
         foreach (var (sha256, path) in packs)

@@ -61,7 +61,7 @@ public sealed class FeatureNetTests : IDisposable
         float[] image = [0, 1, 1, 1, -1, 0, -1, 1];
         Assert.Equal([0.5f, 1, -0.5f, 0], net.ComputeFeatures(image));
 
-        var crash = Assert.Throws<StepException>(() => net.ComputeFeatures([9, .. image[1..]]));
+        var crash = Assert.Throws<ChildException>(() => net.ComputeFeatures([9, .. image[1..]]));
         Assert.Mentions(crash.Message, "mine.py:Means", "3");
         Assert.Equal([0.5f, 1, -0.5f, 0], net.ComputeFeatures(image));
 

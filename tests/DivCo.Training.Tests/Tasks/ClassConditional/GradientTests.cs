@@ -157,7 +157,7 @@ public sealed class GradientTests
         );
     }
 
-    private static void SameBits(StepSums[] expected, StepSums[] actual)
+    private static void SameBits(PythonStepSums[] expected, PythonStepSums[] actual)
     {
         foreach (var (one, other) in expected.Zip(actual))
         {
@@ -237,10 +237,10 @@ public sealed class GradientTests
         );
 
     /// <summary>Computes both updates of one step from the initial weights, on one rank.</summary>
-    private static StepSums[] Sums(TrainingConfig config) => AllSums(config, workers: 1)[0];
+    private static PythonStepSums[] Sums(TrainingConfig config) => AllSums(config, workers: 1)[0];
 
     /// <returns>The sums of each rank.</returns>
-    private static StepSums[][] AllSums(
+    private static PythonStepSums[][] AllSums(
         TrainingConfig config,
         int workers,
         ActivationMemory memory = ActivationMemory.AllShards
@@ -253,7 +253,7 @@ public sealed class GradientTests
                     (update, i) =>
                     {
                         var sum = new UpdateRunner(task, communicator, memory).Run(update, i);
-                        return new StepSums(
+                        return new PythonStepSums(
                             ComputeDevice.Read<float>(sum.Gradient),
                             [.. sum.NormStatistics.SelectMany(ComputeDevice.Read<float>)],
                             sum.Losses.Read()
@@ -263,7 +263,7 @@ public sealed class GradientTests
                 .ToArray();
         });
 
-    private sealed record StepSums(
+    private sealed record PythonStepSums(
         float[] Gradient,
         float[] NormStatistics,
         IReadOnlyDictionary<string, double> Losses

@@ -130,7 +130,7 @@ public sealed class GradientTests
 
     /// <summary>Computes all updates of one step from the initial weights.</summary>
     /// <returns>The sums of each rank.</returns>
-    private static StepSums[][] AllSums(
+    private static PythonStepSums[][] AllSums(
         TrainingConfig config,
         int workers,
         ActivationMemory memory = ActivationMemory.AllShards
@@ -143,11 +143,11 @@ public sealed class GradientTests
                     (update, i) =>
                     {
                         var sum = new UpdateRunner(task, communicator, memory).Run(update, i);
-                        return new StepSums(ComputeDevice.Read<float>(sum.Gradient), sum.Losses.Read());
+                        return new PythonStepSums(ComputeDevice.Read<float>(sum.Gradient), sum.Losses.Read());
                     }
                 )
                 .ToArray();
         });
 
-    private sealed record StepSums(float[] Gradient, IReadOnlyDictionary<string, double> Losses);
+    private sealed record PythonStepSums(float[] Gradient, IReadOnlyDictionary<string, double> Losses);
 }

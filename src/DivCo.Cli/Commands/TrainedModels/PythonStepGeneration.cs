@@ -11,9 +11,9 @@ using static DivCo.Cli.Commands.GenerateCommand;
 namespace DivCo.Cli.Commands;
 
 /// <summary><c>divco generate</c> for a trial with its own step. The tensors that its method <c>sample</c> reads decide which options apply.</summary>
-internal sealed class StepGeneration(
-    TrainedStep step,
-    StepInference inference,
+internal sealed class PythonStepGeneration(
+    PythonStepSampler step,
+    PythonStepInference inference,
     ParseResult arguments,
     Terminal terminal
 )
@@ -42,15 +42,15 @@ internal sealed class StepGeneration(
 
     private string[] Conditions => arguments.GetValue(Condition) ?? [];
 
-    public static void Run(StepInference inference, ParseResult arguments, Terminal terminal)
+    public static void Run(PythonStepInference inference, ParseResult arguments, Terminal terminal)
     {
         inference.Use(ChooseExample(inference, arguments), measures: false, step =>
-            new StepGeneration(step, inference, arguments, terminal).Generate()
+            new PythonStepGeneration(step, inference, arguments, terminal).Generate()
         );
     }
 
     /// <summary>Returns the row with which to probe the step. The checkpoint knows the form of images, so they need no data.</summary>
-    private static DataRow ChooseExample(StepInference inference, ParseResult arguments)
+    private static DataRow ChooseExample(PythonStepInference inference, ParseResult arguments)
     {
         var checkpoint = inference.Checkpoint;
         if (checkpoint.Config.Task != Tasks.Tensors)
@@ -65,7 +65,7 @@ internal sealed class StepGeneration(
             : OpenRows(inference, arguments).Get(0);
     }
 
-    private static DataRows OpenRows(StepInference inference, ParseResult arguments) =>
+    private static DataRows OpenRows(PythonStepInference inference, ParseResult arguments) =>
         inference.OpenRows(arguments.IsGiven(Part) ? arguments.GetValue(Part) : null);
 
     private static DataRows OpenPack(string[] paths, TrainingConfig config)
@@ -115,7 +115,7 @@ internal sealed class StepGeneration(
         );
         step.RowsPerBatch = IsScaled ? Probe.Rows : 1;
         var seed = arguments.GetValue(Seed) ?? Config.Seed;
-        var files = new StepWriter(step, outputs, draws).Write(
+        var files = new PythonStepWriter(step, outputs, draws).Write(
             series,
             seed,
             folder,

@@ -7,7 +7,7 @@ namespace DivCo.Training.Export;
 /// <param name="Step">Number of completed steps.</param>
 /// <param name="Frozen">The checksums of the tensors that <paramref name="Weights"/> leaves out.</param>
 /// <param name="OpenOptimizer">Returns the file with the extra state. It may throw a <see cref="CheckpointException"/>.</param>
-internal sealed record StepCheckpoint(
+internal sealed record PythonStepCheckpoint(
     int Step,
     IReadOnlyDictionary<string, string> Frozen,
     TensorFile Weights,
@@ -15,16 +15,16 @@ internal sealed record StepCheckpoint(
 ) : IDisposable
 {
     /// <exception cref="CheckpointException">A file is missing or damaged.</exception>
-    public static StepCheckpoint Read(string folder, CheckpointManifest manifest) =>
+    public static PythonStepCheckpoint Read(string folder, CheckpointManifest manifest) =>
         new(
             manifest.Step,
-            StepOutline.Read(folder, manifest).Frozen,
+            PythonStepOutline.Read(folder, manifest).Frozen,
             TensorFile.Read(folder, CheckpointReader.WeightsFile, manifest),
             () => TensorFile.Read(folder, CheckpointReader.OptimizerFile, manifest)
         );
 
     /// <summary>Returns the current state of a training. It must not change before the result is disposed.</summary>
-    public static StepCheckpoint Share(PythonState state)
+    public static PythonStepCheckpoint Share(PythonState state)
     {
         var frozen = state.ListFrozen();
         var files = state.Files;

@@ -12,7 +12,7 @@ namespace DivCo.Training.PythonSteps;
 /// <param name="Proof">
 /// Checksums of a rehearsal of the next step: its rows, the gradients of each update, and the state after it. Null if the trial isn't exact.
 /// </param>
-internal sealed record StepOutline(
+internal sealed record PythonStepOutline(
     IReadOnlyDictionary<string, string> Frozen,
     IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
     IReadOnlyDictionary<string, string> Versions,
@@ -41,7 +41,7 @@ internal sealed record StepOutline(
 
     /// <summary>Reads and verifies the file of a checkpoint.</summary>
     /// <exception cref="CheckpointException">The file is missing or damaged.</exception>
-    public static StepOutline Read(string folder, CheckpointManifest manifest)
+    public static PythonStepOutline Read(string folder, CheckpointManifest manifest)
     {
         if (manifest.Files.GetValueOrDefault(CheckpointReader.StepFile) is not { Bytes: <= MaxBytes })
         {
@@ -52,7 +52,7 @@ internal sealed record StepOutline(
         {
             var bytes = new byte[length];
             file.ReadExactly(bytes);
-            return UntrustedJson.Parse<StepOutline>(bytes, _json);
+            return UntrustedJson.Parse<PythonStepOutline>(bytes, _json);
         });
     }
 
@@ -60,7 +60,7 @@ internal sealed record StepOutline(
 
     /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
     /// <param name="proof">The child's rehearsal from this checkpoint.</param>
-    public string? FindChange(StepDefinition step, IReadOnlyDictionary<string, string> proof)
+    public string? FindChange(PythonStepDefinition step, IReadOnlyDictionary<string, string> proof)
     {
         var part = Proof!.Keys.Union(proof.Keys).FirstOrDefault(IsDifferent);
         return part switch
@@ -76,7 +76,7 @@ internal sealed record StepOutline(
     }
 
     /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>
-    public IEnumerable<string> CompareVersions(StepDefinition step) =>
+    public IEnumerable<string> CompareVersions(PythonStepDefinition step) =>
         from version in Versions
         let now = step.Versions.GetValueOrDefault(version.Key, "missing")
         where now != version.Value

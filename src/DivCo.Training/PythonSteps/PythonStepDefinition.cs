@@ -14,7 +14,7 @@ namespace DivCo.Training.PythonSteps;
 /// <param name="Defaults">The step's own values by the paths of their fields, such as <c>weights.adv</c>. Each of its numbers has one.</param>
 /// <param name="Rows">The step's own Dataset. Null if the server has the data.</param>
 /// <param name="Versions">The versions of Python, PyTorch and the libraries that the step uses, by name.</param>
-internal sealed record StepDefinition(
+internal sealed record PythonStepDefinition(
     string Name,
     IReadOnlyList<UpdateDefinition> Updates,
     IReadOnlyList<string> OwnOptimizers,
@@ -47,7 +47,7 @@ internal sealed record StepDefinition(
 
     /// <summary>Checks the step, its defaults and the trial's settings for it, except for the names of terms. Returns the settings.</summary>
     /// <exception cref="TrainingConfigException">Something doesn't fit. The message has a line for each error.</exception>
-    public StepSettings ReadSettings(TrainingConfig config)
+    public PythonStepSettings ReadSettings(TrainingConfig config)
     {
         var values = Defaults.ToDictionary(setting => setting.Key, setting => ToValue(setting.Value));
         var networks = new TrainedNetworks(ListStarts(), new TrialSpec()) { OwnOptimizers = OwnOptimizers };
@@ -56,7 +56,7 @@ internal sealed record StepDefinition(
             let error = FindDefaultError(setting.Key, setting.Value, networks)
             where error is not null
             select $"its default for {Violation.Shorten(setting.Key)} can't be used: {error}";
-        ThrowIfAny(FindErrors().Concat(defaultErrors).Select(error => $"trial.{StepFields.Path}: {error}."));
+        ThrowIfAny(FindErrors().Concat(defaultErrors).Select(error => $"trial.{PythonStepFields.Path}: {error}."));
 
         networks = networks with { Defaults = ParameterPath.With(new TrialSpec(), values) };
         var numberErrors =
@@ -66,7 +66,7 @@ internal sealed record StepDefinition(
             select $"trial.{given.Field}: {error}.";
         var optimizerErrors = networks.Check(config.Spec).Select(found => $"trial.{found.Path}: {found.Error}.");
         ThrowIfAny(numberErrors.Concat(optimizerErrors));
-        return new StepSettings(config.Spec, networks);
+        return new PythonStepSettings(config.Spec, networks);
     }
 
     /// <summary>Checks that each weight that the trial sets belongs to a term.</summary>
@@ -97,7 +97,7 @@ internal sealed record StepDefinition(
     private static IEnumerable<(string Field, string Path)> ListGiven(TrialSpec trial) =>
         from field in ParameterPath.In(trial)
         where ParameterPath.Get(trial, field) is not null
-        let path = StepFields.Shorthands.GetValueOrDefault(field, field)
+        let path = PythonStepFields.Shorthands.GetValueOrDefault(field, field)
         where IsSetting(path)
         select (field, path);
 
@@ -118,9 +118,9 @@ internal sealed record StepDefinition(
 
     private IEnumerable<string> FindErrors()
     {
-        if (Updates.Count > StepFields.MaxUpdates)
+        if (Updates.Count > PythonStepFields.MaxUpdates)
         {
-            yield return $"it has {Updates.Count} updates; join some, so that at most {StepFields.MaxUpdates} are left";
+            yield return $"it has {Updates.Count} updates; join some, so that at most {PythonStepFields.MaxUpdates} are left";
         }
 
         if (!Updates.Any(update => update is { Every: 1, Start: 0 }))
@@ -132,10 +132,10 @@ internal sealed record StepDefinition(
             var name in Updates
                 .Select(update => update.Name)
                 .Concat(ListNetworks())
-                .Where(name => !StepFields.IsName(name))
+                .Where(name => !PythonStepFields.IsName(name))
         )
         {
-            yield return $"'{Violation.Shorten(name)}' can't name an update or a network; use 1 to {StepFields.MaxNameLength} characters";
+            yield return $"'{Violation.Shorten(name)}' can't name an update or a network; use 1 to {PythonStepFields.MaxNameLength} characters";
         }
 
         foreach (var update in Updates.Where(update => update.Length > MaxLength))

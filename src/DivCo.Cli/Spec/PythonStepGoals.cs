@@ -6,7 +6,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Cli.Spec;
 
 /// <summary>Completes the metrics of a sweep from its step's attribute <c>goal</c>.</summary>
-internal static class StepGoals
+internal static class PythonStepGoals
 {
     /// <summary>Gives a sweep without a metric its step's default, and metrics without a goal the step's. Does nothing before the packing.</summary>
     public static void Apply(SweepSpec spec)
@@ -31,12 +31,12 @@ internal static class StepGoals
         }
     }
 
-    private static StepBundle? FindBundle(SweepSpec spec)
+    private static CodeBundle? FindBundle(SweepSpec spec)
     {
-        var path = StepFields.ListSteps(spec).Select(step => StepStore.Find(step.Value)).FirstOrDefault();
+        var path = PythonStepFields.ListSteps(spec).Select(step => BundleStore.Find(step.Value)).FirstOrDefault();
         try
         {
-            return path is null ? null : StepBundle.Read(path);
+            return path is null ? null : CodeBundle.Read(path);
         }
         catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
         {

@@ -5,25 +5,31 @@ using DivCo.Training.PythonSteps;
 namespace DivCo.Training.Export;
 
 /// <summary>A user's step in a child that only makes samples. It has the trial's arguments and seed, and needs no proof.</summary>
-public sealed class OfflineStep : IDisposable
+public sealed class OfflinePythonStep : IDisposable
 {
     private readonly PythonStep _step;
-    private readonly StepCheckpoint _checkpoint;
+    private readonly PythonStepCheckpoint _checkpoint;
     private readonly TrainingConfig _config;
-    private readonly StepHost _host;
+    private readonly ChildHost _host;
     private readonly string? _trainedRows;
 
     /// <summary>Starts a child, and runs the user's code there.</summary>
     /// <param name="folder">The checkpoint's folder.</param>
     /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
-    /// <exception cref="StepException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="CheckpointException">The checkpoint is damaged.</exception>
-    public OfflineStep(TrainingConfig config, string folder, CheckpointManifest manifest, StepHost host, bool loadsData)
+    public OfflinePythonStep(
+        TrainingConfig config,
+        string folder,
+        CheckpointManifest manifest,
+        ChildHost host,
+        bool loadsData
+    )
     {
         _config = config;
         _host = host;
-        _trainedRows = StepOutline.Read(folder, manifest).Rows;
-        _checkpoint = StepCheckpoint.Read(folder, manifest);
+        _trainedRows = PythonStepOutline.Read(folder, manifest).Rows;
+        _checkpoint = PythonStepCheckpoint.Read(folder, manifest);
         try
         {
             _step = PythonStep.Open(config, host, loadsData, host.Kill);
@@ -44,9 +50,14 @@ public sealed class OfflineStep : IDisposable
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
     /// <param name="example">The row with which to probe the step.</param>
     /// <param name="measures">False if <paramref name="use"/> doesn't need <c>measure</c>.</param>
-    /// <exception cref="StepException">The step's frozen tensors aren't those of the training, or its code has failed.</exception>
-    public T Use<T>(DataRow example, bool measures, Func<TrainedStep, T> use) =>
-        TrainedStep.Use(_step, _checkpoint, new(_config, _host, example, _host.Kill) { Measures = measures }, use);
+    /// <exception cref="ChildException">The step's frozen tensors aren't those of the training, or its code has failed.</exception>
+    public T Use<T>(DataRow example, bool measures, Func<PythonStepSampler, T> use) =>
+        PythonStepSampler.Use(
+            _step,
+            _checkpoint,
+            new(_config, _host, example, _host.Kill) { Measures = measures },
+            use
+        );
 
     public void Dispose()
     {

@@ -3,7 +3,7 @@ using DivCo.Training.Config;
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>The pure functions that say what a user's step does in each step: its updates, their learning rates, and its audits.</summary>
-internal sealed class StepSchedule(StepDefinition definition, StepSettings settings)
+internal sealed class PythonStepSchedule(PythonStepDefinition definition, PythonStepSettings settings)
 {
     /// <summary>The settings of each network. Its schedule counts from its first update.</summary>
     public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; } =

@@ -16,7 +16,7 @@ namespace DivCo.Training.PythonSteps;
 /// The child runs the user's code, so its answers are untrusted input.
 /// </summary>
 /// <remarks>The kernel kills the child and its loaders when its standard input closes, so none of them outlives this process.</remarks>
-internal sealed class StepProcess : IDisposable
+internal sealed class PythonChild : IDisposable
 {
     private const int MaxErrorLength = 8000;
 
@@ -41,11 +41,11 @@ internal sealed class StepProcess : IDisposable
     private readonly CancellationTokenRegistration _onKill;
     private readonly IDisposable? _occupation;
     private volatile ChildSocket? _socket;
-    private StepException? _failure;
+    private ChildException? _failure;
     private string? _lastKind;
     private bool _isDisposed;
 
-    private StepProcess(StepHost host)
+    private PythonChild(ChildHost host)
     {
         _occupation = host.Occupy();
         try
@@ -77,10 +77,10 @@ internal sealed class StepProcess : IDisposable
     }
 
     /// <summary>Starts a child, and waits until it has connected.</summary>
-    /// <exception cref="StepException">There is no such Python, or it has ended.</exception>
-    public static StepProcess Start(StepHost host, CancellationToken cancel)
+    /// <exception cref="ChildException">There is no such Python, or it has ended.</exception>
+    public static PythonChild Start(ChildHost host, CancellationToken cancel)
     {
-        var child = new StepProcess(host);
+        var child = new PythonChild(host);
         try
         {
             child.Connect(cancel);
@@ -97,7 +97,7 @@ internal sealed class StepProcess : IDisposable
     /// <param name="kind">Name of the child's method.</param>
     /// <param name="fields">An object whose properties are the method's arguments by name.</param>
     /// <param name="files">The method's first arguments.</param>
-    /// <exception cref="StepException">This message or an earlier one has failed.</exception>
+    /// <exception cref="ChildException">This message or an earlier one has failed.</exception>
     public T Call<T>(string kind, object fields, params ReadOnlySpan<SafeFileHandle> files)
         where T : class => Exchange<T>(kind, fields, files) ?? throw Reject($"its answer to {kind} has no result");
 
@@ -112,16 +112,16 @@ internal sealed class StepProcess : IDisposable
     /// </summary>
     public bool TryForgetShortage()
     {
-        var isIntact = _failure is { Fault: StepFault.Shortage } && _lastKind is "compute" or "audit" or "prove";
+        var isIntact = _failure is { Fault: ChildFault.Shortage } && _lastKind is "compute" or "audit" or "prove";
         _failure = isIntact ? null : _failure;
         return isIntact;
     }
 
     /// <summary>Ends the child because an answer is impossible, and returns the exception to throw.</summary>
-    public StepException Reject(string reason, Exception? inner = null)
+    public ChildException Reject(string reason, Exception? inner = null)
     {
         Kill();
-        return _failure = new(StepFault.Crash, $"the step's Python has broken the protocol: {reason}", inner);
+        return _failure = new(ChildFault.Crash, $"the step's Python has broken the protocol: {reason}", inner);
     }
 
     /// <summary>Kills the child and its loaders, and ends any wait for it. Any thread may call this.</summary>
@@ -170,8 +170,8 @@ internal sealed class StepProcess : IDisposable
         }
     }
 
-    private static StepException RefusePython(string cause, Exception? inner) =>
-        StepException.Missing(
+    private static ChildException RefusePython(string cause, Exception? inner) =>
+        ChildException.Missing(
             $"{Environment.MachineName} can't start {ChildEnvironment.Python} ({cause}); "
                 + $"install Python with PyTorch, or name one with {ChildEnvironment.PythonVariable} or divco serve --python",
             inner
@@ -209,7 +209,7 @@ internal sealed class StepProcess : IDisposable
     }
 
     /// <summary>No code of the user has run yet. So if the child has ended by itself, its Python is missing or broken.</summary>
-    private StepException DescribeFailedStart(Exception? inner)
+    private ChildException DescribeFailedStart(Exception? inner)
     {
         var end = DescribeEnd(inner);
         if (!_process.HasExited || _process.ExitCode > Signalled)
@@ -269,7 +269,7 @@ internal sealed class StepProcess : IDisposable
         return answer.Result;
     }
 
-    private StepException DescribeEnd(Exception? inner)
+    private ChildException DescribeEnd(Exception? inner)
     {
         const int Killed = Signalled + 9;
         var hasExited = _process.WaitForExit(_exitDeadline);
@@ -283,7 +283,7 @@ internal sealed class StepProcess : IDisposable
             _ => $"has ended with exit code {ending}",
         };
         string[] lines = [$"the step's Python {cause}", .. ending == Killed ? [] : _output.Finish()];
-        return new(StepFault.Crash, Shorten(string.Join('\n', lines)), inner);
+        return new(ChildFault.Crash, Shorten(string.Join('\n', lines)), inner);
     }
 
     /// <summary>Keeps the start of a message, and the end of its traceback.</summary>
@@ -300,5 +300,5 @@ internal sealed class StepProcess : IDisposable
         public Error? Error { get; init; }
     }
 
-    private sealed record Error(StepFault Kind, string Message, bool IsMissing = false);
+    private sealed record Error(ChildFault Kind, string Message, bool IsMissing = false);
 }

@@ -6,7 +6,7 @@ namespace DivCo.Training.Config;
 
 /// <summary>The user's own step, written in PyTorch.</summary>
 /// <param name="File">Path of the step's bundle. It has the user's code, so only a child process may open it.</param>
-public sealed record StepConfig(string File)
+public sealed record PythonStepConfig(string File)
 {
     /// <summary>The arguments of the step's constructor, by name.</summary>
     public IReadOnlyDictionary<string, Value> Arguments { get; init; } = new Dictionary<string, Value>();
@@ -17,7 +17,7 @@ public sealed record StepConfig(string File)
     internal static FieldRule ArgumentRule => new FieldRule.Argument();
 
     [Setting(
-        StepFields.Path,
+        PythonStepFields.Path,
         "Your own step, such as train.py:Step: a Python file, absolute or relative to the sweep file, and a class or function in it. It replaces DivCo's networks and losses; see docs/steps.md."
     )]
     [Setting(
@@ -36,7 +36,7 @@ public sealed record StepConfig(string File)
         WhenAbsent = true,
         When = nameof(FieldConditions.OwnStep)
     )]
-    internal static StepConfig? Parse(TrialSpec trial, Func<string, string> locate) =>
+    internal static PythonStepConfig? Parse(TrialSpec trial, Func<string, string> locate) =>
         trial.HasStep
             ? new(locate(trial.Step)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact }
             : null;

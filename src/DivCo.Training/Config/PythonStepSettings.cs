@@ -5,7 +5,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Training.Config;
 
 /// <summary>The weights, numbers and optimizers of an own step in one trial. The trial's values come before the step's defaults.</summary>
-internal sealed class StepSettings(TrialSpec trial, TrainedNetworks networks)
+internal sealed class PythonStepSettings(TrialSpec trial, TrainedNetworks networks)
 {
     /// <summary>Returns the weights that the trial or the step sets, by term.</summary>
     [Setting(
@@ -40,7 +40,7 @@ internal sealed class StepSettings(TrialSpec trial, TrainedNetworks networks)
     private static Dictionary<string, double> ListGiven(TrialSpec trial, string section) =>
         (
             from field in ParameterPath.In(trial)
-            let path = StepFields.Shorthands.GetValueOrDefault(field, field)
+            let path = PythonStepFields.Shorthands.GetValueOrDefault(field, field)
             let value = path.StartsWith($"{section}.", StringComparison.Ordinal)
                 ? ParameterPath.Get(trial, field)
                 : null

@@ -20,7 +20,7 @@ namespace DivCo.Cli.Commands;
 /// <see cref="MetricCheck"/> follows. <c>divco validate</c>, <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
 /// </summary>
 /// <param name="devices">The step runs on the first of these devices.</param>
-internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)
+internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)
 {
     private const int ShownLines = 30;
 
@@ -34,15 +34,15 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
 
     /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
     /// <exception cref="CommandException">The step's bundle is damaged.</exception>
-    public static TrainingConfig Parse(TrialSpec trial) => TrainingConfig.Parse(trial, StepStore.LocateTrusted);
+    public static TrainingConfig Parse(TrialSpec trial) => TrainingConfig.Parse(trial, BundleStore.LocateTrusted);
 
     /// <summary>Opens a trial's training rows. Null if they come from its step.</summary>
     /// <exception cref="DatasetException">This machine doesn't have them, or they are damaged.</exception>
     public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
-        StepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
+        PythonStepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
 
-    public static StepHost CreateHost(Gpu? gpu) =>
-        new(StepHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, Loaders = 0 };
+    public static ChildHost CreateHost(Gpu? gpu) =>
+        new(ChildHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, Loaders = 0 };
 
     /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
     public async Task<SweepFile> RunAsync(SweepFile file)
@@ -60,7 +60,7 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
             );
         }
 
-        file = StepFields.HasStep(file.Spec) ? await CheckStepsAsync(file) : file;
+        file = PythonStepFields.HasStep(file.Spec) ? await CheckStepsAsync(file) : file;
         return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
     }
 
@@ -122,7 +122,7 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
 
     private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu)
     {
-        var field = StepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+        var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
         ConcurrentQueue<string> printed = [];
         try
         {
@@ -133,10 +133,10 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
-                rehearsal.Warnings.Select(warning => StepPacker.SplitField(warning, field))
+                rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
             );
         }
-        catch (StepException e) when (gpu is not null && e.Fault is StepFault.Shortage or StepFault.Device)
+        catch (ChildException e) when (gpu is not null && e.Fault is ChildFault.Shortage or ChildFault.Device)
         {
             // A training may be using the GPU's memory. That says nothing about the step.
             return file.With(
@@ -144,15 +144,15 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
                 [new(field, $"wasn't checked, because it couldn't use cuda:{gpu.Number}: {e.Message}")]
             );
         }
-        catch (StepException e)
+        catch (ChildException e)
         {
             // The message of a crash has the last lines already.
-            printed.Where(_ => e.Fault != StepFault.Crash).ToList().ForEach(terminal.WriteRemark);
-            return file.With([StepPacker.SplitField(e.Message, field)], []);
+            printed.Where(_ => e.Fault != ChildFault.Crash).ToList().ForEach(terminal.WriteRemark);
+            return file.With([CodePacker.SplitField(e.Message, field)], []);
         }
         catch (TrainingConfigException e)
         {
-            return file.With(e.Message.Split('\n').Select(line => StepPacker.SplitField(line.TrimEnd('.'), field)), []);
+            return file.With(e.Message.Split('\n').Select(line => CodePacker.SplitField(line.TrimEnd('.'), field)), []);
         }
         catch (DatasetException)
         {
@@ -166,7 +166,7 @@ internal sealed class StepCheck(DeviceChoice devices, Terminal terminal, Cancell
         }
     }
 
-    private Rehearsal Rehearse(TrialSpec trial, StepHost host)
+    private Rehearsal Rehearse(TrialSpec trial, ChildHost host)
     {
         var config = Parse(trial);
         var rows = OpenRows(config, trial);

@@ -14,7 +14,7 @@ namespace DivCo.Training.Data;
 /// <param name="Identity">A digest of the step's code, weights and data. It makes the bytes of different steps differ.</param>
 /// <param name="Directions">The goal, minimize or maximize, of each metric that the step's attribute <c>goal</c> names.</param>
 /// <param name="Metric">The metric of a sweep that names none. Null for the usual default.</param>
-public sealed record StepBundle(
+public sealed record CodeBundle(
     int Version,
     string Name,
     string Identity,
@@ -48,7 +48,7 @@ public sealed record StepBundle(
     /// <summary>Checks the form of a bundle, and returns its description.</summary>
     /// <exception cref="InvalidDataException">The file is no bundle, or it's damaged. The message doesn't name the file.</exception>
     /// <exception cref="IOException">The file can't be read.</exception>
-    public static StepBundle Read(string path)
+    public static CodeBundle Read(string path)
     {
         if (!IsBundle(path))
         {
@@ -71,7 +71,7 @@ public sealed record StepBundle(
             throw new InvalidDataException($"its description has more than {MaxDescriptionBytes} bytes");
         }
 
-        var bundle = UntrustedJson.Parse<StepBundle>(json.AsSpan(0, length), _json);
+        var bundle = UntrustedJson.Parse<CodeBundle>(json.AsSpan(0, length), _json);
         return bundle.FindError() is { } error ? throw new InvalidDataException(error) : bundle;
     }
 
@@ -102,7 +102,7 @@ public sealed record StepBundle(
         }
 
         var names = Directions.Keys.Append(Metric).OfType<string>();
-        if (names.FirstOrDefault(name => !StepFields.IsMetric(name)) is { } invalid)
+        if (names.FirstOrDefault(name => !PythonStepFields.IsMetric(name)) is { } invalid)
         {
             return $"its goal '{Violation.Shorten(HiddenCharacters.Reveal(invalid))}' can't be the name of a metric";
         }

@@ -8,12 +8,12 @@ namespace DivCo.Training.PythonSteps;
 /// The numbered vectors in which a child adds up its shards. It leaves the sum of its first node of the tree in slot 0, that of the second in slot
 /// 1, and so on. The workers' total comes back in slot 0.
 /// </summary>
-internal sealed class StepSums : IDisposable
+internal sealed class PythonStepSums : IDisposable
 {
     private readonly Dictionary<int, IMemoryOwner<float>> _mapped = [];
 
     /// <param name="length">Number of elements in the longest sum.</param>
-    public StepSums(long length, int shards)
+    public PythonStepSums(long length, int shards)
     {
         var page = Environment.SystemPageSize / sizeof(float);
         SlotLength = (int)((length + page - 1) / page * page);

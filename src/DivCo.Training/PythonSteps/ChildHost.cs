@@ -5,7 +5,7 @@ namespace DivCo.Training.PythonSteps;
 
 /// <summary>The place where a user's step runs: a device of this machine, and the owner of the child process.</summary>
 /// <param name="HardwareClass">The device's class for steps in Python.</param>
-public sealed record StepHost(string HardwareClass)
+public sealed record ChildHost(string HardwareClass)
 {
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
@@ -19,11 +19,11 @@ public sealed record StepHost(string HardwareClass)
     /// <summary>Called before a child starts. Its result, if any, is disposed after that child has ended.</summary>
     public Func<IDisposable?> Occupy { get; init; } = () => null;
 
-    /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="StepFault.Crash"/>.</summary>
+    /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="ChildFault.Crash"/>.</summary>
     public CancellationToken Kill { get; init; }
 
     /// <summary>Returns the place for the children that compute metrics beside a built-in task.</summary>
-    public static StepHost Beside(ComputeDevice device) =>
+    public static ChildHost Beside(ComputeDevice device) =>
         new(HardwareClass: "") { Gpu = device.Access?.Id, Occupy = () => device.Access?.Occupy() };
 
     /// <summary>Returns <c>resources.loaders</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>

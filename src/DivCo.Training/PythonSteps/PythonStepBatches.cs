@@ -7,7 +7,7 @@ using DivCo.Training.Data;
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>The batches of a user's step, as messages name them. The server always chooses the rows. One thread at a time may use this class.</summary>
-internal abstract class StepBatches : IDisposable
+internal abstract class PythonStepBatches : IDisposable
 {
     /// <summary>The file with the tensors that the server has read.</summary>
     public SharedFile File { get; } = new();
@@ -17,7 +17,7 @@ internal abstract class StepBatches : IDisposable
 
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">The data have fewer rows than one batch.</exception>
-    public static StepBatches Create(TrainingConfig config, Dataset? dataset, PythonStep step, int loaders) =>
+    public static PythonStepBatches Create(TrainingConfig config, Dataset? dataset, PythonStep step, int loaders) =>
         dataset is null ? new Loaded(config, step, loaders) : new Served(config, BatchSource.For(dataset));
 
     /// <summary>Returns the batch of a shard. It's valid until that of the same shard in another step is requested.</summary>
@@ -30,7 +30,7 @@ internal abstract class StepBatches : IDisposable
     public virtual void Dispose() => File.Dispose();
 
     /// <summary>Rows of a folder or a pack. The file has room for each shard in two steps, and a background thread fills the next one.</summary>
-    private sealed class Served : StepBatches
+    private sealed class Served : PythonStepBatches
     {
         private readonly TrainingConfig _config;
         private readonly IReadOnlyList<TensorField> _fields;
@@ -101,7 +101,7 @@ internal abstract class StepBatches : IDisposable
     }
 
     /// <summary>Rows of the step's own Dataset. Each has its index and the number of its draw, which selects its random transforms.</summary>
-    private sealed class Loaded : StepBatches
+    private sealed class Loaded : PythonStepBatches
     {
         private readonly TrainingConfig _config;
         private readonly ShardedSampler _sampler;
@@ -150,7 +150,7 @@ internal abstract class StepBatches : IDisposable
             return [.. later.SelectMany(_ => shards, Get)];
         }
 
-        private static double[] ReadWeights(StepProcess child, int count)
+        private static double[] ReadWeights(PythonChild child, int count)
         {
             using var file = new SharedFile((long)count * sizeof(double));
             child.Call("write_row_weights", new { }, file.Handle);

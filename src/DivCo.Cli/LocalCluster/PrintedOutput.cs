@@ -7,7 +7,7 @@ namespace DivCo.Cli.LocalCluster;
 
 /// <summary>Shows what the steps of a <c>divco run</c> print. It reads the trials' logs, so it misses nothing while a server restarts.</summary>
 /// <param name="write">Gets each line, with its trial in front.</param>
-internal sealed class StepOutput(SweepFolder folder, Action<string> write)
+internal sealed class PrintedOutput(SweepFolder folder, Action<string> write)
 {
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(0.5);
 

@@ -11,7 +11,7 @@ namespace DivCo.Training.Export;
 /// </summary>
 /// <param name="Files">Names of the files written.</param>
 /// <param name="Frozen">The attributes of the step that have frozen tensors, which checkpoints don't hold.</param>
-public sealed partial record StepExport(IReadOnlyList<string> Files, IReadOnlyList<string> Frozen)
+public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IReadOnlyList<string> Frozen)
 {
     /// <summary>The file of the parameters and buffers that belong to no child. No child has a dot in its name.</summary>
     private const string OwnFile = "step.own";
@@ -27,9 +27,9 @@ public sealed partial record StepExport(IReadOnlyList<string> Files, IReadOnlyLi
     /// <summary>Writes the files to an existing folder.</summary>
     /// <param name="checkpoint">The checkpoint's folder.</param>
     /// <exception cref="CheckpointException">The checkpoint is damaged, or has a name that no file can have.</exception>
-    public static StepExport Write(string checkpoint, CheckpointManifest manifest, string folder)
+    public static PythonStepExport Write(string checkpoint, CheckpointManifest manifest, string folder)
     {
-        var outline = StepOutline.Read(checkpoint, manifest);
+        var outline = PythonStepOutline.Read(checkpoint, manifest);
         using var weights = TensorFile.Read(checkpoint, CheckpointReader.WeightsFile, manifest);
         var tensors =
             from tensor in PreferAverages(weights.Entries)
@@ -68,7 +68,7 @@ public sealed partial record StepExport(IReadOnlyList<string> Files, IReadOnlyLi
             .Select(entry => byName.GetValueOrDefault(entry.Name + AverageSuffix, entry) with { Name = entry.Name });
     }
 
-    private static IEnumerable<string> ListKeys(StepOutline outline, string tensor) =>
+    private static IEnumerable<string> ListKeys(PythonStepOutline outline, string tensor) =>
         outline
             .Keys.GetValueOrDefault(tensor, [tensor])
             .Select(key => key.Replace(CompiledPart, "", StringComparison.Ordinal));
@@ -95,7 +95,7 @@ public sealed partial record StepExport(IReadOnlyList<string> Files, IReadOnlyLi
     }
 
     /// <summary>Writes the checksum for each key that the export lacks, and returns the attributes that have these keys.</summary>
-    private static List<string> WriteFrozen(StepOutline outline, string folder)
+    private static List<string> WriteFrozen(PythonStepOutline outline, string folder)
     {
         var checksums = outline
             .Frozen.SelectMany(tensor => ListKeys(outline, tensor.Key), (tensor, key) => (key, tensor.Value))

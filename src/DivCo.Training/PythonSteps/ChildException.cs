@@ -2,20 +2,21 @@ namespace DivCo.Training.PythonSteps;
 
 /// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
 /// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
-public sealed class StepException(StepFault fault, string message, Exception? inner = null) : Exception(message, inner)
+public sealed class ChildException(ChildFault fault, string message, Exception? inner = null)
+    : Exception(message, inner)
 {
-    public StepFault Fault => fault;
+    public ChildFault Fault => fault;
 
     /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
     public bool IsMissing { get; init; }
 
     /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
-    public static StepException Missing(string message, Exception? inner = null) =>
-        new(StepFault.Refused, message, inner) { IsMissing = true };
+    public static ChildException Missing(string message, Exception? inner = null) =>
+        new(ChildFault.Refused, message, inner) { IsMissing = true };
 }
 
-/// <summary>The cause of a <see cref="StepException"/>.</summary>
-public enum StepFault
+/// <summary>The cause of a <see cref="ChildException"/>.</summary>
+public enum ChildFault
 {
     /// <summary>The step has raised an exception or broken a rule. A new child would do the same.</summary>
     Refused,

@@ -14,10 +14,10 @@ using Google.Protobuf;
 namespace DivCo.Cli.Spec;
 
 /// <summary>
-/// Packs the steps, metrics and networks for features that a sweep names as <c>train.py:Step</c> into the <see cref="StepStore"/>. The user's
+/// Packs the steps, metrics and networks for features that a sweep names as <c>train.py:Step</c> into the <see cref="BundleStore"/>. The user's
 /// Python does that, and runs their constructors for it.
 /// </summary>
-internal static class StepPacker
+internal static class CodePacker
 {
     private const int ShownLines = 20;
     private const string Start =
@@ -47,7 +47,7 @@ internal static class StepPacker
             var folder = place.Kind == PlaceKind.File ? GetFolder(file.Path) : Environment.CurrentDirectory;
             if (UploadFields.IsUpload(step))
             {
-                _ = trustsCode ? StepStore.Locate(step, GetFolder(file.Path), trustsCode) : null;
+                _ = trustsCode ? BundleStore.Locate(step, GetFolder(file.Path), trustsCode) : null;
                 continue;
             }
 
@@ -55,7 +55,7 @@ internal static class StepPacker
             var isForeign = place.Kind == PlaceKind.File && Path.GetFileName(file.Path) == new SweepFolder("").SpecPath;
             var answer =
                 isForeign && !trustsCode
-                    ? new Answer(Error: StepStore.DescribeDistrust(Violation.Shorten(step)))
+                    ? new Answer(Error: BundleStore.DescribeDistrust(Violation.Shorten(step)))
                     : await PackAsync(field, step, folder, file.Spec, cancel);
             if (answer.Remark is { } remark)
             {
@@ -99,7 +99,7 @@ internal static class StepPacker
         CancellationToken cancel
     )
     {
-        var isStep = StepFields.IsStepField(field);
+        var isStep = PythonStepFields.IsStepField(field);
         var colon = step.LastIndexOf(':');
         if (colon <= 0 || colon == step.Length - 1 || step.Any(char.IsControl))
         {
@@ -141,7 +141,7 @@ internal static class StepPacker
         {
             ["arguments"] = new JsonObject(arguments),
             ["named_files"] = new JsonArray([.. later]),
-            ["loads_data"] = StepFields.HasPythonData(first),
+            ["loads_data"] = PythonStepFields.HasPythonData(first),
         };
     }
 
@@ -159,7 +159,7 @@ internal static class StepPacker
     private static SweepSpec WithoutSearchedSteps(SweepSpec spec)
     {
         var copy = spec.Clone();
-        copy.Parameters.Remove(StepFields.Path);
+        copy.Parameters.Remove(PythonStepFields.Path);
         copy.Trial ??= new();
         copy.Trial.Step = "any";
         return copy;
@@ -173,7 +173,7 @@ internal static class StepPacker
         var advice = "install PyTorch 2.10 or later there, or set DIVCO_PYTHON to the python that has it";
         var start = ChildEnvironment.CreateCommand("-c", Start, ChildEnvironment.PackageFolder);
         start.WorkingDirectory = folder;
-        start.Environment["DIVCO_STEPS"] = StepStore.Folder;
+        start.Environment["DIVCO_STEPS"] = BundleStore.Folder;
         try
         {
             var end = await ChildProcess.RunAsync(start, Encoding.UTF8.GetBytes(request), cancel);

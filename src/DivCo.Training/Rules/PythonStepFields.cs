@@ -4,7 +4,7 @@ using DivCo.Protocol.V1;
 namespace DivCo.Training.Rules;
 
 /// <summary>The fields that a trial with its own step uses. All other fields belong to DivCo's step.</summary>
-public static class StepFields
+public static class PythonStepFields
 {
     public const string Path = "step";
 

@@ -5,12 +5,12 @@ using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Tests.PythonSteps;
 
-public sealed class StepScheduleTests
+public sealed class PythonStepScheduleTests
 {
     private const int Steps = 30;
 
     private static readonly UpdateDefinition _late = new("d", ["D"], Every: 1, Start: 10, 1, 64, false);
-    private static readonly StepDefinition _step = new(
+    private static readonly PythonStepDefinition _step = new(
         "Gan",
         [new("g", ["G"], Every: 1, Start: 0, 1, 64, false), _late, _late with { Name = "r1", Every = 4 }],
         [],
@@ -67,13 +67,13 @@ public sealed class StepScheduleTests
     public void A_term_is_the_mean_of_the_shards_that_have_it_and_others_keep_their_values()
     {
         Dictionary<string, double>[] shards = [new() { ["g"] = 1, ["VGG/conv 1"] = 8 }, new() { ["g"] = 2 }];
-        var merged = StepLosses.Merge(new Dictionary<string, double> { ["loss_d"] = 5, ["loss_g"] = 9 }, shards);
+        var merged = PythonStepLosses.Merge(new Dictionary<string, double> { ["loss_d"] = 5, ["loss_g"] = 9 }, shards);
         Assert.Equal([new("loss_VGG/conv 1", 8), new("loss_d", 5), new("loss_g", 1.5)], merged);
     }
 
-    private static StepSchedule Create(OptimizersSpec late)
+    private static PythonStepSchedule Create(OptimizersSpec late)
     {
         var trial = new TrialSpec { Steps = Steps, Optimizers = { ["D"] = late } };
-        return new(_step, new StepSettings(trial, new(_step.ListStarts(), new TrialSpec())));
+        return new(_step, new PythonStepSettings(trial, new(_step.ListStarts(), new TrialSpec())));
     }
 }

@@ -1,7 +1,7 @@
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>The test of one GPU with the Python that runs users' steps. It needs no libtorch.</summary>
-public static class StepGpuTest
+public static class ChildGpuTest
 {
     /// <summary>Starts a child that computes something small on a GPU, and waits for its end.</summary>
     /// <param name="gpu">The GPU's UUID.</param>
@@ -10,11 +10,11 @@ public static class StepGpuTest
     {
         try
         {
-            using var child = StepProcess.Start(new StepHost(HardwareClass: "") { Gpu = gpu, Kill = cancel }, cancel);
+            using var child = PythonChild.Start(new ChildHost(HardwareClass: "") { Gpu = gpu, Kill = cancel }, cancel);
             child.Call("test_gpu", new { });
             return null;
         }
-        catch (StepException e)
+        catch (ChildException e)
         {
             cancel.ThrowIfCancellationRequested();
             return e.Message.Split('\n')[0];

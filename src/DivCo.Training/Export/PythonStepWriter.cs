@@ -9,7 +9,7 @@ namespace DivCo.Training.Export;
 /// </summary>
 /// <param name="outputs">Names of the samples to write.</param>
 /// <param name="draws">Number of samples for each row.</param>
-public sealed class StepWriter(TrainedStep step, IReadOnlyList<string> outputs, int draws)
+public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<string> outputs, int draws)
 {
     /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
     /// <param name="series">Lists of rows. All lists get the same random numbers.</param>

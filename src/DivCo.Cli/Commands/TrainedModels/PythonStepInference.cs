@@ -12,12 +12,12 @@ using DivCo.Training.Torch;
 namespace DivCo.Cli.Commands;
 
 /// <summary>The checkpoint of a user's step, whose code a command runs in a child. The child starts when it's first needed.</summary>
-internal sealed class StepInference : IDisposable
+internal sealed class PythonStepInference : IDisposable
 {
-    private readonly Lazy<OfflineStep> _step;
+    private readonly Lazy<OfflinePythonStep> _step;
     private readonly Terminal _terminal;
 
-    private StepInference(OfflineCheckpoint checkpoint, StepHost host, bool loadsData, Terminal terminal)
+    private PythonStepInference(OfflineCheckpoint checkpoint, ChildHost host, bool loadsData, Terminal terminal)
     {
         Checkpoint = checkpoint;
         Abort = host.Kill;
@@ -35,7 +35,7 @@ internal sealed class StepInference : IDisposable
         OfflineCheckpoint checkpoint,
         ParseResult arguments,
         Terminal terminal,
-        Action<StepInference> use,
+        Action<PythonStepInference> use,
         CancellationToken cancel
     )
     {
@@ -43,7 +43,7 @@ internal sealed class StepInference : IDisposable
             .LocateCode(arguments.GetValue(Arguments.TrustCode))
             .LocateImages(arguments.GetValue(Arguments.Dataset));
         var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
-        using var inference = new StepInference(
+        using var inference = new PythonStepInference(
             located,
             host,
             loadsData: !arguments.IsGiven(GenerateCommand.Input),
@@ -53,11 +53,11 @@ internal sealed class StepInference : IDisposable
         {
             use(inference);
         }
-        catch (StepException e)
+        catch (ChildException e)
         {
             cancel.ThrowIfCancellationRequested();
             string[] advice =
-                e.Fault is StepFault.Shortage or StepFault.Device && host.Gpu is not null
+                e.Fault is ChildFault.Shortage or ChildFault.Device && host.Gpu is not null
                     ? ["to compute without the GPU, use --devices cpu"]
                     : [];
             throw new CommandException(ExitCode.Failed, [e.Message, .. advice]);
@@ -97,7 +97,7 @@ internal sealed class StepInference : IDisposable
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
     /// <param name="example">The row with which to probe the step.</param>
     /// <param name="measures">False if <paramref name="use"/> doesn't need <c>measure</c>.</param>
-    public T Use<T>(DataRow example, bool measures, Func<TrainedStep, T> use) =>
+    public T Use<T>(DataRow example, bool measures, Func<PythonStepSampler, T> use) =>
         _step.Value.Use(example, measures, use);
 
     /// <summary>Returns a runner for work that begins now. It has one thread, because more would load libtorch.</summary>
@@ -111,7 +111,7 @@ internal sealed class StepInference : IDisposable
         }
     }
 
-    private static async Task<StepHost> FindHostAsync(
+    private static async Task<ChildHost> FindHostAsync(
         ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel
@@ -124,7 +124,7 @@ internal sealed class StepInference : IDisposable
             forSteps: true
         );
         var gpu = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0].Gpu;
-        return new(StepHardware.DescribeClass(gpu?.Hardware))
+        return new(ChildHardware.DescribeClass(gpu?.Hardware))
         {
             Gpu = gpu?.Id,
             Printed = terminal.WriteRemark,
@@ -132,9 +132,9 @@ internal sealed class StepInference : IDisposable
         };
     }
 
-    private OfflineStep Start(StepHost host, bool loadsData)
+    private OfflinePythonStep Start(ChildHost host, bool loadsData)
     {
-        var step = new OfflineStep(Checkpoint.Config, Checkpoint.Folder, Checkpoint.Manifest, host, loadsData);
+        var step = new OfflinePythonStep(Checkpoint.Config, Checkpoint.Folder, Checkpoint.Manifest, host, loadsData);
         if (step.HasOtherRows)
         {
             _terminal.WriteRemark(

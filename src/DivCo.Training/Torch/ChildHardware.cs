@@ -7,7 +7,7 @@ namespace DivCo.Training.Torch;
 /// <summary>
 /// The hardware classes of trials whose step runs in Python. They need no libtorch, and so name no software: a checkpoint's proof checks that.
 /// </summary>
-public static class StepHardware
+public static class ChildHardware
 {
     /// <summary>Returns the class of a device of this machine.</summary>
     /// <param name="gpu">A description of everything about the GPU that affects its results. Null for a CPU thread.</param>

@@ -7,8 +7,8 @@ using DivCo.Training.Torch;
 namespace DivCo.Training.Export;
 
 /// <summary>The sampler of a Python step. It calls the step's methods <c>sample</c> and <c>measure</c>. One thread at a time may use it.</summary>
-/// <remarks>Every method that makes samples may throw a <see cref="StepException"/>.</remarks>
-public sealed class TrainedStep : Sampler
+/// <remarks>Every method that makes samples may throw a <see cref="ChildException"/>.</remarks>
+public sealed class PythonStepSampler : Sampler
 {
     /// <summary>Number of batches that the loaders of a step's own Dataset read ahead.</summary>
     private const int LaterBatches = 4;
@@ -16,7 +16,7 @@ public sealed class TrainedStep : Sampler
     private readonly SamplingMessages _messages;
     private readonly CancellationToken _abort;
 
-    private TrainedStep(SamplingMessages messages, SampleOptions options)
+    private PythonStepSampler(SamplingMessages messages, SampleOptions options)
     {
         _messages = messages;
         _abort = options.Abort;
@@ -35,7 +35,7 @@ public sealed class TrainedStep : Sampler
 
     internal override ComputeDevice? Device => null;
 
-    internal override StepHost Host { get; }
+    internal override ChildHost Host { get; }
 
     /// <summary>Returns true if a tensor is an image in [-1, 1]: the trial's data are images, and the tensor has their channels.</summary>
     public bool IsImage(TensorField field) => InputImages.FindFormat(field, Config) is not null;
@@ -46,9 +46,9 @@ public sealed class TrainedStep : Sampler
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     internal static T Use<T>(
         PythonStep step,
-        StepCheckpoint? checkpoint,
+        PythonStepCheckpoint? checkpoint,
         SampleOptions options,
-        Func<TrainedStep, T> use
+        Func<PythonStepSampler, T> use
     )
     {
         using var loan = step.Borrow(options.Abort);
@@ -61,7 +61,7 @@ public sealed class TrainedStep : Sampler
                 messages.LoadExtraState(checkpoint);
             }
 
-            return use(new TrainedStep(messages, options));
+            return use(new PythonStepSampler(messages, options));
         }
         finally
         {
@@ -116,10 +116,10 @@ public sealed class TrainedStep : Sampler
     }
 }
 
-/// <summary>The settings of a <see cref="TrainedStep"/>.</summary>
+/// <summary>The settings of a <see cref="PythonStepSampler"/>.</summary>
 /// <param name="Example">The row with which to probe the step.</param>
 /// <param name="Abort">Stops the work between two batches.</param>
-internal sealed record SampleOptions(TrainingConfig Config, StepHost Host, DataRow Example, CancellationToken Abort)
+internal sealed record SampleOptions(TrainingConfig Config, ChildHost Host, DataRow Example, CancellationToken Abort)
 {
     /// <summary>False if nobody needs <c>measure</c>. It may read more than the example has.</summary>
     public bool Measures { get; init; } = true;

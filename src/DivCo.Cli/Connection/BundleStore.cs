@@ -10,7 +10,7 @@ namespace DivCo.Cli.Connection;
 /// The bundles of the steps and metrics that this user trusts, by their hashes: those that <c>divco._packing</c> has written, and those that
 /// <c>--trust-code</c> has added. Commands run no other code.
 /// </summary>
-internal static class StepStore
+internal static class BundleStore
 {
     /// <summary>A checkpoint's folder is this many levels below the results: SWEEP/trials/0/checkpoints/NAME.</summary>
     private const int MaxLevels = 5;
@@ -95,7 +95,7 @@ internal static class StepStore
     {
         try
         {
-            _ = StepBundle.Read(upload);
+            _ = CodeBundle.Read(upload);
             using var source = StoredFile.OpenRead(upload); // compares each byte with the hash
             Directory.CreateDirectory(Folder, AtomicFile.Private | UnixFileMode.UserExecute);
             AtomicFile.Write(GetPath(step), source.CopyTo);
