@@ -35,8 +35,11 @@ public sealed partial class ReadmeTests
     {
         var text = TextOf(page);
         Assert.DoesNotContain(Spans(text).Concat(ProseWords(text)), word =>
-            IsPathOfTheRepository(word) && !Exists(word)
+            IsPathOfTheRepository(word) && !Exists(word) && !IsPrinted(word)
         );
+
+        // A page can print a file for the user, with its name in the first line.
+        bool IsPrinted(string file) => text.Contains($"```python\n# {file}\n", StringComparison.Ordinal);
     }
 
     [Theory]
