@@ -217,7 +217,7 @@ public sealed class SweepFileTests
         "f:17:12: error: trial.model:",
         "mapping",
         "'32'",
-        "divco explain trial.model"
+        "known keys: image_size"
     )]
     [InlineData(
         "    model: {width: 32}",
