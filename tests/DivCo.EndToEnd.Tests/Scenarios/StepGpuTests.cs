@@ -102,11 +102,11 @@ public sealed class StepGpuTests
         var result = await scenario.Run("run", "sweep.yaml", "--set", "step=greedy.py:Step", "-o", "json");
         Assert.Equal(undisturbed, Hashes.From(result));
         Assert.Mentions(result.Errors, "out of GPU memory");
-        Assert.Equal(3, scenario.GpuLog.Events.Count(one => one.Kind == "context"));
-        var second = scenario
-            .GpuLog.Events.Where(one => one.Kind == "update")
-            .CountBy(one => one.Process)
-            .Min(one => one.Value);
+
+        // Each run also checks its step in a child.
+        var children = scenario.GpuLog.Events.Where(one => one.Kind == "context").ToList();
+        Assert.Equal(2 + 3, children.Count);
+        var second = scenario.GpuLog.Events.Count(one => one.Kind == "update" && one.Process == children[^1].Process);
         Assert.InRange(second, 1, (2 * Steps) - 1);
     }
 
