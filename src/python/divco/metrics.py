@@ -28,10 +28,12 @@ class SSIM(nn.Module):
 
     def forward(self, generated: Tensor, real: Tensor) -> Tensor:
         def mean(images: Tensor) -> Tensor:
-            return F.conv2d(images, self.window.expand(images.shape[1], 1, -1, -1), groups=images.shape[1])
+            # The variances are small differences of these means, which bfloat16 would lose.
+            with torch.autocast(images.device.type, enabled=False):
+                return F.conv2d(images, self.window.expand(images.shape[1], 1, -1, -1), groups=images.shape[1])
 
-        x = (generated + 1) / 2
-        y = (real + 1) / 2
+        x = (generated.to(self.window.dtype) + 1) / 2
+        y = (real.to(self.window.dtype) + 1) / 2
         product = mean(x) * mean(y)
         squares = mean(x).square() + mean(y).square()
         luminance = (2 * product + 0.01**2) / (squares + 0.01**2)
