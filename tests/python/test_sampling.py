@@ -77,11 +77,11 @@ class Messages:
         batch = {"rows": [0], "is_held_out": True}
         return self.child.send("probe_sample", self.files[0], batch=batch, count=3, measures=True)
 
-    def sample(self, first=0):
+    def sample(self, first=0, measured=3, names=None):
         """Returns the first tensor of each held-out row's sample, and the results of measure."""
         batch = {"rows": [0, 1, 2], "is_held_out": True, "later": []}
         address = {"seed": 1, "series": 0, "first": first}
-        rows = self.child.send("sample", *self.files, batch=batch, count=3, measured=3, names=None, **address)
+        rows = self.child.send("sample", *self.files, batch=batch, count=3, measured=measured, names=names, **address)
         return [tensors.read(self.files[1], row["tensors"][0]) for row in rows], [row["measures"] for row in rows]
 
 
@@ -103,6 +103,17 @@ class Sessions(unittest.TestCase):
         with sampling(trial.train(3), checkpoint) as messages:
             messages.sample()
         self.assertEqual(trial.train(5).hash(), stand_in.Trial(Meddling).train(5).hash())
+
+    def test_sample_gets_the_needed_names_unless_its_results_are_measured(self):
+        class Choosy(Plain):
+            def sample(self, batch, names=("image", "other")):
+                return {name: torch.full([len(batch["image"])], len(names)) for name in names}
+
+        trial = stand_in.Trial(Choosy, shards=1)
+        with sampling(trial, save(trial)) as messages:
+            for measured, names, expected in (0, ["other"], 1), (0, None, 2), (1, ["other"], 2):
+                samples, _ = messages.sample(measured=measured, names=names)
+                self.assertEqual(samples[0], expected)
 
     def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self):
         trial = stand_in.Trial(Plain).train(2)

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import functools
+import inspect
 import pathlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -191,7 +192,8 @@ class Session:
             start = len(rows)
             unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
             self._generators.seed(seed, "sample", series, first + start)
-            samples = self._split_samples(self._call_sample(create_batch(part, self._number)), size)
+            needed = None if unchanged else names  # measure may read any result
+            samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
             rows += map(_Row, samples)
             for position, single in enumerate(unchanged, start):
                 self._generators.seed("measure", first + position)
@@ -226,13 +228,13 @@ class Session:
         training = _split(self._read(-1, {"rows": [0], "is_held_out": False}), 1)[0]
         return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
 
-    def _call(self, method: str, *arguments: Any) -> Mapping[str, Any]:
+    def _call(self, method: str, *arguments: Any, **keywords: Any) -> Mapping[str, Any]:
         """Returns a method's results by name. Empty if the step has no such method."""
         function = getattr(self._step.module, method, None)
         if not callable(function):
             return {}
         with torch.no_grad(), self._step.autocast():
-            result = function(*arguments)
+            result = function(*arguments, **keywords)
         self._switches.check(method)
         named = result if isinstance(result, Mapping) else {method: result}
         if not named or not all(isinstance(name, str) for name in named):
@@ -241,8 +243,12 @@ class Session:
             )
         return named
 
-    def _call_sample(self, batch: Batch) -> dict[str, Tensor]:
-        results = self._call("sample", batch)
+    def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor]:
+        """`names` are the results that are needed, or None for all. Only a method with that parameter gets them."""
+        method = getattr(self._step.module, "sample", None)
+        takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
+        keywords = {"names": names} if names and takes_names else {}
+        results = self._call("sample", batch, **keywords)
         return {name: self._to_tensor("sample", name, value) for name, value in results.items()}
 
     def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> dict[str, float]:
