@@ -9,7 +9,7 @@ import unittest
 from unittest import mock
 
 import torch
-from divco import losses, models, recipes
+from divco import losses, metrics, models, recipes
 from divco.recipes import augmentation
 from divco.recipes.cycle import ImagePool
 from divco.recipes.tokenizer import Codebook
@@ -209,6 +209,30 @@ class Terms(Seeded):
         to_a = compute_equation_3(back, lambda image, _: for_a.describe(image), self.targets, drawn[1], 0.1)
         self.assert_same_term(found, to_b + to_a, step.G)
 
+    def test_a_projection_comes_before_the_comparison(self):
+        projection = nn.Linear(3 * 2 * 2, 5)
+        options = {"latent_dim": 2, "contrastive": losses.Contrastive(tau=0.1, negatives=3), "features": "last"}
+        step = recipes.Pairs(Translator(), Critic(2), projection=projection, **options)
+        drawn = self.spy(step)
+        found = step.g(self.pair)["contra"]
+
+        def describe(*images):
+            return projection(step.D.describe(*images).flatten(1))
+
+        self.assert_same_term(found, compute_equation_3(step.G, describe, self.inputs, drawn[0], 0.1), step.G)
+
+    def test_each_domain_has_its_own_head_for_latent_regression(self):
+        there, back, for_a, for_b = Translator(), Translator(), Critic(1), Critic(1)
+        heads = [nn.Linear(3 * 2 * 2, 2) for _ in "ab"]
+        step = recipes.Cycle(there, back, for_a, for_b, (1, 4, 4), latent_dim=2, latent_head=heads, features="last")
+        latents = torch.randn(2, 3, 2)
+        with mock.patch("torch.randn", side_effect=list(latents)):
+            found = step.g({"a": self.inputs, "b": self.targets})["latent"]
+        of_b = heads[1](for_b.describe(there(self.inputs, latents[0])).flatten(1))
+        of_a = heads[0](for_a.describe(back(self.targets, latents[1])).flatten(1))
+        expected = (of_b - latents[0]).abs().mean() + (of_a - latents[1]).abs().mean()
+        self.assert_same_term(found, expected, nn.ModuleList([step.E, step.G]))
+
     def test_mode_seeking_is_the_inverse_slope_of_the_generator(self):
         calls = {"G": lambda _, inputs, latents: inputs + 4 * latents[:, :, None, None]}
         step = recipes.Pairs(nn.Module(), Critic(2), latent_dim=1, mode_seeking=True, calls=calls)
@@ -237,6 +261,15 @@ class RecipeParts(Seeded):
         assert_close(recipe.g(batch), paper.g(batch))
         assert_close(sum(recipe.weights[name] * term for name, term in recipe.d(batch).items()), paper.d(batch))
 
+    def test_one_direction_of_a_sample_needs_only_its_generator_and_has_the_same_images(self):
+        step = recipes.Cycle(Translator(), Translator(), None, None, (1, 4, 4), latent_dim=2)
+        batch = {domain: torch.randn(2, 1, 4, 4) for domain in "ab"}
+        torch.manual_seed(1)
+        both = step.sample(batch)
+        step.G["a_to_b"] = nn.Module()
+        torch.manual_seed(1)
+        assert_close(step.sample(batch, names=["a"]), {"a": both["a"]}, rtol=0, atol=0)
+
     def test_a_pool_fills_and_then_swaps_half_of_the_images(self):
         pool = ImagePool(5, (1, 1, 1))
         swaps = 0
@@ -252,6 +285,12 @@ class RecipeParts(Seeded):
             self.assertLessEqual(set(pool.images[is_replaced].tolist()), set(new[shown != new].tolist()))
             swaps += int((shown != new).sum())
         self.assertAlmostEqual(swaps, 300, delta=40)
+
+    def test_ssim_does_not_depend_on_the_precision_of_the_trial(self):
+        generated, real = 0.8 + 0.05 * torch.randn(2, 3, 1, 16, 16)
+        with torch.autocast("cpu", torch.bfloat16):
+            found = metrics.SSIM()(generated, real)
+        assert_close(found, metrics.SSIM()(generated, real))
 
     def test_warp_is_grid_sample(self):
         images = torch.randn(2, 3, 5, 7)

@@ -13,8 +13,9 @@ import numpy as np
 import published
 import torch
 from divco import losses, models, recipes
+from divco._child.seeds import Generators
 from divco._client import calls, own_networks
-from stand_in import Trial
+from stand_in import Trial, choose_rows
 from test_run import Discriminator, Generator, InFolder, Network, translator, write_images
 from torch import nn
 from torch.nn import functional as F
@@ -171,11 +172,42 @@ class Settings(WithoutProgram):
         self.assertEqual(self.list_terms(builder, lambda_ms=2), plain | {"contra": 0.3, "ms": 2})
         self.assertEqual(self.list_terms(builder, objective="none", lambda_l1=3, r1=8), plain | {"l1": 3, "r1": 4})
 
+    def test_lambda_z_adds_latent_regression_to_an_objective(self):
+        builder, _ = self.prepare("paired", generator=Translator(nn.Conv2d(3 + 6, 3, 1)))
+        plain = {"real": 1, "fake": 1, "adv": 1, "l1": 10}
+        self.assertEqual(self.list_terms(builder, objective="latent_regression"), plain | {"latent": 0.5})
+        self.assertEqual(self.list_terms(builder, lambda_z=2), plain | {"contra": 0.3, "latent": 2})
+        self.assertEqual(self.list_terms(builder, objective="none", lambda_z=2), plain)
+
+    def test_heads_fit_the_features_and_leave_the_discriminators_as_they_are(self):
+        discriminators = [nn.Sequential(nn.Conv2d(3, n, 16, 16), nn.BatchNorm2d(n), nn.Conv2d(n, 1, 1)) for n in (2, 5)]
+        before = copy.deepcopy([network.state_dict() for network in discriminators])
+        builder, _ = self.prepare("unpaired", discriminator=discriminators, objective="latent_regression")
+        step = builder(objective="latent_regression", width=2)
+        self.assertEqual([list(step.E[domain].weight.shape) for domain in "ab"], [[8, 2 * 4], [8, 5 * 4]])
+        self.assertEqual(step.weights["latent"], 10)
+        assert_close([network.state_dict() for network in discriminators], before, rtol=0, atol=0)
+
+        builder, _ = self.prepare(encoder=nn.Conv2d(3, 2, 16, 16), encoder_head="projection", model={"feature_dim": 3})
+        step = builder(encoder_head="projection", feature_dim=3, width=2)
+        self.assertEqual(step.projection.network.weight.shape, (3, 2 * 4))
+
+    def test_a_trial_without_an_objective_accepts_the_weight_of_the_others(self):
+        builder, _ = self.prepare(generator=Generator(), lambda_contra=2, parameters={"objective": ["divco", "none"]})
+        self.assertIn("contra", builder(objective="none", width=2).weights)
+
+    def test_counts_may_come_from_numpy_but_not_from_a_range_with_fractions(self):
+        whole = {"negatives": divco.uniform(2, 8, step=2), "contrast_every": [np.int64(1), np.int64(2)]}
+        self.prepare(generator=Generator(), model={"width": np.int64(2)}, parameters=whole)
+        with self.assertRaisesRegex(divco.InputError, "negatives.*int_uniform"):
+            self.prepare(generator=Generator(), parameters={"negatives": divco.log_uniform(2, 8)})
+
     def test_what_no_recipe_has_is_refused_all_at_once(self):
+        sizes = {"model.image_size": [16, 32]}
         with self.assertRaises(divco.InputError) as raised:
-            self.prepare(shards={"negatives": 2}, lambda_z=1, parameters={"model.image_size": [16, 32]})
+            self.prepare(shards={"negatives": 2}, resources={"cuda_graphs": True}, parameters=sizes)
         fields = {error.field for error in raised.exception.errors}
-        self.assertEqual(fields, {"shards.negatives", "lambda_z", "model.image_size"})
+        self.assertEqual(fields, {"shards.negatives", "resources.cuda_graphs", "model.image_size"})
 
     def test_no_setting_is_dropped(self):
         with self.assertRaises(divco.InputError) as raised:
@@ -185,11 +217,15 @@ class Settings(WithoutProgram):
                 objective="none",
                 negatives=4,
                 lambda_l1=1,
+                lambda_z=1,
+                encoder_head="projection",
                 model={"width": 4},
                 parameters={"tau": divco.uniform(0.1, 1), "r1": np.array([0, -1]), "adversarial": ["wasserstein"]},
             )
         fields = {error.field for error in raised.exception.errors}
-        self.assertEqual(fields, {"negatives", "lambda_l1", "width", "tau", "r1", "adversarial"})
+        self.assertEqual(
+            fields, {"negatives", "lambda_l1", "lambda_z", "encoder_head", "width", "tau", "r1", "adversarial"}
+        )
 
     def test_a_generator_without_latents_has_no_objective(self):
         with self.assertRaisesRegex(divco.InputError, "lambda_contra.*no latents"):
@@ -237,6 +273,60 @@ class PublishedGans(WithoutProgram):
                 self.assertEqual(self.train(name, workers=2)[0].hash(), trial.hash())
 
 
+class Updates(WithoutProgram):
+    """Compares the weights of the stand-in for the server with those of a loop that uses no recipe."""
+
+    def test_the_generator_and_its_latent_head_follow_three_updates_of_the_discriminator(self):
+        generator = Translator(nn.Conv2d(1 + 2, 1, 1))
+        discriminator = nn.Sequential(nn.Conv2d(2, 3, 8, 8), nn.Tanh(), nn.Conv2d(3, 1, 1))
+        arguments = {"objective": "latent_regression", "lambda_z": 30, "discriminator_updates": 3}
+        grey = {"channels": 1, "input_channels": 1}
+        builder, _ = self.prepare("paired", grey, generator=generator, discriminator=discriminator, **arguments)
+        rows = draw_published_rows("unet")
+
+        def create():
+            step = copy.deepcopy(builder)(**arguments)
+            step.load_data = lambda: rows
+            return step
+
+        trial = Trial(create, shards=1)
+        first, _ = trial.save()
+        found, _ = trial.train(7, audits=[2]).save()
+        self.assertEqual(trial.probed["warnings"], [])
+
+        head = nn.Linear(3 * 4 * 4, 2)
+        head.load_state_dict({"weight": first["E.weight"], "bias": first["E.bias"]})
+        networks = nn.ModuleDict({"G": generator, "D": discriminator, "E": head})
+        of_discriminator = torch.optim.Adam(discriminator.parameters(), 2e-4, (0.5, 0.999))
+        of_generator = torch.optim.Adam([*generator.parameters(), *head.parameters()], 2e-4, (0.5, 0.999))
+
+        def generate(step, update, inputs):
+            Generators().seed(0, step, update, 0)
+            latents = torch.randn(len(inputs), 2)
+            return generator(inputs, latents), latents
+
+        def descend(optimizer, loss):
+            networks.zero_grad()
+            loss.backward()
+            optimizer.step()
+
+        for step in range(7):
+            indexes, _ = choose_rows(len(rows), 1, step, 0)
+            inputs = torch.stack([rows[index]["input"] for index in indexes])
+            fake, _ = generate(step, "d", inputs)
+            on_real = discriminator(torch.cat([inputs, -inputs], 1))
+            on_fake = discriminator(torch.cat([inputs, fake], 1))
+            descend(of_discriminator, (on_real - 1).square().mean() + on_fake.square().mean())
+            if step in (2, 5):
+                fake, latents = generate(step, "g", inputs)
+                features = discriminator[:2](torch.cat([inputs, fake], 1))
+                loss = (discriminator[2](features) - 1).square().mean() + 10 * (fake + inputs).abs().mean()
+                descend(of_generator, loss + 30 * (head(features.flatten(1)) - latents).abs().mean())
+
+        for name, expected in networks.state_dict().items():
+            assert_close(found[name] - first[name], expected - first[name], rtol=0, atol=2e-6, msg=name)
+
+
 class Trainings(InFolder):
     SMALL = {"steps": 2, "batch_size": 8, "shards": {"data": 2}, "progress": False}
 
@@ -256,6 +346,24 @@ class Trainings(InFolder):
         two = {"devices": "cpu:2", "resources": {"workers": 2}}
         recipe = divco.run("photos", step=step, model={"image_size": 8}, **two, **self.SMALL)
         self.assertEqual(recipe[0].weights_sha256, hashes[0.1])
+
+    def test_latent_regression_a_projection_and_two_updates_of_the_discriminator(self):
+        write_images("photos", "cats", "dogs", "owls")
+        sweep = divco.run(
+            "photos",
+            generator=Generator(),
+            discriminator=Discriminator(),
+            lambda_contra=2,
+            lambda_z=1,
+            encoder_head="projection",
+            discriminator_updates=2,
+            method="grid",
+            parameters={"objective": ["latent_regression", "none"]},
+            **self.SMALL,
+        )
+        terms = [sweep[index].metrics.keys() & {"loss_g", "loss_contra", "loss_latent"} for index in range(2)]
+        self.assertEqual(terms, [{"loss_g", "loss_contra", "loss_latent"}, {"loss_g"}])
+        self.assertTrue(sweep[0].generate(count=1).png)  # a new child must draw the same projection
 
     def test_two_domains_with_an_encoder_and_a_search_of_the_objective(self):
         generators = tuple(Translator(nn.Conv2d(3 + 2, 3, 1)) for _ in "ab")

@@ -25,6 +25,8 @@ LABELS = "labels"
 INPUTS = "input images"
 IMAGES = "images"
 
+DISCRIMINATOR_ROLES = {CLASSES: (IMAGES, LABELS), PAIRS: (IMAGES, INPUTS), DOMAINS: (IMAGES,)}
+
 _ROWS = 4
 _FIRST_LAYERS = 4
 _LARGER_SIDES = (64, 128, 256, 512)  # for generators that halve an image too often for the suggested size
@@ -327,7 +329,7 @@ def _list_translator_calls(
 
 def _list_discriminator_calls(network: nn.Module, sizes: Sizes) -> Iterator[Call]:
     images = [Form(IMAGES), Form(IMAGES, Layout.RESHAPED, (sizes.channels * math.prod(sizes.size),))]
-    roles = {CLASSES: (IMAGES, LABELS), PAIRS: (IMAGES, INPUTS), DOMAINS: (IMAGES,)}[sizes.task]
+    roles = DISCRIMINATOR_ROLES[sizes.task]
     if sizes.task == PAIRS:
         inputs = [Form(INPUTS)]
         yield from _combine(sizes, roles, images, inputs, bool(takes_condition_first(network)), is_joined=False)

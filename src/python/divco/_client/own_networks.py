@@ -6,6 +6,8 @@ The step that the workers get is a `RecipeBuilder`. Each trial calls it with its
 from __future__ import annotations
 
 import dataclasses
+import functools
+import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -13,12 +15,13 @@ import torch
 from torch import Tensor, nn
 
 from .. import models, recipes
-from .._program import InputError, Json, Message, write_remark
+from .._program import InputError, Json, Message, to_json, write_remark
 from ..losses import Contrastive
 from ..recipes.arguments import logits_of, watch_input
 from .borrowing import borrow
 from .calls import (
     CLASSES,
+    DISCRIMINATOR_ROLES,
     DOMAINS,
     IMAGES,
     LABELS,
@@ -39,10 +42,14 @@ _ARGUMENTS = (
     "negatives",
     "contrast_every",
     "feature_norm",
+    "encoder_head",
     "lambda_l1",
     "lambda_ms",
+    "lambda_z",
+    "discriminator_updates",
     "r1",
     "augment",
+    "model.feature_dim",
     "model.latent_dim",
     "model.width",
 )
@@ -51,8 +58,6 @@ _ARGUMENTS = (
 _REFUSED = {
     "shards.negatives": "only the built-in networks spread an image's negatives over devices; use shards.data",
     "resources.cuda_graphs": "only the built-in networks are replayed as CUDA graphs; remove it",
-    "discriminator_updates": 'the recipes have one; write a step with @divco.update("G", every=5)',
-    "lambda_z": "the recipes have no latent regression; remove it, or write a step",
 }
 _SIZES = ("task", "model.image_size", "model.channels", "model.input_channels", "arguments.latent_dim")
 _OF_CONTRAST = (
@@ -62,8 +67,22 @@ _OF_CONTRAST = (
     "arguments.negatives",
     "arguments.contrast_every",
     "arguments.feature_norm",
+    "arguments.encoder_head",
+    "arguments.feature_dim",
 )
-_CHOICES = {"objective": ("divco", "mode_seeking", "none"), "adversarial": ("bce", "hinge", "lsgan")}
+_CHOICES = {
+    "objective": ("divco", "mode_seeking", "latent_regression", "none"),
+    "adversarial": ("bce", "hinge", "lsgan"),
+    "encoder_head": ("none", "projection"),
+}
+_LEAST_COUNTS = {
+    "negatives": 1,
+    "contrast_every": 1,
+    "discriminator_updates": 1,
+    "feature_dim": 1,
+    "width": 1,
+    "pool_size": 0,
+}
 _RECIPES = {CLASSES: recipes.Classes, PAIRS: recipes.Pairs, DOMAINS: recipes.Cycle}
 
 
@@ -77,7 +96,7 @@ class Settings:
     @staticmethod
     def translate(settings: Mapping[str, Any], parameters: Mapping[str, Any]) -> Settings:
         """Moves the recipe's settings below `arguments`. Raises InputError for those that no recipe has."""
-        given = Settings(_rename(_flatten(settings)), _rename(parameters))
+        given = Settings(_rename(_to_plain(_flatten(settings))), _rename(_to_plain(parameters)))
         errors = {path: advice for path, advice in _REFUSED.items() if any(given.list_values(path))}
         for path in given.searched.keys() & _SIZES:
             errors[path] = "can't be searched, because your networks take one size; give it one value"
@@ -91,18 +110,25 @@ class Settings:
             return [] if self.fixed.get(path) is None else [self.fixed[path]]
         if isinstance(search, Mapping):
             search = search.get("values", [search.get("min"), search.get("max")])
-        return search.tolist() if hasattr(search, "tolist") else list(search)
+        return search if isinstance(search, list) else [search]  # the program refuses a search of another form
+
+    def draws_fractions(self, path: str) -> bool:
+        """Returns True if a field is searched in a range that has other numbers than whole ones."""
+        search = self.searched.get(path)
+        if not isinstance(search, Mapping) or search.get("distribution") not in ("uniform", "log_uniform"):
+            return False
+        return not _is_count(search.get("step"), least=1)
 
 
 @dataclasses.dataclass(eq=False)
 class RecipeBuilder:
-    """Creates the recipe with the user's networks. Its defaults are those of the built-in tasks.
+    """Creates the recipe with the user's networks. Its defaults are those of the built-in tasks, but `encoder_head`.
 
     Attributes:
         networks: By their names in the recipe, such as G or D.a. The others come from `divco.models`.
         calls, verdicts: For each of `networks`, and for each discriminator among them.
-        features: The layer whose input the contrastive term compares. None for the discriminator's second result.
-        adds_contrast: True if the sweep has `lambda_contra`, which adds the term to mode seeking.
+        features: The layer whose input is the features of an image. None for the discriminator's second result.
+        adds_contrast: True if the sweep has `lambda_contra`, which adds the term to the other objectives.
         has_dials: True if any trial has the contrastive term. Then all accept `tau` and `radius`.
     """
 
@@ -126,8 +152,12 @@ class RecipeBuilder:
         negatives: int = 10,
         contrast_every: int = 8,
         feature_norm: bool = True,
+        encoder_head: str = "none",
+        feature_dim: int = 128,
         lambda_l1: float = 10.0,
         lambda_ms: float | None = None,
+        lambda_z: float | None = None,
+        discriminator_updates: int = 1,
         r1: float = 0.0,
         augment: bool = False,
         width: int = 32,
@@ -141,7 +171,8 @@ class RecipeBuilder:
         options: Json = {
             "latent_dim": self.sizes.latent_dim,
             "adversarial": adversarial,
-            "mode_seeking": objective == "mode_seeking" or (lambda_ms is not None and objective != "none"),
+            "mode_seeking": _has_term("mode_seeking", objective, is_weighted=lambda_ms is not None),
+            "discriminator_updates": discriminator_updates,
             "r1": r1,
             "augment": augment,
             "calls": self._choose_calls(adversarial),
@@ -152,10 +183,19 @@ class RecipeBuilder:
             contrastive = Contrastive(tau, radius, negatives, contrast_every, feature_norm)
             if self.has_contrast(objective):
                 options |= {"contrastive": contrastive, "features": self.features, "encoder": self.encoder}
-                weights["contra"] = 0.3 if task == PAIRS else 1.0
+                if encoder_head == "projection":
+                    options["projection"] = nn.LazyLinear(feature_dim)
+
+        # A trial may only set weights that its step names, and lambda_contra is also set in those without an objective.
+        if self.has_contrast(objective) or self.adds_contrast:
+            weights["contra"] = 0.3 if task == PAIRS else 1.0
         if options["mode_seeking"]:
             usual = 0.01 if task == PAIRS else 1.0
             weights["ms"] = usual if lambda_ms is None else lambda_ms
+        if _has_term("latent_regression", objective, is_weighted=lambda_z is not None):
+            options |= {"latent_head": self._create_latent_head(), "features": self.features, "encoder": self.encoder}
+            usual = 10.0 if task == DOMAINS else 0.5
+            weights["latent"] = usual if lambda_z is None else lambda_z
 
         networks = [self._get_network(name, width) for name in _RECIPES[task].network_names]
         if task == CLASSES:
@@ -169,6 +209,7 @@ class RecipeBuilder:
             recipe = recipes.Cycle(*networks, shape, pool_size=pool_size, **options)
             weights["cycle"] = lambda_l1
         recipe.weights = recipe.weights | weights
+        self._shape_heads(recipe)
         return recipe
 
     def get_default_objective(self) -> str:
@@ -178,7 +219,7 @@ class RecipeBuilder:
         return "bce" if self.sizes.task == CLASSES else "lsgan"
 
     def has_contrast(self, objective: str) -> bool:
-        return objective == "divco" or (self.adds_contrast and objective != "none")
+        return _has_term("divco", objective, is_weighted=self.adds_contrast)
 
     def list_modules(self) -> list[nn.Module]:
         return [module for module in (*self.networks.values(), self.encoder) if module is not None]
@@ -189,6 +230,24 @@ class RecipeBuilder:
             if verdict.ends_in_sigmoid and adversarial == "bce":
                 calls[name] = dataclasses.replace(calls[name], drops_sigmoid=True)
         return calls
+
+    def _create_latent_head(self) -> nn.Module | list[nn.Module]:
+        if self.sizes.task == DOMAINS:
+            return [nn.LazyLinear(self.sizes.latent_dim) for _ in "ab"]
+        return nn.LazyLinear(self.sizes.latent_dim)
+
+    def _shape_heads(self, recipe: recipes.Gan) -> None:
+        """Calls the lazy layers that take features. They then draw their weights, with the trial's seed."""
+        if recipe.E is None and recipe.projection is None:
+            return
+        for name in _list_names(self.sizes.task, "D"):
+            example = map(self.sizes.create_example, DISCRIMINATOR_ROLES[self.sizes.task])
+            with borrow(recipe.get_submodule(name) if recipe.encoder is None else recipe.encoder), torch.no_grad():
+                features = recipe.encode(name, *example).flatten(1)
+            if recipe.E is not None:
+                recipe.get_latent_head(name)(features)
+            if recipe.projection is not None:
+                recipe.projection(features)
 
     def _get_network(self, name: str, width: int) -> nn.Module:
         if name in self.networks:
@@ -255,9 +314,24 @@ def prepare(
     _raise_if_any(dict(_check_values(settings)) | dict(_check_use(builder, settings, objectives, features)))
     if builder.encoder is not None:
         _check_encoder(builder.encoder, sizes)
-    elif builder.has_dials:
+    elif _needs_features(builder, settings, objectives):
         builder.features = _choose_features(builder, features)
+    if any(count > 1 for count in settings.list_values("arguments.discriminator_updates")):
+        write_remark(
+            "discriminator_updates: with your own networks, each of them is a step. "
+            "To train as long as a built-in task, multiply steps by their number"
+        )
     return builder, _list_changed_sizes(original, sizes)
+
+
+def _has_term(name: str, objective: str, is_weighted: bool) -> bool:
+    """Returns True if a trial has the term of the objective `name`. Its weight adds it to any objective but none."""
+    return objective == name or (is_weighted and objective != "none")
+
+
+def _needs_features(builder: RecipeBuilder, settings: Settings, objectives: Sequence[str]) -> bool:
+    is_weighted = bool(settings.list_values("arguments.lambda_z"))
+    return builder.has_dials or any(_has_term("latent_regression", one, is_weighted) for one in objectives)
 
 
 def _flatten(settings: Mapping[str, Any]) -> Json:
@@ -269,6 +343,11 @@ def _flatten(settings: Mapping[str, Any]) -> Json:
         else:
             flat[name] = value
     return flat
+
+
+def _to_plain(fields: Mapping[str, Any]) -> Json:
+    """Returns the values as the program gets them, without the types of NumPy and PyTorch."""
+    return {path: json.loads(to_json(value, path)) for path, value in fields.items()}
 
 
 def _rename(fields: Mapping[str, Any]) -> Json:
@@ -366,17 +445,23 @@ def _report(role: str, network: nn.Module, call: Call) -> None:
         write_remark(f"{role}: that order is a guess; for the other one, name its arguments (condition, image)")
 
 
+def _is_number(value: Any, least: int) -> bool:
+    return isinstance(value, (int, float)) and not isinstance(value, bool) and value >= least
+
+
+def _is_count(value: Any, least: int) -> bool:
+    return _is_number(value, least) and value % 1 == 0
+
+
 def _check_values(settings: Settings) -> Iterator[tuple[str, str]]:
     """Yields the field and the error of each wrong argument. The program takes any value for them."""
-
-    def is_number(value: Any, least: int) -> bool:
-        return isinstance(value, (int, float)) and not isinstance(value, bool) and value >= least
-
     rules = {name: (f"one of {', '.join(choices)}", choices.__contains__) for name, choices in _CHOICES.items()}
-    for name in ("negatives", "contrast_every", "width"):
-        rules[name] = ("a whole number from 1", lambda value: is_number(value, 1) and value % 1 == 0)
-    for name in ("lambda_l1", "lambda_ms", "r1"):
-        rules[name] = ("a number from 0", lambda value: is_number(value, 0))
+    for name, least in _LEAST_COUNTS.items():
+        rules[name] = (f"a whole number from {least}", functools.partial(_is_count, least=least))
+        if settings.draws_fractions(f"arguments.{name}"):
+            yield name, "expected whole numbers, but this range has fractions; use int_uniform or int_log_uniform"
+    for name in ("lambda_l1", "lambda_ms", "lambda_z", "r1"):
+        rules[name] = ("a number from 0", functools.partial(_is_number, least=0))
     for name in ("feature_norm", "augment"):
         rules[name] = ("True or False", lambda value: isinstance(value, bool))
 
@@ -397,13 +482,17 @@ def _check_use(
 
     unused = {}
     if not builder.has_dials:
-        unused |= dict.fromkeys([*_OF_CONTRAST, "features", "encoder"], f"no trial has the contrastive term: {cause}")
+        unused |= dict.fromkeys(_OF_CONTRAST, f"no trial has the contrastive term: {cause}")
+    elif "projection" not in settings.list_values("arguments.encoder_head"):
+        unused["arguments.feature_dim"] = "the features aren't projected: choose encoder_head='projection'"
+    if not _needs_features(builder, settings, objectives):
+        unused |= dict.fromkeys(["features", "encoder"], f"no trial has a term that needs features: {cause}")
     elif builder.encoder is not None:
-        unused["features"] = "the contrastive term compares the results of your encoder"
+        unused["features"] = "the features are the results of your encoder"
     elif not builder.verdicts:
         unused["features"] = "it names a layer of your own discriminator"
     if is_plain:
-        unused["arguments.lambda_ms"] = "the objective is none"
+        unused |= dict.fromkeys(["arguments.lambda_ms", "arguments.lambda_z"], "the objective is none")
     if sizes.task == CLASSES:
         unused["arguments.lambda_l1"] = "images of classes have no target"
     if sizes.task != DOMAINS:
@@ -414,7 +503,9 @@ def _check_use(
         yield path.removeprefix("arguments."), f"would do nothing, because {unused[path]}"
 
     if not is_plain and not sizes.latent_dim:
-        yield "objective", "compares the images of several latents, but the generator takes none; use 'none'"
+        yield "objective", "needs latents, but the generator takes none; use 'none'"
+    if sizes.task != CLASSES and "projection" in settings.list_values("arguments.encoder_head"):
+        yield "encoder_head", "'projection' is only for images of classes, as in the built-in tasks; remove it"
     for adversarial in settings.list_values("arguments.adversarial") or [builder.get_default_adversarial()]:
         for verdict in builder.verdicts.values():
             takes_it = adversarial == "lsgan" or (adversarial == "bce" and verdict.ends_in_sigmoid)
@@ -440,7 +531,7 @@ def _check_encoder(encoder: Any, sizes: Sizes) -> None:
 
 
 def _choose_features(builder: RecipeBuilder, layer: str | None) -> str | None:
-    """Returns the layer whose input the contrastive term compares. None if the discriminators return features."""
+    """Returns the layer whose input is the features of an image. None if the discriminators return features."""
     verdicts = builder.verdicts.values()
     if layer is None and all(verdict.has_features for verdict in verdicts):
         return None
@@ -448,7 +539,7 @@ def _choose_features(builder: RecipeBuilder, layer: str | None) -> str | None:
         layer, *others = {verdict.last_layer for verdict in verdicts}
         if layer is None or others:
             raise ValueError(
-                "discriminator: the contrastive term needs features; return (logits, features), "
+                "discriminator: the objective needs features; return (logits, features), "
                 "or name a layer in features=, or give encoder="
             )
         write_remark(f"discriminator: its features are the inputs of its layer {layer!r}; features= names another")

@@ -88,7 +88,8 @@ def run(
         generator, discriminator: Your own networks, for the recipe of the data's task. See docs/networks.md.
             Two domains need two of each: (a_to_b, b_to_a) and (for_a, for_b). If you leave one out, it comes from
             `divco.models`. Without any network of yours, the built-in task trains.
-        encoder: Your own network whose features the contrastive term compares. A text sets the field of this name.
+        encoder: Your own network whose features the contrastive term compares, or latent regression reads.
+            A text sets the field of this name.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`.
@@ -98,7 +99,7 @@ def run(
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal.
         inputs: Example inputs, if `run` can't work out their shapes: {"generator": (latents, labels)}.
-        features: The discriminator's layer whose input the contrastive term compares.
+        features: The discriminator's layer whose input the contrastive term compares, or latent regression reads.
             By default, its second result, or else the input of its last linear layer or convolution.
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
         results: The folder in which the sweep gets its folder.

@@ -38,7 +38,7 @@ def features_of(outputs):
     """Returns the features in a discriminator's result. Raises ValueError if it has none."""
     if isinstance(outputs, Tensor):
         raise ValueError(
-            "discriminator: the contrastive term needs features; return (logits, features), or name a layer: features="
+            "discriminator: a term needs its features; return (logits, features), or name a layer: features="
         )
     return outputs[1]
 

@@ -47,6 +47,7 @@ class Classes(Gan):
         terms = {"adv": self.adversarial.generator(self.judge("D", fake, labels))}
         encode = functools.partial(self.encode, "D")
         terms |= self.compute_diversity_terms(self.generate, encode, fake, latents, labels)
+        terms |= self.compute_regression_terms("D", fake, latents, labels)
         return terms | self.losses(fake, batch["image"])
 
     def sample(self, batch):

@@ -21,6 +21,7 @@ class Cycle(Gan):
         image_shape: (C, H, W) of the training images.
         pool_size: The number of earlier translations that each shard keeps for each discriminator; 0 for none.
         identity: True to add the identity loss, which keeps colours.
+        latent_head: As for `Gan`, but two layers: (for images of a, for images of b).
         options: Those of `Gan`. Your `losses` get translations and their sources.
     """
 
@@ -40,9 +41,14 @@ class Cycle(Gan):
         pool_size=50,
         identity=False,
         adversarial="lsgan",
+        latent_head=None,
         **options,
     ):
-        super().__init__(latent_dim, adversarial, **options)
+        if latent_head is not None:
+            if not isinstance(latent_head, (tuple, list)) or len(latent_head) != 2:
+                raise ValueError("latent_head: two domains need two layers, as latent_head=(for_a, for_b)")
+            latent_head = nn.ModuleDict(zip("ab", latent_head))
+        super().__init__(latent_dim, adversarial, latent_head=latent_head, **options)
         self.G = nn.ModuleDict({"a_to_b": a_to_b, "b_to_a": b_to_a})
         self.D = nn.ModuleDict({"a": discriminator_a, "b": discriminator_b})
         self.pools = nn.ModuleDict()
@@ -89,10 +95,16 @@ class Cycle(Gan):
             return self.encode(f"D.{target}", translations)
 
         terms |= self.compute_diversity_terms(generate, encode, fake, latents, images)
+        terms |= self.compute_regression_terms(f"D.{target}", fake, latents)
         return terms | self.losses(fake, images)
 
-    def sample(self, batch):
-        return {"b": self.translate(batch["a"], "b"), "a": self.translate(batch["b"], "a")}
+    def sample(self, batch, names=("a", "b")):
+        samples = {}
+        for source, target in ("ab", "ba"):
+            latents = draw_latents(batch[source], self.latent_dim)  # even if unused, so that the next are the same
+            if target in names:
+                samples[target] = self.generate(target, latents, batch[source])
+        return samples
 
 
 def add_directions(compute_terms, batch):

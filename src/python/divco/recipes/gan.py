@@ -1,24 +1,33 @@
 """The terms and options that `Classes`, `Pairs` and `Cycle` share."""
 
-from torch import nn
+import functools
 
+from torch import nn
+from torch.nn import functional as F
+
+import divco
 from divco.losses import Adversarial, mode_seeking, squared_gradient
 from divco.recipes.arguments import Frozen, OwnLosses, draw_latents, features_of, logits_of, watch_input
 from divco.recipes.augmentation import diff_augment
 
 
 class Gan(nn.Module):
-    """The base of a recipe whose subclass has the networks `G` and `D`, and the updates.
+    """The base of a recipe whose subclass has the networks `G` and `D`, and the updates `d` and `g`.
 
     Args:
-        latent_dim: The number of random inputs of a generator. The contrastive term and mode seeking need 1 or more.
+        latent_dim: The number of random inputs of a generator. The terms `contra`, `ms` and `latent` need 1 or more.
         adversarial: "bce", "hinge" or "lsgan".
         losses: More terms of the generator, by name. Each takes generated images and real ones.
-        contrastive: A `divco.losses.Contrastive`, for the term `contra`. It compares the second result of the
-            discriminator, unless `features` or `encoder` is given.
-        features: The name of a layer of the discriminator, such as "linear". The term compares that layer's input.
-        encoder: A network that takes images, and returns the features to compare, [rows, ...]. It isn't trained.
+        contrastive: A `divco.losses.Contrastive`, for the term `contra`. It compares the features of images: the second
+            result of the discriminator, unless `features` or `encoder` is given.
+        features: The name of a layer of the discriminator, such as "linear". Its input becomes the features.
+        encoder: A network that takes images, and returns their features, [rows, ...]. It isn't trained.
+        projection: A layer that the flat features pass before `contra` compares them. It isn't trained.
         mode_seeking: True for the term `ms` of MSGAN (Mao et al., CVPR 2019), the baseline of DivCo's paper.
+        latent_head: A layer that estimates latents from the flat features of generated images, for the term `latent`:
+            their mean absolute error (Zhu et al., NeurIPS 2017). The update `g` trains it as the network `E`.
+        discriminator_updates: With N, the update `g` runs only in the last of every N steps. Like `latent_head`, this
+            replaces the arguments of `divco.update` that a subclass gives to `g`.
         r1: The gamma of the R1 penalty (Mescheder et al., ICML 2018). The term `r1` gets half of it as its weight.
         augment: True to show the discriminator only shifted, recoloured and partly masked images.
         calls: For networks that take other inputs, a function by the network's name in the step. Unlike a wrapper, it
@@ -41,32 +50,46 @@ class Gan(nn.Module):
         contrastive=None,
         features=None,
         encoder=None,
+        projection=None,
         mode_seeking=False,
+        latent_head=None,
+        discriminator_updates=1,
         r1=0.0,
         augment=False,
         calls=None,
     ):
         super().__init__()
-        if latent_dim == 0 and (contrastive is not None or mode_seeking):
-            raise ValueError("latent_dim: the contrastive term and mode seeking need 1 or more, found 0")
-        if contrastive is None and (features is not None or encoder is not None):
-            raise ValueError("features and encoder are for the contrastive term; add contrastive=Contrastive()")
+        needs_features = contrastive is not None or latent_head is not None
+        if latent_dim == 0 and (needs_features or mode_seeking):
+            raise ValueError("latent_dim: contrastive, mode_seeking and latent_head need 1 or more, found 0")
+        if not needs_features and (features is not None or encoder is not None):
+            raise ValueError("features and encoder would do nothing; add contrastive=Contrastive() or latent_head=")
         if features is not None and encoder is not None:
-            raise ValueError("features and encoder both say what the contrastive term compares; remove one of them")
+            raise ValueError("features and encoder both say what the features are; remove one of them")
+        if contrastive is None and projection is not None:
+            raise ValueError("projection is for the contrastive term; add contrastive=Contrastive()")
+        if discriminator_updates < 1:
+            raise ValueError(f"discriminator_updates: expected 1 or more, found {discriminator_updates}")
         if unknown := sorted((calls or {}).keys() - set(self.network_names)):
             raise ValueError(f"calls: expected names among {', '.join(self.network_names)}; found {unknown[0]!r}")
         self.latent_dim = latent_dim
         self.adversarial = Adversarial(adversarial)
-        self.losses = OwnLosses(losses, taken=["contra", "ms", "r1", *self.own_terms])
+        self.losses = OwnLosses(losses, taken=["contra", "ms", "latent", "r1", *self.own_terms])
         self.contrastive = contrastive
         self.features = features
         self.encoder = None if encoder is None else Frozen(encoder)
+        self.projection = None if projection is None else Frozen(projection)
         self.seeks_modes = mode_seeking
+        self.E = latent_head
         self.has_r1 = r1 > 0
         self.augments = augment
         self.calls = dict(calls or {})
         if self.has_r1:
             self.weights = self.weights | {"r1": r1 / 2}
+        if latent_head is not None or discriminator_updates > 1:
+            trained = ["G"] if latent_head is None else ["G", "E"]
+            mark = divco.update(*trained, every=discriminator_updates, start=discriminator_updates - 1)
+            self.g = mark(functools.partial(type(self).g, self))  # a mark on the method would change all instances
 
     def call(self, name, *inputs):
         """Calls a network by its name in the step."""
@@ -80,7 +103,7 @@ class Gan(nn.Module):
         return logits_of(self.call(name, images, *conditions))
 
     def encode(self, name, images, *conditions):
-        """Returns the features that the contrastive term compares. `name` is the discriminator's."""
+        """Returns the features of images. `name` is the discriminator's."""
         if self.encoder is not None:
             return self.encoder(images)
         if self.features is None:
@@ -88,6 +111,10 @@ class Gan(nn.Module):
         with watch_input(self.get_submodule(name), self.features) as inputs:
             self.call(name, images, *conditions)
         return inputs[-1]
+
+    def get_latent_head(self, name):
+        """Returns the head for a discriminator's features: E for D, and E.a for D.a."""
+        return self.get_submodule("E" + name.removeprefix("D"))
 
     def compute_discriminator_terms(self, name, real, fake, *conditions):
         """Returns `real`, `fake`, and perhaps `r1`."""
@@ -108,10 +135,23 @@ class Gan(nn.Module):
             generate: Takes latents and conditions. It has made `fake` from `latents` and `conditions`.
             encode: Takes images and their conditions, and returns features.
         """
+
+        def describe(z, y):
+            features = encode(generate(z, y), y)
+            return features if self.projection is None else self.projection(features.flatten(1))
+
         terms = {}
         if self.contrastive is not None:
-            terms["contra"] = self.contrastive(lambda z, y: encode(generate(z, y), y), latents, conditions)
+            terms["contra"] = self.contrastive(describe, latents, conditions)
         if self.seeks_modes:
             others = draw_latents(latents, self.latent_dim)
             terms["ms"] = mode_seeking(fake, generate(others, conditions), latents, others)
         return terms
+
+    def compute_regression_terms(self, name, fake, latents, *conditions):
+        """Returns `latent`, if the recipe has it. `name` is the discriminator's."""
+        if self.E is None:
+            return {}
+        head = self.get_latent_head(name)
+        features = self.encode(name, fake, *conditions)
+        return {"latent": F.l1_loss(head(features.flatten(1)), latents)}

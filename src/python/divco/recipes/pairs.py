@@ -50,6 +50,7 @@ class Pairs(Gan):
         }
         encode = functools.partial(self.encode, "D")
         terms |= self.compute_diversity_terms(self.generate, encode, fake, latents, inputs)
+        terms |= self.compute_regression_terms("D", fake, latents, inputs)
         return terms | self.losses(fake, batch["target"])
 
     def sample(self, batch):

@@ -7,7 +7,7 @@ public sealed class PythonOwnNetworksTests
     public async Task Own_networks_become_the_recipe_of_their_task()
     {
         await using var scenario = new Scenario();
-        await PythonTestFile.Run(scenario, "test_own_networks.py", "Calls", "Settings", "PublishedGans");
+        await PythonTestFile.Run(scenario, "test_own_networks.py", "Calls", "Settings", "PublishedGans", "Updates");
     }
 
     [Fact]
