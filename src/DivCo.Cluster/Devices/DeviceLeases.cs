@@ -12,7 +12,7 @@ internal static class DeviceLeases
     /// <param name="waiting">Waiting trials in the order in which they are served. The requesting trial is one of them.</param>
     /// <remarks>
     /// The trials get devices in the order of the list, even if a later trial needs fewer devices. Otherwise, large trials might never start. A trial
-    /// is skipped only for hardware classes that it can't use. A trial gets more than <paramref name="min"/> only if no other trial
+    /// is skipped only for devices that it can't use. A trial gets more than <paramref name="min"/> only if no other trial
     /// waits.
     /// </remarks>
     public static LeaseDecision Decide(
@@ -40,11 +40,15 @@ internal static class DeviceLeases
                 : ExplainShortage(requester, announced, usable);
         }
 
-        // A trial further ahead claims every class that it can use.
+        // A trial further ahead claims every device that it can use.
+        var open = requester
+            .Needs.FindSuitable(usable, min, requester.HasStep)
+            .Where(device => classes.Contains(device.GetClass(requester.HasStep)))
+            .ToList();
         foreach (var ahead in waiting.TakeWhile(waiter => waiter.TrialId != trialId))
         {
-            classes.RemoveAll(ahead.FindClaims(usable, sizes, requester.HasStep).Contains);
-            if (classes.Count == 0)
+            var claimed = open.RemoveAll(ahead.FindClaims(usable, sizes).Contains);
+            if (claimed > 0 && CountByClass(open, requester.HasStep).Values.All(size => size < min))
             {
                 return new LeaseDecision(
                     null,
@@ -56,13 +60,13 @@ internal static class DeviceLeases
         // Choose the hardware class that can provide the most devices, up to the wanted number. If several classes can provide the same number,
         // choose the class with the fewest free devices.
         var isContested = waiting.Any(waiter =>
-            waiter.TrialId != trialId && waiter.FindClaims(usable, sizes, requester.HasStep).Any(classes.Contains)
+            waiter.TrialId != trialId && waiter.FindClaims(usable, sizes).Overlaps(open)
         );
         var wanted = isContested ? min : max;
-        var suitable = requester.Needs.FindSuitable(usable, min, requester.HasStep);
+        var shortLeases = LeaseGrowth.ListShortLeases(state, usable);
+        open.RemoveAll(device => shortLeases.Exists(other => other.CanUse(device)));
         var free = classes
-            .Where(name => LeaseGrowth.FindShortLease(state, usable, name, requester.HasStep) is null)
-            .Select(name => suitable.Where(device => device.GetClass(requester.HasStep) == name))
+            .Select(name => open.Where(device => device.GetClass(requester.HasStep) == name))
             .Select(all => FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, requester.IsExclusive)))
             .Where(devices => devices.Count >= min)
             .MinBy(devices => (-Math.Min(devices.Count, wanted), devices.Count));
@@ -92,6 +96,7 @@ internal static class DeviceLeases
             Min = min,
             IsExclusive = requester.IsExclusive,
             HasStep = requester.HasStep,
+            UnfitProcesses = requester.Needs.UnfitProcesses,
         };
         return new LeaseDecision(lease, $"leased {string.Join(", ", chosen.Select(device => device.Id))}");
     }

@@ -21,6 +21,9 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
     /// <inheritdoc cref="WaitingTrial.HasStep"/>
     public bool HasStep { get; init; }
 
+    /// <inheritdoc cref="DeviceNeeds.UnfitProcesses"/>
+    public IReadOnlyList<string> UnfitProcesses { get; init; } = [];
+
     /// <summary>
     /// True if the lease has lost so many devices that the trial can't train. The remaining devices are idle until the lost devices are replaced.
     /// </summary>
@@ -28,6 +31,10 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
 
     /// <summary>Returns the hardware class that all devices of the lease have for its trial.</summary>
     public string GetClass() => Devices[0].GetClass(HasStep);
+
+    /// <summary>Returns true if a device could replace a lost one of the lease.</summary>
+    public bool CanUse(Device device) =>
+        device.GetClass(HasStep) == GetClass() && !UnfitProcesses.Contains(device.GetProcess());
 
     /// <summary>Returns true for every token that this lease has had, because the trial might not know the newest token yet.</summary>
     public bool IsHeldBy(long token) => token >= First && token <= Token;

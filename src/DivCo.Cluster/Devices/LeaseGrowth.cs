@@ -31,7 +31,8 @@ internal static class LeaseGrowth
         // A device that comes back with another hardware class counts as lost, and so does one that is set aside or no longer suits the trial.
         var hardware = held.GetClass();
         var usable = DeviceLeases.FindUsable(state, announced);
-        var suitable = (needs ?? DeviceNeeds.None).FindSuitable(usable, held.Min, held.HasStep);
+        needs ??= DeviceNeeds.None;
+        var suitable = needs.FindSuitable(usable, held.Min, held.HasStep);
         var all = suitable
             .Union(usable.Intersect(held.Devices))
             .Where(device => device.GetClass(held.HasStep) == hardware)
@@ -43,6 +44,11 @@ internal static class LeaseGrowth
         ];
         List<Device> devices = [.. held.Devices.Select(device => present.GetValueOrDefault(device.Id, device))];
         var lease = devices.SequenceEqual(held.Devices) ? held : held with { Devices = devices };
+        if (!lease.UnfitProcesses.SequenceEqual(needs.UnfitProcesses))
+        {
+            lease = lease with { UnfitProcesses = needs.UnfitProcesses };
+        }
+
         if (lease.IsExclusive != exclusive)
         {
             return ExclusiveLeases.Switch(state, lease, lost);
@@ -55,21 +61,20 @@ internal static class LeaseGrowth
 
         var free = DeviceLeases.FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, exclusive));
         var sizes = DeviceLeases.CountByClass(usable);
-        var waiter = waiting.FirstOrDefault(other =>
-            other.TrialId != trialId && other.FindClaims(usable, sizes, held.HasStep).Contains(hardware)
-        );
-        var older =
-            FindShortLease(state, usable, hardware, held.HasStep) is { } first && first.TrialId != trialId
-                ? first
-                : null;
+        var olderLeases = ListShortLeases(state, usable).TakeWhile(other => other.TrialId != trialId).ToList();
+        var older = olderLeases.Find(other => all.Exists(other.CanUse));
+        var spare = free.FindAll(device => !olderLeases.Exists(other => other.CanUse(device)));
+        var others = waiting.Where(other => other.TrialId != trialId);
 
         if (lease.IsShort)
         {
             var needed = lease.Min - devices.Count;
-            if (older is null && free.Count >= needed)
+            if (spare.Count >= needed)
             {
                 return Grow(needed);
             }
+
+            var waiter = others.FirstOrDefault(other => other.FindClaims(usable, sizes).Overlaps(all));
 
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
             // devices they need would wait for each other forever.
@@ -92,14 +97,26 @@ internal static class LeaseGrowth
             return Keep($"waiting for {CountText.Format(needed, "more device")}; {supply}");
         }
 
-        var offered = Math.Min(max - devices.Count, free.Count);
-        return (waiter, older) switch
+        if (devices.Count >= max || free.Count == 0)
         {
-            _ when offered <= 0 => Keep("keeps its devices"),
-            ({ } other, _) => Keep($"keeps its devices; the free ones are for {other.TrialId}, which is waiting"),
-            (_, { } other) => Keep($"keeps its devices; the free ones are for {other.TrialId}, which has lost devices"),
-            _ => Grow(offered),
-        };
+            return Keep("keeps its devices");
+        }
+
+        if (spare.Count == 0)
+        {
+            return Keep($"keeps its devices; the free ones are for {older!.TrialId}, which has lost devices");
+        }
+
+        foreach (var other in others)
+        {
+            spare.RemoveAll(other.FindClaims(usable, sizes).Contains);
+            if (spare.Count == 0)
+            {
+                return Keep($"keeps its devices; the free ones are for {other.TrialId}, which is waiting");
+            }
+        }
+
+        return Grow(Math.Min(max - devices.Count, spare.Count));
 
         LeaseExtension Keep(string reason) => new(lease, lost, Yield: false, reason);
 
@@ -108,7 +125,7 @@ internal static class LeaseGrowth
 
         LeaseExtension Grow(int count)
         {
-            var added = DeviceLeases.Choose(free, count);
+            var added = DeviceLeases.Choose(spare, count);
             var grown = lease with
             {
                 Token = state.LastToken + 1,
@@ -123,19 +140,11 @@ internal static class LeaseGrowth
         }
     }
 
-    /// <summary>
-    /// Returns the oldest lease that has fewer devices than its minimum. Only considers leases of this hardware class, and skips those that need more
-    /// devices than the cluster has.
-    /// </summary>
-    /// <param name="hasStep">True if the class is one for steps in Python.</param>
-    public static Lease? FindShortLease(
-        DevicePoolState state,
-        IReadOnlyCollection<Device> announced,
-        string hardwareClass,
-        bool hasStep
-    ) =>
-        state
-            .Leases.Values.Where(lease => lease.IsShort && lease.Devices[0].GetClass(hasStep) == hardwareClass)
-            .Where(lease => lease.Min <= announced.Count(device => device.GetClass(lease.HasStep) == lease.GetClass()))
-            .MinBy(lease => lease.First);
+    /// <summary>Returns the leases that have fewer devices than their minimum, oldest first. Skips those that need more devices than the cluster has for them.</summary>
+    public static List<Lease> ListShortLeases(DevicePoolState state, IReadOnlyCollection<Device> announced) =>
+        [
+            .. state
+                .Leases.Values.Where(lease => lease.IsShort && lease.Min <= announced.Count(lease.CanUse))
+                .OrderBy(lease => lease.First),
+        ];
 }

@@ -45,22 +45,24 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
             : [];
     }
 
-    /// <summary>Like <see cref="FindClasses"/>, but returns the classes that the same devices have for another trial.</summary>
-    /// <param name="hasStep">True if the other trial's step runs in Python.</param>
-    public List<string> FindClaims(
-        IReadOnlyCollection<Device> usable,
-        IReadOnlyDictionary<string, int> sizes,
-        bool hasStep
-    )
+    /// <summary>Returns the devices that later trials must leave to this one: those that it may get, or all devices of their servers if it must run alone.</summary>
+    /// <inheritdoc cref="FindClasses" path="/param"/>
+    public HashSet<Device> FindClaims(IReadOnlyCollection<Device> usable, IReadOnlyDictionary<string, int> sizes)
     {
-        var own = FindClasses(usable, sizes);
-        if (hasStep == HasStep)
+        var classes = FindClasses(usable, sizes);
+        if (classes.Count == 0)
         {
-            return own;
+            return [];
         }
 
-        var claimed = usable.Where(device => own.Contains(device.GetClass(HasStep)));
-        return [.. claimed.Select(device => device.GetClass(hasStep)).Distinct()];
+        var own = FindSuitable(usable).Where(device => classes.Contains(device.GetClass(HasStep)));
+        if (!IsExclusive)
+        {
+            return [.. own];
+        }
+
+        var servers = own.Select(device => device.Silo).ToHashSet();
+        return [.. usable.Where(device => servers.Contains(device.Silo))];
     }
 
     /// <summary>Returns the devices that the trial needn't stay away from.</summary>

@@ -165,9 +165,13 @@ internal sealed class TrialEnvironment(
     private QuorumView BuildQuorumView(TrialState state, LeaseExtension extension, ResumePoint? resume)
     {
         var lease = state.Lease!;
-        var unusable = lease.Devices.Where(device => !silos.Contains(device.Silo) || state.Servers.IsUnfit(device));
-        var lost = extension.Lost.Concat(unusable.Select(device => device.Id)).ToHashSet();
+        var gone = lease.Devices.Where(device => !silos.Contains(device.Silo)).Select(device => device.Id);
+        var avoided = lease.Devices.Where(state.Servers.IsUnfit).Select(device => device.Id).ToList();
+        var lost = extension.Lost.Concat(gone).Concat(avoided).ToHashSet();
         var durable = resume?.ToSource(state.Order!) ?? QuorumSource.Beginning; // only used while members are chosen
-        return new QuorumView(lease.Devices, lost, _workers.Reports, durable, state.Order!.Stop, time.GetUtcNow());
+        return new QuorumView(lease.Devices, lost, _workers.Reports, durable, state.Order!.Stop, time.GetUtcNow())
+        {
+            Avoided = avoided,
+        };
     }
 }

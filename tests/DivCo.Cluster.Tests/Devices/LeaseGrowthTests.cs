@@ -6,6 +6,7 @@ namespace DivCo.Cluster.Tests.Devices;
 public sealed class LeaseGrowthTests
 {
     private static readonly Device[] _devices = [Of("a", 0), Of("a", 1), Of("b", 0), Of("c", 0), Of("d", 0, "other")];
+    private static readonly DeviceNeeds _avoidsUnfit = new() { UnfitProcesses = ["unfit"] };
 
     [Fact]
     public void An_elastic_trial_takes_what_is_free_but_only_its_minimum_while_another_waits()
@@ -95,6 +96,37 @@ public sealed class LeaseGrowthTests
         Assert.True(LeaseGrowth.Decide(state, announced, [new("t/1", 1)], "t/0", 1, 3).Yield);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_trial_that_waits_for_a_fit_server_leaves_the_unfit_ones_to_others(bool isExclusive)
+    {
+        Device[] devices = [Of("fit", 0), Of("fit", 1), Unfit(0), Unfit(1)];
+        var state = Leased(("t/0", 1, 1, [devices[0]]));
+        var choosy = new WaitingTrial("t/1", 2) { Needs = _avoidsUnfit, IsExclusive = isExclusive };
+        var (_, granted) = DeviceLeases.GrantWaiting(state, devices, [choosy, new("t/2", 1) { Max = 3 }]);
+        Assert.Equal(devices[2..], Assert.Single(granted).Devices);
+        Assert.Empty(DeviceLeases.GrantWaiting(state, devices, [choosy, new("t/2", 3)]).Granted);
+
+        var elastic = DeviceLeases.Grant(state, new Lease("t/2", 2, [devices[2]]));
+        Assert.Equal(devices[2..], LeaseGrowth.Decide(elastic, devices, [choosy], "t/2", 2, max: 3).Lease!.Devices);
+    }
+
+    [Fact]
+    public void A_lease_that_gave_back_an_unfit_device_only_claims_fit_ones()
+    {
+        Device[] devices = [Of("fit", 0), Of("fit", 1), Unfit(0)];
+        var state = Leased(("t/0", 1, 1, [devices[1]]), ("t/1", 2, 2, [devices[0]]));
+        var waiting = LeaseGrowth.Decide(state, devices, [], "t/1", 2, max: 2, needs: _avoidsUnfit);
+        Assert.True(waiting is { Yield: false, Lease.IsShort: true });
+
+        state = DeviceLeases.Release(DeviceLeases.Grant(state, waiting.Lease!), "t/0", 1);
+        var (next, granted) = DeviceLeases.GrantWaiting(state, devices, [new("t/2", 1), new("t/3", 1)]);
+        Assert.Equal([devices[2]], Assert.Single(granted).Devices);
+        var refilled = LeaseGrowth.Decide(next, devices, [], "t/1", 2, max: 2, needs: _avoidsUnfit);
+        Assert.Equal(devices[..2], refilled.Lease!.Devices);
+    }
+
     [Fact]
     public void A_restarted_silo_shows_as_another_process_and_a_silent_one_as_lost()
     {
@@ -156,6 +188,8 @@ public sealed class LeaseGrowthTests
         leases.Aggregate(new DevicePoolState(), (state, lease) =>
             DeviceLeases.Grant(state, new Lease(lease.Trial, lease.Token, lease.Devices) { Min = lease.Min })
         );
+
+    private static Device Unfit(int index) => Of("unfit", index) with { Incarnation = "unfit" };
 
     private static Device Of(string silo, int index, string hardware = "cpu") =>
         new($"{silo}/cpu{index}", silo, hardware, new Uri("http://127.0.0.1:1"), "1");

@@ -31,6 +31,16 @@ public sealed class QuorumLifecycleTests
     }
 
     [Fact]
+    public void A_device_of_an_unfit_server_is_given_back_but_not_called_lost()
+    {
+        var view = Sees([_a, _b], lost: "b/cpu0", reports: [(_a, Says(QuorumMemberPhase.Running, 4))]);
+        var decision = Next(Running(_a, _b), view with { Avoided = ["b/cpu0"] });
+        Assert.Equal([_b], decision.Release);
+        Assert.Mentions(decision.Reason, "b/cpu0", "can't train");
+        Assert.DoesNotContain("lost", decision.Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Nobody_is_chosen_before_all_who_can_have_answered_or_the_deadline_passed()
     {
         var view = Sees([_a, _b], reports: [(_a, Holds(_seven))]);

@@ -48,7 +48,9 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
     {
         if (!view.Has(member))
         {
-            return $"{member.Id} was lost";
+            return view.Avoided.Contains(member.Id)
+                ? $"{member.Id} is left out, because its server can't train this trial"
+                : $"{member.Id} was lost";
         }
 
         return view.FindReport(member, state.Epoch) switch

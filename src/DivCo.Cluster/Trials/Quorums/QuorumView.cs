@@ -17,6 +17,9 @@ internal sealed record QuorumView(
     DateTimeOffset Now
 )
 {
+    /// <summary>Ids of those <see cref="Lost"/> devices whose server is unfit for the trial.</summary>
+    public IReadOnlyList<string> Avoided { get; init; } = [];
+
     public List<Device> GetPresentDevices() =>
         [.. Leased.Where(device => !Lost.Contains(device.Id)).OrderBy(device => device.Id, StringComparer.Ordinal)];
 
