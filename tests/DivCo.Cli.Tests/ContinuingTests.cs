@@ -1,7 +1,10 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.LocalCluster;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
+using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Cli.Tests;
 
@@ -44,6 +47,46 @@ public sealed class ContinuingTests
             "--id-from-content",
             "start_from: old/0"
         );
+    }
+
+    [Fact]
+    public void A_submission_says_why_more_steps_with_a_Dataset_start_anew()
+    {
+        var old = Create("old", new TrialSpec { Step = "vae.py:Step" });
+        var submitted = Create("new", new TrialSpec { Step = "vae.py:Step", Steps = 5000 });
+        submitted.Status = new();
+        Assert.Mentions(EarlierRun.ExplainFresh(submitted, [old])!, "new", "step 0", "old", "--id-from-content");
+        Assert.Null(EarlierRun.ExplainFresh(submitted, []));
+        Assert.Null(EarlierRun.ExplainFresh(submitted, [old, submitted]));
+    }
+
+    [Fact]
+    public void A_square_size_is_the_same_as_a_number_and_as_a_list()
+    {
+        var side = Value.ForNumber(8);
+        var old = Create("old", new TrialSpec { Model = new() { ImageSize = side } });
+        var next = Create("new", new TrialSpec { Model = new() { ImageSize = Value.ForList(side, side) } });
+        Assert.Null(EarlierRun.Explain(next, [old]));
+        Assert.Equal(ResultReuse.KeyOf(old.Spec.Trial), ResultReuse.KeyOf(next.Spec.Trial));
+
+        next.Spec.Trial.Model.ImageSize = Value.ForList(side, Value.ForNumber(16));
+        Assert.Mentions(EarlierRun.Explain(next, [old])!, "model.image_size", "16");
+    }
+
+    [Fact]
+    public void A_step_with_other_code_and_other_images_is_another_project()
+    {
+        Sweep[] earlier = [Create("old", CreateTrial(code: 'a', "cats"))];
+        Assert.Mentions(EarlierRun.Explain(Create("new", CreateTrial(code: 'b', "cats")), earlier)!, "other code");
+        Assert.Mentions(EarlierRun.Explain(Create("new", CreateTrial(code: 'a', "dogs")), earlier)!, "dogs", "cats");
+        Assert.Null(EarlierRun.Explain(Create("new", CreateTrial(code: 'b', "dogs")), earlier));
+
+        static TrialSpec CreateTrial(char code, string folder) =>
+            new()
+            {
+                Step = UploadName.Join("train.py:Step", new string(code, 64)),
+                Dataset = new() { Path = folder },
+            };
     }
 
     [Fact]

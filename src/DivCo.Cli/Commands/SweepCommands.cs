@@ -31,13 +31,14 @@ internal static class SweepCommands
                 ? source.Continue(file, earlier)
                 : await source.BeginAsync(file, trainsHere: false, terminal, cancel);
         await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
+        var wantsFresh = arguments.GetValue(Arguments.Fresh);
+        var mustBeFresh = EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent));
+        IReadOnlyList<Sweep> earlierSweeps = mustBeFresh && !wantsFresh ? await connection.ListSweeps() : [];
         var request = new SubmitRequest
         {
             Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),
             Id = id,
-            Fresh =
-                arguments.GetValue(Arguments.Fresh)
-                || EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent)),
+            Fresh = wantsFresh || mustBeFresh,
         };
         try
         {
@@ -45,6 +46,11 @@ internal static class SweepCommands
             if (sweep.SubmitRemark != "")
             {
                 terminal.WriteRemark(sweep.SubmitRemark);
+            }
+
+            if (EarlierRun.ExplainFresh(sweep, earlierSweeps) is { } explanation)
+            {
+                terminal.WriteRemark(explanation);
             }
 
             if (arguments.GetValue(Arguments.IdFromContent) && sweep.Status.State is State.Stopped or State.Failed)

@@ -5,7 +5,7 @@ using DivCo.Training.Rules;
 
 namespace DivCo.Cli.LocalCluster;
 
-/// <summary>Tells the user how a new <c>divco run</c> relates to an earlier one: whose steps it takes over, or why it trains from step 0.</summary>
+/// <summary>Tells the user how a new sweep relates to an earlier one: whose steps it takes over, or why it trains from step 0.</summary>
 internal static class EarlierRun
 {
     /// <summary>
@@ -54,42 +54,75 @@ internal static class EarlierRun
             _ => null,
         };
 
-    /// <summary>Names the settings that differ from those of the last sweep with this name and kind of step.</summary>
+    /// <summary>Returns why a submitted sweep that <see cref="MustBeFresh"/> doesn't continue an earlier one. Null if it isn't new, or has no such predecessor.</summary>
+    /// <param name="sweeps">The sweeps that the cluster had before the submission.</param>
+    public static string? ExplainFresh(Sweep sweep, IReadOnlyList<Sweep> sweeps) =>
+        sweeps.Any(other => other.Id == sweep.Id) ? null : ExplainChanges(sweep, sweeps, mustBeFresh: true);
+
+    /// <summary>Names the settings that differ from those of the last sweep of the same project.</summary>
     private static string? ExplainChanges(Sweep sweep, IReadOnlyList<Sweep> sweeps, bool mustBeFresh)
     {
         var old = sweeps
-            .Where(other => other.Spec.Name == sweep.Spec.Name && other.Status.Best.Length > 0)
-            .Where(other =>
-                UploadName.Split(other.Spec.Trial.Step).Name == UploadName.Split(sweep.Spec.Trial.Step).Name
-            )
-            .Where(other => other.Spec.Trial.Task == sweep.Spec.Trial.Task)
+            .Where(other => other.Status.Best.Length > 0 && IsSameProject(other.Spec, sweep.Spec))
             .MaxBy(other => other.Status.SubmittedAt);
         if (old is null || sweep.Spec.Trial.HasStartFrom)
         {
             return null;
         }
 
-        var before = Select(old.Spec.Trial);
-        var now = Select(sweep.Spec.Trial);
-        var changes = (
-            from path in ParameterPath.In(before, now)
-            where !old.Spec.Parameters.ContainsKey(path) && !sweep.Spec.Parameters.ContainsKey(path)
-            where !Equals(ParameterPath.Get(before, path), ParameterPath.Get(now, path))
-            select path == PythonStepFields.Path
-                ? "its step has other code, weights or data"
-                : $"{path} is {ParameterPath.Get(now, path) ?? "absent"}, not {ParameterPath.Get(before, path) ?? "absent"}"
-        ).ToList();
+        var changes = ListChanges(old.Spec, sweep.Spec);
         var reason = changes switch
         {
-            [_, ..] => $"it differs from {old.Id}: {string.Join("; ", changes)}",
+            [_, ..] => $"it differs from {old.Id}: {string.Join("; ", changes.Select(Describe))}",
             [] when mustBeFresh =>
-                $"divco can't see all files of a Dataset; if they are still those of {old.Id}, add --id-from-content to continue it",
+                $"divco can't see all files of a Dataset; if they are still those of {old.Id}, stop {sweep.Id}, and add --id-from-content to continue {old.Id}",
             [] => null,
         };
         return reason is null
             ? null
             : $"{sweep.Id} trains from step 0, because {reason}\n{ResultReuse.SuggestStart(old.Status.Best)}";
 
-        static TrialSpec Select(TrialSpec trial) => new(ResultReuse.SelectTraining(trial)) { Dataset = trial.Dataset };
+        static string Describe(Change change) =>
+            change.Path == PythonStepFields.Path
+                ? "its step has other code, weights or data"
+                : $"{change.Path} is {change.Now ?? "absent"}, not {change.Before ?? "absent"}";
     }
+
+    /// <summary>Many steps have the same name. One with other code, and with other images or sizes too, is taken for another project.</summary>
+    private static bool IsSameProject(SweepSpec old, SweepSpec next)
+    {
+        var hasSameStepName = UploadName.Split(old.Trial.Step).Name == UploadName.Split(next.Trial.Step).Name;
+        if (old.Name != next.Name || !hasSameStepName || old.Trial.Task != next.Trial.Task)
+        {
+            return false;
+        }
+
+        var groups = ListChanges(old, next).ConvertAll(change => change.Path.Split('.')[0]);
+        return !groups.Contains(PythonStepFields.Path) || !groups.Exists(group => group is "dataset" or "model");
+    }
+
+    /// <summary>Returns the fixed settings that differ, and that decide the weights.</summary>
+    private static List<Change> ListChanges(SweepSpec old, SweepSpec next)
+    {
+        var before = Select(old.Trial);
+        var now = Select(next.Trial);
+        return
+        [
+            .. from path in ParameterPath.In(before, now)
+            where !old.Parameters.ContainsKey(path) && !next.Parameters.ContainsKey(path)
+            let change = new Change(path, ParameterPath.Get(before, path), ParameterPath.Get(now, path))
+            where !Equals(change.Before, change.Now)
+            select change,
+        ];
+
+        static TrialSpec Select(TrialSpec trial)
+        {
+            const string Folder = "dataset.path";
+            var training = ResultReuse.SelectTraining(trial);
+            ParameterPath.Set(training, Folder, ParameterPath.Get(trial, Folder));
+            return training;
+        }
+    }
+
+    private sealed record Change(string Path, object? Before, object? Now);
 }

@@ -3,6 +3,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Rules;
+using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Cluster.Trials;
 
@@ -40,6 +41,16 @@ internal static class ResultReuse
         training.ClearStartFrom();
         training.ClearSteps();
         training.Dataset?.ClearPath();
+
+        // The sizes 8 and [8, 8] are the same.
+        foreach (var path in (string[])["model.image_size", "dataset.load_size"])
+        {
+            if (ParameterPath.Get(training, path) is Value size)
+            {
+                ParameterPath.Set(training, path, ImageSize.Of(size).ToValue());
+            }
+        }
+
         return UploadFields.ReplaceValues(new SweepSpec { Trial = training }, UploadFields.HashOf).Trial;
     }
 
