@@ -439,6 +439,9 @@ class Inputs:
                 shutil.copy(twin / file.name, file)
                 os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
 
+            # The name has the quorum's epoch, which must be the manifest's. On a busy machine, a trial may need two.
+            checkpoint.rename(checkpoint.with_name(twin.name))
+
         # The hash of sent images is a setting, so the twin's checkpoint then doesn't count for this trial.
         self.check("start_from", project, change, is_damage=bool(self.has_token))
 

@@ -43,7 +43,9 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
     {
         if (kept.Count == 0)
         {
-            throw NotFound($"{trial} has no checkpoint: it hasn't saved one yet, or its checkpoints were deleted");
+            throw NotFound(
+                $"{trial} has no checkpoint: it hasn't saved one yet, or its checkpoints were deleted, damaged or replaced"
+            );
         }
 
         var (chosen, wanted) = Step switch
