@@ -24,7 +24,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     private Judge? _judge;
     private OwnMetrics? _ownMetrics;
 
-    /// <summary>Total time that the training thread has spent in <see cref="Wait"/>.</summary>
+    /// <summary>Total time that the training thread has waited for jobs.</summary>
     public TimeSpan Waited { get; private set; }
 
     /// <inheritdoc cref="TrainingRun.NotEvaluated"/>
@@ -57,11 +57,15 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     ) => Enqueue(sampled, checkpoint => WriteEvaluation(checkpoint, compute(checkpoint, _leaving.Token)));
 
     /// <summary>Waits until at most <paramref name="unfinished"/> jobs are left. There is no timeout: large networks need minutes on a CPU.</summary>
-    public void Wait(int unfinished, CancellationToken abort)
+    public void Wait(int unfinished, CancellationToken abort) => Wait(unfinished, Timeout.InfiniteTimeSpan, abort);
+
+    /// <summary>Waits until at most <paramref name="unfinished"/> jobs are left. Returns false if one job takes longer than the timeout.</summary>
+    public bool Wait(int unfinished, TimeSpan timeout, CancellationToken abort)
     {
         var start = Stopwatch.GetTimestamp();
-        _thread.Wait(unfinished, Timeout.InfiniteTimeSpan, abort);
+        var isDone = _thread.Wait(unfinished, timeout, abort);
         Waited += Stopwatch.GetElapsedTime(start);
+        return isDone;
     }
 
     /// <summary>Cancels all jobs, without waiting for the running one. The next run computes what's missing.</summary>

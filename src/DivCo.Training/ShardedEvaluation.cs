@@ -29,6 +29,8 @@ internal sealed class ShardedEvaluation
     /// <summary>The most images whose results each rank sends in one message.</summary>
     public const int ImagesPerMessage = 100;
 
+    private static readonly TimeSpan _waitPeriod = TimeSpan.FromSeconds(1);
+
     private readonly TrainingRun _run;
     private readonly Evaluator _evaluator;
     private readonly DataRow _example;
@@ -102,6 +104,27 @@ internal sealed class ShardedEvaluation
             );
             return ComputeMetrics(outcome, leaving);
         });
+
+    /// <summary>Waits until rank 0 has at most <paramref name="unfinished"/> results left to compute. All ranks must call it after the same update.</summary>
+    /// <remarks>
+    /// An evaluation can keep rank 0 busy for longer than a collective or a worker without progress may take. So rank 0 regularly notifies the
+    /// others, which count that as progress. If its computation hangs, its own lack of progress ends the run.
+    /// </remarks>
+    /// <exception cref="PeerLostException">Another rank is lost.</exception>
+    public void WaitForResults(int unfinished, CancellationToken abort)
+    {
+        var isDone = false;
+        while (!isDone)
+        {
+            byte[] own = _results is null ? [] : [Convert.ToByte(_results.Wait(unfinished, _waitPeriod, abort))];
+            var records = _run.Communicator.GatherRecords(NextOperation(), own, rank => rank == 0 ? 1 : 0);
+            isDone = records[0][0] != 0;
+            if (_results is null)
+            {
+                ComputeCounter.Add();
+            }
+        }
+    }
 
     /// <summary>Returns true if the same computation would fail again, and the training can continue without it.</summary>
     private static bool IsFinal(Exception failure) =>
@@ -184,11 +207,12 @@ internal sealed class ShardedEvaluation
             end += result.Length;
         }
 
-        var operation = new Operation(_run.Replica.Updates - 1, FirstBucket + _collectives++);
-        return _run.Communicator.GatherRecords(operation, record, CountBytes);
+        return _run.Communicator.GatherRecords(NextOperation(), record, CountBytes);
 
         int CountBytes(int rank) => 1 + ListCalls(calls, rank).Sum(call => call.Bytes(Images.Shape));
     }
+
+    private Operation NextOperation() => new(_run.Replica.Updates - 1, FirstBucket + _collectives++);
 
     /// <summary>Returns the result of each call, from the records of all ranks.</summary>
     private IEnumerable<byte[]> Split(IReadOnlyList<EvaluationCall> calls, IReadOnlyList<byte[]> records)

@@ -102,6 +102,12 @@ public static class TrainingLoop
             CompleteCheckpoints(run, end, recorder!, results!, evaluation, abort);
         }
 
+        // An evaluation that an earlier run left undone would block rank 0 in the middle of a step, where the others can't wait for long.
+        if (run.Communicator.Size > 1 && replica.Updates > 0)
+        {
+            evaluation?.WaitForResults(unfinished: 0, abort);
+        }
+
         while (replica.Step < end && !stop)
         {
             telemetry.BeginStep(replica.Step);
@@ -154,6 +160,7 @@ public static class TrainingLoop
                     evaluation.Evaluate(sampled, abort);
                 }
 
+                evaluation?.WaitForResults(replica.ResultsBacklog, abort);
                 results?.Wait(replica.ResultsBacklog, abort);
             }
 

@@ -179,6 +179,53 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
     }
 
     [Fact]
+    public void Workers_that_wait_for_the_evaluation_of_an_earlier_checkpoint_show_progress()
+    {
+        using var folder = new TrainingFolder();
+        folder.Run(_config with { Steps = 4 }, 1);
+        var last = folder.Written[^1].Path;
+        var waiting = new ComputeCounter();
+        var hasEvaluated = false;
+        Ranks.Run(
+            2,
+            communicator =>
+            {
+                using var replica = folder.Replica(_config, last);
+                if (communicator.Rank == 1)
+                {
+                    waiting.Attach();
+                }
+
+                var run = folder.Rank(replica, communicator) with
+                {
+                    Evaluation = _evaluation,
+                    CheckpointWritten = HoldBackEvaluation,
+                    StopRequested = CheckStep,
+                };
+                return TrainingLoop.Run(run, TestContext.Current.CancellationToken);
+            },
+            epoch: 2
+        );
+        Assert.True(hasEvaluated);
+
+        void HoldBackEvaluation(WrittenCheckpoint checkpoint)
+        {
+            if (checkpoint is { Manifest.Step: 4, Evaluation: not null })
+            {
+                var before = waiting.Count;
+                Assert.True(SpinWait.SpinUntil(() => waiting.Count >= before + 2, TimeSpan.FromMinutes(1)));
+                hasEvaluated = true;
+            }
+        }
+
+        bool CheckStep()
+        {
+            Assert.True(hasEvaluated, "a step has begun before the evaluation has ended");
+            return false;
+        }
+    }
+
+    [Fact]
     public void With_four_test_images_only_the_figures_that_need_more_are_missing()
     {
         using var folder = new TrainingFolder();
