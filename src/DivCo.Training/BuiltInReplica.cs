@@ -36,6 +36,9 @@ public sealed class BuiltInReplica : Replica
     /// <summary>The device with the replica's tensors.</summary>
     public ComputeDevice Device { get; }
 
+    /// <inheritdoc cref="BuiltInSampler.Printed"/>
+    public Action<string> Printed { get; init; } = _ => { };
+
     public override string HardwareClass => Device.HardwareClass;
 
     public override long Updates => _state.Updates;
@@ -98,7 +101,7 @@ public sealed class BuiltInReplica : Replica
         var task = _state.Task;
         if (checkpoint is null)
         {
-            return ComputeResult(() => use(new BuiltInSampler(task, State.Generating)));
+            return ComputeResult(() => use(new BuiltInSampler(task, State.Generating) { Printed = Printed }));
         }
 
         List<FlatTensors> weights = [];
@@ -113,7 +116,7 @@ public sealed class BuiltInReplica : Replica
                 checkpoint.Manifest,
                 averaged: true
             );
-            return use(new BuiltInSampler(task, weights));
+            return use(new BuiltInSampler(task, weights) { Printed = Printed });
         }
         finally
         {

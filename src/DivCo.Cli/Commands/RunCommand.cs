@@ -147,8 +147,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     {
         // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
         IReadOnlyList<Sweep> earlier;
-        var hasStep = PythonStepFields.HasStep(spec);
-        var output = hasStep ? new PrintedOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
+        var hasCode = UploadFields.ListCode(spec).Any();
+        var output = hasCode ? new PrintedOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
         output?.SkipEarlierLines();
         var mustBeFresh = EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent));
         using (var connection = servers.Connect(cancel))
@@ -215,7 +215,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
             else
             {
-                var permission = hasStep ? " --allow-code" : "";
+                var permission = hasCode ? " --allow-code" : "";
                 terminal.WriteInfo(
                     $"to view the sweep in a browser again, or to add trials there: {CpuInstructions.ShellPrefix}{Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}{permission}"
                 );

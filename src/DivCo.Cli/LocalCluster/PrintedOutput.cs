@@ -5,7 +5,7 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.LocalCluster;
 
-/// <summary>Shows what the steps of a <c>divco run</c> print. It reads the trials' logs, so it misses nothing while a server restarts.</summary>
+/// <summary>Shows what the steps and metrics of a <c>divco run</c> print. It reads the trials' logs, so it misses nothing while a server restarts.</summary>
 /// <param name="write">Gets each line, with its trial in front.</param>
 internal sealed class PrintedOutput(SweepFolder folder, Action<string> write)
 {

@@ -33,9 +33,12 @@ public sealed class BuiltInSampler : Sampler
 
     public override SampleProbe Probe { get; }
 
+    /// <summary>Called on a background thread with each line that a metric or a network for features prints.</summary>
+    public Action<string> Printed { get; init; } = _ => { };
+
     internal override ComputeDevice Device => _task.Device;
 
-    internal override ChildHost Host => ChildHost.Beside(Device);
+    internal override ChildHost Host => ChildHost.Beside(Device) with { Printed = Printed };
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
         draws.Chunk(Probe.Rows).SelectMany(batch => SampleBatch(batch, request));

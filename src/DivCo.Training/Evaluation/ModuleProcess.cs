@@ -65,7 +65,7 @@ internal sealed class ModuleProcess(
             IsCode = module?.Path is not null && !UploadFields.IsWeights(module.Path),
             Device = host.Gpu is null ? "cpu" : "cuda",
         };
-        var child = PythonChild.Start(host, cancel);
+        var child = PythonChild.Start(host with { Title = "its Python" }, cancel);
         try
         {
             using var onCancel = cancel.Register(child.Kill);

@@ -8,6 +8,32 @@ namespace DivCo.Training.Evaluation;
 /// <summary>The test of a metric or a network for features before any training: a child calls it once, with tensors of a trial's shapes.</summary>
 public static class ModuleTest
 {
+    /// <summary>A worker that has waited so long for a module goes on. Its trial's own limits then apply to the module.</summary>
+    private static readonly TimeSpan _lackDeadline = TimeSpan.FromMinutes(2);
+
+    /// <summary>Returns a trial's own metrics and networks for features, by their fields below <c>trial</c>.</summary>
+    /// <param name="evaluation">Null if the trial isn't evaluated.</param>
+    public static IEnumerable<(string Path, ModuleFile Module)> ListModules(
+        TrainingConfig config,
+        EvaluationSettings? evaluation
+    )
+    {
+        foreach (var (name, module) in config.Metrics)
+        {
+            yield return ($"metrics.{name}", module);
+        }
+
+        if (evaluation?.FeatureNetwork is { } features)
+        {
+            yield return ("evaluation.features", features);
+        }
+
+        if (evaluation?.PerceptualNetwork is { } perceptual)
+        {
+            yield return ("evaluation.perceptual", perceptual);
+        }
+    }
+
     /// <summary>Returns why a trial can't use a module. Null if it can.</summary>
     /// <param name="path">The module's field below <c>trial</c>, such as <c>evaluation.features</c>.</param>
     /// <exception cref="DatasetException">The trial's data set can't be opened on this machine.</exception>
@@ -19,19 +45,9 @@ public static class ModuleTest
         CancellationToken cancel
     )
     {
-        var host = new ChildHost(HardwareClass: "") { Kill = cancel };
         try
         {
-            if (path.Split('.') is ["metrics", var name])
-            {
-                using var metrics = new OwnMetrics(new Dictionary<string, ModuleFile> { [name] = module }, host);
-                metrics.Measure(CreateInputs(config, dataRoot), cancel);
-                return null;
-            }
-
-            var use = path == "evaluation.perceptual" ? FeatureUse.Perceptual : FeatureUse.Distribution;
-            var form = new ImageForm(config.Model.Channels, config.Model.ImageSize, ArePhotos: false);
-            FeatureNet.Open(use, module, form, device: null, host).Dispose();
+            Call(path, module, config, () => DatasetCatalog.GetConditionShape(config, dataRoot), cancel);
             return null;
         }
         catch (Exception e) when (e is EvaluationException or ChildException)
@@ -40,13 +56,65 @@ public static class ModuleTest
         }
     }
 
+    /// <summary>Returns the Python, the package or the file that this machine lacks for a module. Null if the test finds no lack.</summary>
+    /// <param name="path">The module's field below <c>trial</c>.</param>
+    /// <param name="dataset">Null if a Python step has its own Dataset.</param>
+    /// <remarks>Other errors don't count: a step's tensors may have other shapes than the test's, and the real call reports a real error.</remarks>
+    public static string? FindLack(
+        string path,
+        ModuleFile module,
+        TrainingConfig config,
+        Dataset? dataset,
+        CancellationToken cancel
+    )
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(_lackDeadline);
+        try
+        {
+            Call(path, module, config, () => dataset?.ConditionShape ?? [], deadline.Token);
+            return null;
+        }
+        catch (EvaluationException e) when (e.InnerException is ChildException { IsMissing: true })
+        {
+            return e.Message;
+        }
+        catch (Exception e)
+            when (e is EvaluationException or ChildException or StoredFileException or OperationCanceledException)
+        {
+            cancel.ThrowIfCancellationRequested();
+            return null;
+        }
+    }
+
+    private static void Call(
+        string path,
+        ModuleFile module,
+        TrainingConfig config,
+        Func<long[]> getConditionShape,
+        CancellationToken cancel
+    )
+    {
+        var host = new ChildHost(HardwareClass: "") { Kill = cancel };
+        if (path.Split('.', 2) is ["metrics", var name])
+        {
+            using var metrics = new OwnMetrics(new Dictionary<string, ModuleFile> { [name] = module }, host);
+            metrics.Measure(CreateInputs(config, getConditionShape), cancel);
+            return;
+        }
+
+        var use = path == "evaluation.perceptual" ? FeatureUse.Perceptual : FeatureUse.Distribution;
+        var form = new ImageForm(config.Model.Channels, config.Model.ImageSize, ArePhotos: false);
+        FeatureNet.Open(use, module, form, device: null, host).Dispose();
+    }
+
     /// <summary>Returns one row of zeros for each input that the trial has.</summary>
-    private static List<MetricInput> CreateInputs(TrainingConfig config, string? dataRoot)
+    private static List<MetricInput> CreateInputs(TrainingConfig config, Func<long[]> getConditionShape)
     {
         var model = config.Model;
         var image = model.ImageSize.Shape(model.Channels);
         var isUnpaired = config.Task == Rules.Tasks.Unpaired;
-        var condition = isUnpaired ? image : DatasetCatalog.GetConditionShape(config, dataRoot);
+        var condition = isUnpaired ? image : getConditionShape();
         List<MetricInput> inputs = [Create("generated", image), Create("condition", condition)];
 
         // A Python step draws its own latents.

@@ -13,6 +13,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int Loaders { get; init; } = 1;
 
+    /// <summary>The name of the child in error messages.</summary>
+    public string Title { get; init; } = "the step's Python";
+
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 

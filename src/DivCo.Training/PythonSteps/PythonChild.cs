@@ -35,6 +35,7 @@ internal sealed class PythonChild : IDisposable
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
+    private readonly string _title;
     private readonly Process _process;
     private readonly Stream _lifeline;
     private readonly ChildOutput _output;
@@ -47,6 +48,7 @@ internal sealed class PythonChild : IDisposable
 
     private PythonChild(ChildHost host)
     {
+        _title = host.Title;
         _occupation = host.Occupy();
         try
         {
@@ -121,7 +123,7 @@ internal sealed class PythonChild : IDisposable
     public ChildException Reject(string reason, Exception? inner = null)
     {
         Kill();
-        return _failure = new(ChildFault.Crash, $"the step's Python has broken the protocol: {reason}", inner);
+        return _failure = new(ChildFault.Crash, $"{_title} has broken the protocol: {reason}", inner);
     }
 
     /// <summary>Kills the child and its loaders, and ends any wait for it. Any thread may call this.</summary>
@@ -282,7 +284,7 @@ internal sealed class PythonChild : IDisposable
             > Signalled => $"has crashed with signal {ending - Signalled}",
             _ => $"has ended with exit code {ending}",
         };
-        string[] lines = [$"the step's Python {cause}", .. ending == Killed ? [] : _output.Finish()];
+        string[] lines = [$"{_title} {cause}", .. ending == Killed ? [] : _output.Finish()];
         return new(ChildFault.Crash, Shorten(string.Join('\n', lines)), inner);
     }
 

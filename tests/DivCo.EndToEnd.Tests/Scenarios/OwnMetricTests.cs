@@ -12,6 +12,7 @@ public sealed class OwnMetricTests
 
         class Error(nn.Module):
             def forward(self, generated, real):
+                print("measuring a row")
                 return (generated - real).abs().flatten(1).mean(1)
 
         class Map(nn.Module):
@@ -39,6 +40,7 @@ public sealed class OwnMetricTests
 
         var run = await scenario.Run("run", scenario.Write("sweep.yaml", spec), "--devices", "cpu:1", "-o", "json");
         run.MustSucceed();
+        Assert.Contains("trial 0: measuring a row", run.Errors, StringComparison.Ordinal);
         var status = run.Json.GetProperty("status");
         var trials = status.GetProperty("trials").EnumerateArray().ToList();
         var best = trials.MaxBy(trial => Read(trial, "error"));
@@ -93,6 +95,21 @@ public sealed class OwnMetricTests
         var metrics = (await sweep.WaitForSuccess()).Status.Trials.Single().Checkpoint.Metrics;
         Assert.InRange(metrics["psnr"], 1, 30);
         Assert.True(metrics["frechet_distance"] > 0);
+    }
+
+    [Fact]
+    public async Task A_server_without_Python_says_so_before_the_first_step()
+    {
+        await using var scenario = CreateScenario();
+        await scenario.Server("north", options: ["--python", "no-such-python"]);
+        var sweep = await scenario.Submit(CreateSweep("metrics: {psnr: divco.metrics:PSNR}"), "--id", "s");
+        var failed = Assert.Single((await sweep.WaitForEnd(State.Failed)).Status.Trials);
+        Assert.Mentions(failed.Reason, "no server", "north", "trial.metrics.psnr", "no-such-python");
+        Assert.Equal(0, failed.Step);
+        Assert.False(Directory.Exists(Path.Combine(scenario.Results, "s/trials/0/checkpoints")));
+        Assert.DoesNotContain(scenario.ErrorLines("north"), line =>
+            line.Contains("was lost", StringComparison.Ordinal)
+        );
     }
 
     [Fact]

@@ -54,6 +54,34 @@ public sealed class OwnMetricsTests : IDisposable
         string Refuse(ModuleFile module) => Assert.Throws<EvaluationException>(() => Measure(module)).Message;
     }
 
+    [Fact]
+    public void Only_a_missing_package_is_a_lack_and_a_crash_is_not_blamed_on_a_step()
+    {
+        var modules = ModuleFiles.Pack(
+            _folder,
+            """
+            class Demanding(nn.Module):
+                def forward(self, generated):
+                    import no_such_package
+
+            class Crash(nn.Module):
+                def forward(self, generated):
+                    os._exit(7)
+            """
+        );
+        var config = TestTrials.Config(1, 1);
+        Assert.Mentions(FindLack("metrics.mine", "Demanding"), "metrics.mine", "no_such_package");
+        Assert.Mentions(FindLack("evaluation.features", "Demanding"), "mine.py:Demanding", "no_such_package");
+        Assert.Null(FindLack("metrics.mine", "Crash"));
+
+        var crash = ModuleTest.FindError("metrics.mine", modules["Crash"], config, dataRoot: null, Cancel);
+        Assert.Mentions(crash, "mine.py:Crash", "exit code 7");
+        Assert.DoesNotContain("step", crash, StringComparison.Ordinal);
+
+        string? FindLack(string path, string name) =>
+            ModuleTest.FindLack(path, modules[name], config, TestTrials.Modes, Cancel);
+    }
+
     /// <summary>The reference follows equations 13 to 17 of Wang et al., window by window, for values from 0 to 255.</summary>
     [Fact]
     public void PSNR_and_SSIM_are_the_published_metrics()

@@ -108,7 +108,8 @@ internal static class EvaluateCommand
             var training = new DataRows(images);
             var test = evaluation.OpenConditions(training, () => new(checkpoint.OpenDataset(Split.Test)));
             using var model = checkpoint.CreateModel(images, inference.Device);
-            Report(evaluation.Run(new BuiltInSampler(model), model.Step, training, test, runner));
+            var sampler = new BuiltInSampler(model) { Printed = terminal.WriteRemark };
+            Report(evaluation.Run(sampler, model.Step, training, test, runner));
         }
 
         void EvaluateStep(PythonStepInference inference)

@@ -42,7 +42,7 @@ internal sealed partial class TrialLogWriter(ServerOptions options, LoggedSweeps
         _ = Task.WaitAny([_pump ?? Task.CompletedTask], _timeout);
     }
 
-    /// <summary>Saves a line that a trial's step has printed.</summary>
+    /// <summary>Saves a line that a trial's step or metric has printed.</summary>
     public void WriteOutput(TrialId trial, string line)
     {
         // Steps must not control the terminal of whoever reads the log.

@@ -2,6 +2,7 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
+using DivCo.Protocol;
 using DivCo.Training;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -17,6 +18,7 @@ internal sealed class BuiltInTrial(
     LocalDevice owner,
     ServerOptions options,
     ServerRestart restart,
+    TrialLogWriter trialLog,
     ExchangeHub hub,
     IGrainFactory grains,
     TimeProvider time,
@@ -68,7 +70,7 @@ internal sealed class BuiltInTrial(
         TrainingConfig config,
         Dataset? dataset,
         CancellationToken cancel
-    ) => new(config, dataset!, device);
+    ) => new(config, dataset!, device) { Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line) };
 
     protected override void CheckMemory(TrainingConfig config, int workers) =>
         TrialMemory

@@ -146,7 +146,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure)
     {
-        // The children of metrics and feature networks only start at the first checkpoint.
+        // The test of a module can miss a lack, such as a file that only real images need.
         if (failure is EvaluationException { InnerException: ChildException { IsMissing: true } })
         {
             ReportLack(failure.Message);
@@ -372,6 +372,21 @@ internal abstract class DeviceTrial<TReplica>(
         }
     }
 
+    /// <summary>Throws if this machine lacks something for the trial's metrics or networks for features. Any worker may become rank 0, which runs all of them.</summary>
+    private void CheckModules(TrainingConfig config, Dataset? dataset, CancellationToken cancel)
+    {
+        var modules = ModuleTest.ListModules(config, _images.Evaluation?.Settings);
+        foreach (var (path, module) in modules.Where(one => !owner.TestedModules.Contains(one.Module)))
+        {
+            if (ModuleTest.FindLack(path, module, config, dataset, cancel) is { } lack)
+            {
+                throw ChildException.Missing(lack);
+            }
+
+            owner.TestedModules.Add(module);
+        }
+    }
+
     private TReplica GetOrCreateReplica(CancellationToken cancel)
     {
         if (Fitness?.Lack is { } lack)
@@ -390,7 +405,9 @@ internal abstract class DeviceTrial<TReplica>(
 
                 var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
                 CheckMemory(config, workers: 1);
-                Replica = CreateReplica(config, _images.Open(config, cancel), cancel);
+                var dataset = _images.Open(config, cancel);
+                CheckModules(config, dataset, cancel);
+                Replica = CreateReplica(config, dataset, cancel);
             }
 
             return Replica;

@@ -3,6 +3,7 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
@@ -48,6 +49,9 @@ internal sealed class LocalDevice(
     public TrainingSession? Session { get; private set; }
 
     public Gpu? Gpu => slot.Gpu;
+
+    /// <summary>The metrics and networks for features that have lacked nothing here, so that later trials start sooner. Only the device's thread uses it.</summary>
+    public HashSet<ModuleFile> TestedModules { get; } = [];
 
     /// <summary>The device in libtorch, for the built-in tasks. Null if the server has no libtorch, or hasn't tested the device.</summary>
     public ComputeDevice? Compute { get; private set; }

@@ -33,7 +33,7 @@ def main() -> None:
     except Exception as error:  # a broken PyTorch raises all kinds
         channel.refuse(
             connection,
-            f"{sys.executable} can't run a step: {error}; install PyTorch 2.10 or later there, "
+            f"{sys.executable} can't be used: {error}; install PyTorch 2.10 or later there, "
             "or name another Python with DIVCO_PYTHON or divco serve --python",
         )
     else:
