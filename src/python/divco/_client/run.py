@@ -180,7 +180,7 @@ def _describe_python_data(step: Any) -> Json:
 def _describe_source(source: Any) -> str:
     if isinstance(source, Mapping):
         return to_json(source, "source")
-    path = os.path.abspath(os.path.expanduser(source))
+    path: str = os.path.abspath(os.path.expanduser(source))
     os.stat(path)
     return path
 
@@ -203,7 +203,7 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
         step = f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
 
     # Only the program knows the first trial's arguments, and whether a sweep file names other data.
-    trial = {"loads_data": has_python_data}
+    trial: Json = {"loads_data": has_python_data}
     if not isinstance(step, Module) or (hasattr(step, "load_data") and not has_python_data):
         trial = call("shapes", *sweep, *to_options(missing=["step"]))["step"]
     return _pack(Request(step, data=data, **trial))

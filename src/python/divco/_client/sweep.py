@@ -7,7 +7,7 @@ import dataclasses
 import os
 import pathlib
 import tempfile
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from .._program import AnyPath, Json, call, execute, to_changes, to_options
 from .progress import Progress, read_index, read_parameters, read_state, render_table
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pandas import DataFrame
     from torch.nn import Module
 
-    _Networks = Module | tuple[Module, Module]
+    _Networks: TypeAlias = Module | tuple[Module, Module]
 
 
 @dataclasses.dataclass(frozen=True)
