@@ -5,6 +5,7 @@ PYTHONPATH=src/python python tests/python/test_run.py Errors
 
 import contextlib
 import copy
+import importlib
 import io
 import os
 import pathlib
@@ -343,11 +344,13 @@ class Interruptions(InFolder):
         subprocess.run(["flock", "--wait", "120", "results/.divco/run.lock", "true"], check=True)
         self.assertEqual(divco.Sweep(folder).state, "stopped")
 
+        # The module of a network's class belongs to the step's identity, and this file runs as __main__.
+        imported = vars(importlib.import_module("test_run"))
         hashes = []
         for results in ("results", "undisturbed"):
             torch.manual_seed(0)
             with contextlib.redirect_stderr(io.StringIO()) as lines:
-                hashes.append(eval(self.CALL.format(results)).best.weights_sha256)
+                hashes.append(eval(self.CALL.format(results), imported).best.weights_sha256)
             self.assertEqual(
                 "/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue(), results == "undisturbed"
             )
