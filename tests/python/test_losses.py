@@ -190,6 +190,20 @@ class Terms(Seeded):
         found = step.g(self.pair)["contra"]
         self.assert_same_term(found, compute_equation_3(step.G, step.D.describe, self.inputs, drawn[0], 0.1), step.G)
 
+    def test_features_that_ignore_the_image_are_refused(self):
+        class Conditioned(nn.Module):
+            def __init__(self):
+                super().__init__()
+                self.embed = nn.Conv2d(1, 1, 1)
+
+            def forward(self, *images):
+                condition = next(image for image in images if not image.requires_grad)
+                return self.embed(condition) * sum(images)
+
+        options = {"latent_dim": 2, "contrastive": losses.Contrastive(negatives=3)}
+        step = recipes.Pairs(Translator(), Conditioned(), features="embed", **options)
+        self.assertRaisesRegex(ValueError, "features: .*'embed' have no gradient", step.g, self.pair)
+
     def test_pairs_compare_the_results_of_an_encoder_in_evaluation(self):
         encoder = nn.Sequential(nn.Conv2d(1, 3, 3), nn.Dropout())
         contrastive = losses.Contrastive(tau=0.1, negatives=3)

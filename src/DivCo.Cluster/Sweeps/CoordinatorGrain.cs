@@ -71,7 +71,7 @@ internal sealed class CoordinatorGrain(
         {
             return new SweepChange(
                 null,
-                $"{conflict}; choose another --id, and to continue from its weights, set start_from: {Id}"
+                $"{conflict}; choose another --id. More steps then continue it, as far as its schedule allows; with other changes, take its weights with start_from: {Id}"
             );
         }
 

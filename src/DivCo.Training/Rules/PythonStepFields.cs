@@ -128,7 +128,7 @@ public static class PythonStepFields
             yield break;
         }
 
-        if (!spec.Metric.HasGoal)
+        if (!spec.Metric.HasGoal && !OwnMetricRules.NamesIn(spec).Contains(spec.Metric.Name))
         {
             yield return new(
                 "metric.goal",

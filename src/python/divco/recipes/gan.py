@@ -2,6 +2,7 @@
 
 import functools
 
+import torch
 from torch import nn
 from torch.nn import functional as F
 
@@ -103,7 +104,20 @@ class Gan(nn.Module):
         return logits_of(self.call(name, images, *conditions))
 
     def encode(self, name, images, *conditions):
-        """Returns the features of images. `name` is the discriminator's."""
+        """Returns the features of images. `name` is the discriminator's.
+
+        Raises ValueError if the images have a gradient and the features don't, because their terms would train nothing.
+        """
+        features = self._compute_features(name, images, *conditions)
+        if torch.is_grad_enabled() and images.requires_grad and not features.requires_grad:
+            source = "these" if self.features is None else f"the inputs of the layer {self.features!r}"
+            raise ValueError(
+                f"features: {source} have no gradient for the image, so they can't train the generator; "
+                "use activations that come from the image, without detach() or no_grad()"
+            )
+        return features
+
+    def _compute_features(self, name, images, *conditions):
         if self.encoder is not None:
             return self.encoder(images)
         if self.features is None:
