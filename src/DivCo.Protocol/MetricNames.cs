@@ -33,6 +33,27 @@ public static class MetricNames
     /// <summary>Divergence of encoded latents from N(0, I), without its weight lambda_kl. Only for task paired.</summary>
     public const string LossKl = "loss_kl";
 
+    /// <summary>Start of the name of a network's gradient norm before clipping, such as grad_norm/G.</summary>
+    public const string NormPrefix = "grad_norm/";
+
+    /// <summary>Start of the name of a network's learning rate, such as lr/G.</summary>
+    public const string RatePrefix = "lr/";
+
+    /// <summary>Start of the name of an update's loss scale in fp16, such as scale/generator.</summary>
+    public const string ScalePrefix = "scale/";
+
+    /// <summary>Start of the name of the mean of a loss or a gradient norm since the last report, such as mean/loss_g.</summary>
+    public const string MeanPrefix = "mean/";
+
+    /// <summary>Start of the name of the maximum of a loss or a gradient norm since the last report, such as max/grad_norm/G.</summary>
+    public const string MaxPrefix = "max/";
+
+    /// <summary>Start of the name of the step that had such a maximum, such as max_step/loss_g.</summary>
+    public const string MaxStepPrefix = "max_step/";
+
+    /// <summary>Number of updates that the trial has skipped so far, because they weren't finite. Absent if there are none.</summary>
+    public const string SkippedUpdates = "skipped_updates";
+
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
     public const string SamplesPerS = "samples_per_s";
 
@@ -125,6 +146,16 @@ public static class MetricNames
         ModeHits,
     ];
 
+    private static readonly string[] _diagnosticPrefixes =
+    [
+        NormPrefix,
+        RatePrefix,
+        ScalePrefix,
+        MeanPrefix,
+        MaxPrefix,
+        MaxStepPrefix,
+    ];
+
     private static readonly Dictionary<string, string> _elsewhere = new()
     {
         ["fid"] = Frechet,
@@ -170,6 +201,10 @@ public static class MetricNames
                 or Perceptual
                 or ModeCoverage
                 or ModeHits;
+
+    /// <summary>Returns true if a metric only shows how the training goes. Reports have such metrics, but checkpoints don't.</summary>
+    public static bool IsDiagnostic(string metric) =>
+        Array.Exists(_diagnosticPrefixes, prefix => metric.StartsWith(prefix, StringComparison.Ordinal));
 
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);

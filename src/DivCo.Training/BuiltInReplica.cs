@@ -3,6 +3,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
+using DivCo.Training.History;
 using DivCo.Training.Tasks;
 using DivCo.Training.Torch;
 
@@ -56,7 +57,13 @@ public sealed class BuiltInReplica : Replica
         }
     }
 
-    internal override IReadOnlyDictionary<string, double> Losses => _state.Losses;
+    internal override TrainingHistory History
+    {
+        get => _state.History;
+        set => _state.History = value;
+    }
+
+    internal override SkipHistory KnownSkips => _state.KnownSkips;
 
     private protected override int UpdatesPerStep => _state.Task.Updates.Count;
 
@@ -68,7 +75,7 @@ public sealed class BuiltInReplica : Replica
     /// Returns to the last complete step, for a GPU that has run short of memory and can't finish the current one. Returns true if the replica then
     /// has trained steps that it hasn't loaded from a checkpoint.
     /// </summary>
-    public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.Losses.Count > 0;
+    public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.History.HasUpdates;
 
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
@@ -81,6 +88,8 @@ public sealed class BuiltInReplica : Replica
 
         return steps;
     }
+
+    internal override IReadOnlyList<string> ListNonFinite() => [];
 
     internal override ICheckpointContent Copy()
     {
@@ -143,11 +152,11 @@ public sealed class BuiltInReplica : Replica
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
-        IReadOnlyDictionary<string, double> losses
+        TrainingHistory history
     )
     {
         Overwrite(state => checkpoints.LoadInto(state, path, manifest));
-        _state.SetProgress((long)manifest.Step * UpdatesPerStep, losses);
+        _state.SetProgress((long)manifest.Step * UpdatesPerStep, history);
     }
 
     private protected override string TakeTensors(SourceCheckpoint source) => source.CopyTo(_state);
@@ -155,17 +164,17 @@ public sealed class BuiltInReplica : Replica
     private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>
         State.Canonical.Weights.Encode().Concat(State.Canonical.Moments.Encode());
 
-    private protected override LatestLosses ReceiveTensors(StateTransfer transfer)
+    private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {
         transfer.CheckLength(TensorBytes);
-        LatestLosses latest = null!;
+        StateTrailer trailer = null!;
         Overwrite(state =>
         {
             state.Read(transfer.Source, transfer.Updates, transfer.Sha256);
-            latest = transfer.ReadLosses(TensorBytes);
+            trailer = transfer.ReadTrailer(TensorBytes);
         });
-        _state.SetProgress(transfer.Updates, latest.Losses);
-        return latest;
+        _state.SetProgress(transfer.Updates, trailer.History);
+        return trailer;
     }
 
     private protected override void FreeDevice()

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.History;
 using DivCo.Training.Tasks;
 
 namespace DivCo.Training;
@@ -32,7 +33,7 @@ internal sealed class CheckpointRecorder : IDisposable
     /// <summary>Total time that the training thread has waited for checkpoints.</summary>
     public TimeSpan Waited { get; private set; }
 
-    /// <summary>Copies the current state and queues it for writing.</summary>
+    /// <summary>Copies the current state and queues it for writing. The caller has made sure that it has no <see cref="Divergence"/>.</summary>
     /// <returns>A task that completes when the checkpoint is on disk.</returns>
     /// <exception cref="CheckpointException">
     /// An earlier checkpoint couldn't be written. Not thrown if the file system is full or read-only, because such writes are retried.
@@ -42,10 +43,11 @@ internal sealed class CheckpointRecorder : IDisposable
         var start = Stopwatch.GetTimestamp();
         Flush(abort);
         var copy = _run.Replica.Copy();
+        var skips = _run.Replica.History.Skips;
         var waited = Stopwatch.GetElapsedTime(start);
         Waited += waited;
         TrainingTelemetry.CheckpointWaits.Record(waited.TotalSeconds, _device);
-        return _writer.Enqueue<WrittenCheckpoint?>(() => Write(copy, metrics));
+        return _writer.Enqueue<WrittenCheckpoint?>(() => Write(copy, metrics, skips));
     }
 
     /// <summary>Waits until all checkpoints are on disk.</summary>
@@ -64,7 +66,7 @@ internal sealed class CheckpointRecorder : IDisposable
         _leaving.Dispose();
     }
 
-    private WrittenCheckpoint Write(ICheckpointContent copy, IReadOnlyDictionary<string, double> metrics)
+    private WrittenCheckpoint Write(ICheckpointContent copy, IReadOnlyDictionary<string, double> metrics, SkipHistory skips)
     {
         var start = Stopwatch.GetTimestamp();
         using var span =
@@ -89,6 +91,7 @@ internal sealed class CheckpointRecorder : IDisposable
                 _run.Replica.Dataset?.Preparation
             )
             {
+                Skips = skips.Total > 0 ? skips : null,
                 PixelsSha256 = _run.Replica.Dataset?.PixelsSha256,
                 LabelVectors = (_run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
             };

@@ -4,6 +4,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
+using DivCo.Training.History;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
@@ -54,7 +55,13 @@ public sealed class PythonReplica : Replica
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 
-    internal override IReadOnlyDictionary<string, double> Losses => _state.Losses;
+    internal override TrainingHistory History
+    {
+        get => _state.History;
+        set => _state.History = value;
+    }
+
+    internal override SkipHistory KnownSkips => _state.KnownSkips;
 
     /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before a method that could change those.</summary>
     internal override int ResultsBacklog =>
@@ -83,7 +90,7 @@ public sealed class PythonReplica : Replica
             var next = new PythonState(Config, Dataset, _host, cancel);
             using var parked = _state;
             _state = next;
-            next.Load(parked.Files.Share(), parked.Updates, parked.Losses);
+            next.Load(parked.Files.Share(), parked.Updates, parked.History);
         }
     }
 
@@ -106,6 +113,8 @@ public sealed class PythonReplica : Replica
     internal override IStepRunner OpenSteps(TrainingRun run) => new PythonStepRunner(_state, run.Communicator);
 
     internal override void Audit(CancellationToken abort) => _state.Audit(abort);
+
+    internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
 
     internal override ICheckpointContent Copy()
     {
@@ -148,7 +157,7 @@ public sealed class PythonReplica : Replica
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
-        IReadOnlyDictionary<string, double> losses
+        TrainingHistory history
     )
     {
         var folder = Path.GetFullPath(path, checkpoints.Root);
@@ -160,7 +169,7 @@ public sealed class PythonReplica : Replica
         string? change;
         try
         {
-            _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, losses);
+            _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, history);
             var mustProve = outline.Proof is not null && ComputesAlike(manifest);
             change = mustProve ? outline.FindChange(_state.Definition, _state.Prove(outline.IsLast)) : null;
         }
@@ -193,10 +202,10 @@ public sealed class PythonReplica : Replica
 
     private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Files.Encode();
 
-    private protected override LatestLosses ReceiveTensors(StateTransfer transfer)
+    private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {
         using var files = StateFiles.Read(transfer.Source, Math.Min(transfer.Bytes, HostMemory.Bytes));
-        var latest = transfer.ReadLosses(files.Bytes);
+        var trailer = transfer.ReadTrailer(files.Bytes);
         if (files.Sha256(transfer.Updates) is var actual && actual != transfer.Sha256)
         {
             throw new InvalidDataException(
@@ -204,8 +213,8 @@ public sealed class PythonReplica : Replica
             );
         }
 
-        _state.Load(files.Share(), transfer.Updates, latest.Losses);
-        return latest;
+        _state.Load(files.Share(), transfer.Updates, trailer.History);
+        return trailer;
     }
 
     private protected override void FreeDevice() => _state.Dispose();

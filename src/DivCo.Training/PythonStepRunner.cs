@@ -138,8 +138,8 @@ internal sealed class PythonStepRunner : IStepRunner
             Decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null,
             Shares = _shares,
         };
-        Child.Call("apply", apply);
-        _state.Commit(_shares ? all.SelectMany(rank => rank.Losses ?? []) : null);
+        var applied = Child.Call<Applied>("apply", apply);
+        _state.Commit(_shares ? [.. all.SelectMany(rank => rank.Losses ?? [])] : null, applied.Record);
         _communicator.Kill?.TriggerAt(_communicator.Device, number, KillPhase.AfterCommit);
         return stop;
     }
@@ -169,6 +169,9 @@ internal sealed class PythonStepRunner : IStepRunner
             _state.Config.DataShards,
             _state.Sums.Get(slot: 0, update.Length).Span
         );
+
+    /// <param name="Record">Null if the numbers stay on a GPU.</param>
+    private sealed record Applied(ChildRecord? Record);
 
     /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
     /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>

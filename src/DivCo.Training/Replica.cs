@@ -3,6 +3,7 @@ using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
+using DivCo.Training.History;
 
 namespace DivCo.Training;
 
@@ -40,7 +41,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     public int Step => (int)(Updates / UpdatesPerStep);
 
     /// <summary>Number of bytes that <see cref="Encode"/> would return now.</summary>
-    public long StateBytes => TensorBytes + Latest.Encode().Length;
+    public long StateBytes => TensorBytes + Trailer.Encode().Length;
 
     /// <summary>
     /// The trial's last reports before the current state, oldest first. Every rank keeps them and sends them with the state, so the next
@@ -66,8 +67,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;
 
-    /// <summary>The latest losses of all updates in a step, by metric name. Reading them waits for the device if there are new ones.</summary>
-    internal abstract IReadOnlyDictionary<string, double> Losses { get; }
+    /// <summary>The numbers of all updates so far. Reading them waits for a GPU that has new ones.</summary>
+    internal abstract TrainingHistory History { get; set; }
+
+    /// <summary>The skips that are known without waiting. Those of a GPU arrive when <see cref="History"/> is read.</summary>
+    internal abstract SkipHistory KnownSkips { get; }
 
     /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
     internal virtual int ResultsBacklog => 2;
@@ -80,7 +84,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Number of bytes that <see cref="EncodeTensors"/> would return now.</summary>
     private protected abstract long TensorBytes { get; }
 
-    private LatestLosses Latest => new(Losses, RecentReports, IsInexact);
+    private StateTrailer Trailer => new(History, RecentReports, IsInexact);
 
     /// <summary>
     /// Returns a SHA-256 over all tensors of the state and the number of updates, in lower-case hexadecimal digits. Workers of a trial with the same
@@ -107,8 +111,13 @@ public abstract class Replica(TrainingConfig config) : IDisposable
             );
         }
 
-        var losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary();
-        LoadTensors(checkpoints, path, manifest, losses);
+        var history = new TrainingHistory
+        {
+            Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
+            Skips = manifest.Skips ?? SkipHistory.None,
+            HasUpdates = true,
+        };
+        LoadTensors(checkpoints, path, manifest, history);
         _loadedUpdates = Updates;
         IsInexact = manifest.Inexact == true || !ComputesAlike(manifest);
         RecentReports = [];
@@ -141,7 +150,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// Returns <see cref="StateBytes"/> bytes in pieces: the two files of a checkpoint's tensors, then the newest losses and reports. Each piece is
     /// copied when it's taken, and is valid until the next one is. The replica must not change meanwhile.
     /// </summary>
-    public IEnumerable<ReadOnlyMemory<byte>> Encode() => EncodeTensors().Append(Latest.Encode());
+    public IEnumerable<ReadOnlyMemory<byte>> Encode() => EncodeTensors().Append(Trailer.Encode());
 
     /// <summary>Reads the state of another replica of the trial from a stream, and replaces this replica's state with it.</summary>
     /// <param name="source">The stream, which ends with the state.</param>
@@ -157,10 +166,10 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         ArgumentException.ThrowIfNullOrEmpty(sha256);
         ArgumentOutOfRangeException.ThrowIfNegative(updates);
         var transfer = new StateTransfer(source, bytes, updates, sha256, abort);
-        var latest = ReceiveTensors(transfer);
-        RecentReports = latest.Reports;
+        var trailer = ReceiveTensors(transfer);
+        RecentReports = trailer.Reports;
         _loadedUpdates = -1;
-        IsInexact = latest.IsInexact;
+        IsInexact = trailer.IsInexact;
     }
 
     public void Dispose()
@@ -170,7 +179,14 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         GC.SuppressFinalize(this);
     }
 
-    internal void AddReport(StepReport report) => RecentReports = [.. RecentReports.TakeLast(MaxReports - 1), report];
+    internal void AddReport(StepReport report)
+    {
+        RecentReports = [.. RecentReports.TakeLast(MaxReports - 1), report];
+        History = History.AfterReport();
+    }
+
+    /// <summary>Returns the names of the state's tensors that have a NaN or an infinity. Call it between two steps.</summary>
+    internal abstract IReadOnlyList<string> ListNonFinite();
 
     /// <summary>
     /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
@@ -232,7 +248,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
-        IReadOnlyDictionary<string, double> losses
+        TrainingHistory history
     );
 
     /// <summary>Takes the tensors of another trial into the initial state.</summary>
@@ -242,7 +258,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
 
     /// <summary>Reads and verifies the whole transfer, and only then replaces the state. Returns the transfer's losses and reports.</summary>
-    private protected abstract LatestLosses ReceiveTensors(StateTransfer transfer);
+    private protected abstract StateTrailer ReceiveTensors(StateTransfer transfer);
 
     private protected abstract void FreeDevice();
 }

@@ -4,6 +4,7 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.History;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Tasks;
@@ -50,6 +51,9 @@ public sealed class SourceCheckpoint
             .ToDictionary(tensor => tensor.Name, tensor => tensor.Shape);
     }
 
+    /// <summary>The new trial counts on from the source's skips, as its optimizers do.</summary>
+    private TrainingHistory History => new() { Skips = _manifest.Skips ?? SkipHistory.None };
+
     /// <summary>Returns the value of <c>origin</c> for a checkpoint. It covers the names of the classes, because they decide which rows are taken.</summary>
     public static string OriginOf(CheckpointManifest manifest)
     {
@@ -75,7 +79,7 @@ public sealed class SourceCheckpoint
         var description = Describe(ListTensors(state.Task));
         Copy(Read(CheckpointReader.WeightsFile), state.Weights);
         Copy(Read(CheckpointReader.OptimizerFile), state.Moments);
-        state.SetProgress((long)_manifest.Step * state.Task.Updates.Count, new Dictionary<string, double>());
+        state.SetProgress((long)_manifest.Step * state.Task.Updates.Count, History);
         return description;
     }
 
@@ -86,7 +90,7 @@ public sealed class SourceCheckpoint
         var description = Describe(all);
         var taken = all.Where(IsTaken).ToDictionary(tensor => tensor.Name, FindClassRows);
         using var files = StateFiles.Read(_folder, _manifest);
-        state.StartFrom(files, _manifest.Step, taken);
+        state.StartFrom(files, _manifest.Step, taken, History);
         return description;
     }
 

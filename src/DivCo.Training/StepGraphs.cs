@@ -97,7 +97,7 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
     /// <returns>The reason why the graph can't be used. Null if it can.</returns>
     private string? CaptureAndTest(int kind, int later)
     {
-        _ = state.Losses; // read them before the test overwrites them
+        _ = state.History; // read them before the test overwrites them
         using var scope = NewDisposeScope();
         (Tensor Live, Tensor Saved)[] backup = [];
         try

@@ -1,7 +1,7 @@
 namespace DivCo.Training;
 
 /// <summary>
-/// The metrics of one completed step by name (<c>loss_d</c>, <c>loss_g</c>, <c>loss_adv</c>, <c>loss_contra</c>, <c>samples_per_s</c>).
+/// The metrics of one completed step by name (<c>loss_d</c>, <c>loss_g</c>, <c>grad_norm/generator</c>, <c>max/loss_g</c>, <c>samples_per_s</c>).
 /// </summary>
 /// <param name="Step">Number of completed steps, including this one.</param>
 /// <param name="Metrics">

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.History;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training;
@@ -25,7 +26,7 @@ public static class TrainingLoop
 {
     /// <returns>The outcome, after the last step or a requested stop. A checkpoint of that step is saved before the method returns.</returns>
     /// <exception cref="PeerLostException">The connection to another rank is lost.</exception>
-    /// <exception cref="DivergedException">A loss of any rank is no longer finite. Every rank throws this exception at the same step.</exception>
+    /// <exception cref="DivergedException">The trial has skipped too many updates, or its state isn't finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="DifferentStatesException">The ranks have different states at a checkpoint. Every rank throws this exception.</exception>
     /// <exception cref="MemoryShortageException">This rank's GPU has run short of memory. Only a new process can continue.</exception>
     /// <exception cref="PythonSteps.ChildException">The child of a user's step has failed, or an audit has.</exception>
@@ -59,7 +60,7 @@ public static class TrainingLoop
     /// step first: one rank computes the same bits as many.
     /// </summary>
     /// <param name="run">A run with a single rank. The checkpoint gets the epoch of its quorum.</param>
-    /// <exception cref="DivergedException">A loss is no longer finite, so the state isn't saved.</exception>
+    /// <exception cref="DivergedException">The training has diverged, so the state isn't saved.</exception>
     /// <exception cref="MemoryShortageException">The GPU can't finish the step, because it has run short of memory.</exception>
     /// <exception cref="CheckpointException">The checkpoint can't be written. The write isn't retried.</exception>
     public static WrittenCheckpoint SaveAlone(TrainingRun run)
@@ -71,11 +72,11 @@ public static class TrainingLoop
             steps.Run(run.StopRequested, CancellationToken.None);
         }
 
-        DivergedException.ThrowIfAny(replica.Step, replica.Losses, replica.Config);
+        ThrowIfDiverged(replica);
         Task<WrittenCheckpoint?> saved;
         using (var recorder = new CheckpointRecorder(run))
         {
-            saved = recorder.Save(replica.Losses, CancellationToken.None);
+            saved = recorder.Save(replica.History.ListMetrics(), CancellationToken.None);
         }
 
         return saved.GetAwaiter().GetResult()!;
@@ -94,7 +95,7 @@ public static class TrainingLoop
         using var steps = replica.OpenSteps(run);
         var evaluation = ShardedEvaluation.Open(run, results, abort);
         using var telemetry = new StepTelemetry(run, () => steps.DataWait, () => steps.HiddenExchange, Waited);
-        var metrics = new ReportedMetrics(config.BatchSize, () => replica.Losses);
+        var metrics = new ReportedMetrics(config.BatchSize, () => replica.History.ListMetrics());
         var stop = false;
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
         if (isFirst)
@@ -124,13 +125,15 @@ public static class TrainingLoop
             var last = stop || replica.Step == end;
             var isCheckpoint = last || replica.Step % config.CheckpointEvery == 0;
             var isReport = last || replica.Step % config.ReportEvery == 0;
-            metrics.EndStep(isRead: isCheckpoint || isReport);
+            var isRead = isCheckpoint || isReport || replica.Step % SkipLimit.CheckEvery == 0;
+            metrics.EndStep(isRead);
 
-            // Report a divergence before it ends the trial, so that the trial's last report shows which loss became NaN.
-            var hasDiverged = isCheckpoint && replica.Losses.Values.Any(loss => !double.IsFinite(loss));
-            if (isReport || hasDiverged)
+            // The trial's last report shows how it diverged.
+            var divergence = isRead ? Divergence.Find(replica, checksState: isCheckpoint) : null;
+            if (isReport || divergence is not null)
             {
-                var report = new StepReport(replica.Step, metrics.Latest);
+                var all = metrics.Latest.Concat(replica.History.ListDiagnostics()).ToDictionary();
+                var report = new StepReport(replica.Step, new SortedDictionary<string, double>(all, StringComparer.Ordinal));
                 replica.AddReport(report);
                 metrics.RestartPace();
                 if (isFirst)
@@ -140,15 +143,20 @@ public static class TrainingLoop
                 }
             }
 
-            if (isCheckpoint && !hasDiverged)
+            if (isCheckpoint && divergence is null)
             {
                 replica.Audit(abort);
             }
 
-            if (isCheckpoint || isReport)
+            if (isRead)
             {
                 // Check before writing a checkpoint: a wrong one would replace a good one.
-                RankComparison.Check(run, comparesStates: isCheckpoint);
+                RankComparison.Check(run, hasDiverged: divergence is not null, comparesStates: isCheckpoint);
+            }
+
+            if (divergence is not null)
+            {
+                throw divergence.ToException(config);
             }
 
             if (isCheckpoint)
@@ -198,17 +206,19 @@ public static class TrainingLoop
         var replica = run.Replica;
         var found = FindCheckpoints(run);
 
-        // A state without losses is the one from which the trial starts.
         var isDue =
-            replica is { IsBetweenSteps: true, Losses.Count: > 0 }
+            replica is { IsBetweenSteps: true, History.HasUpdates: true }
             && replica.Step % replica.Config.CheckpointEvery == 0;
 
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
         var isMissing = replica.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < replica.Step));
-        var saved =
-            isMissing && !replica.IsLoaded && replica.Losses.Values.All(double.IsFinite)
-                ? recorder.Save(replica.Losses, abort)
-                : null;
+        var mustSave = isMissing && !replica.IsLoaded;
+        if (mustSave)
+        {
+            ThrowIfDiverged(replica);
+        }
+
+        var saved = mustSave ? recorder.Save(replica.History.ListMetrics(), abort) : null;
         foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < replica.Step))
         {
             var isEvaluated = checkpoint.Evaluation is not null;
@@ -227,6 +237,14 @@ public static class TrainingLoop
             {
                 evaluation.EvaluateAlone(sampled);
             }
+        }
+    }
+
+    private static void ThrowIfDiverged(Replica replica)
+    {
+        if (Divergence.Find(replica, checksState: true) is { } divergence)
+        {
+            throw divergence.ToException(replica.Config);
         }
     }
 

@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
+using DivCo.Training.History;
 using DivCo.Training.Rules;
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
@@ -26,7 +27,7 @@ internal sealed class TrainingState : IDisposable
     private readonly List<(int Update, UpdateLosses Losses)> _pending = [];
     private readonly Dictionary<(int Update, bool HasContrast), Tensor> _lossValues = [];
     private readonly StepBackup _backup;
-    private SortedDictionary<string, double> _losses = new(StringComparer.Ordinal);
+    private TrainingHistory _history = TrainingHistory.Empty;
 
     /// <summary>The part of the state that isn't in tensors, at the time of the backup. Null if there is no backup.</summary>
     private Progress? _backedUp;
@@ -68,28 +69,33 @@ internal sealed class TrainingState : IDisposable
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
 
-    /// <summary>
-    /// The latest losses of all updates in a step, by metric name. They don't affect the training. Reading this property waits for the device if
-    /// there are new losses.
-    /// </summary>
-    public IReadOnlyDictionary<string, double> Losses
+    /// <inheritdoc cref="Replica.History"/>
+    public TrainingHistory History
     {
         get
         {
             // Several threads may read the state while the replica isn't changing.
             lock (_pending)
             {
-                var losses = new SortedDictionary<string, double>(_losses, StringComparer.Ordinal);
-                foreach (var (name, value) in _pending.SelectMany(update => update.Losses.Read()))
-                {
-                    losses[name] = value;
-                }
-
+                var none = new Dictionary<string, double>();
+                var records = _pending.Select(pending => new UpdateRecord(
+                    Step,
+                    Task.Updates[pending.Update].LossName,
+                    UpdateOutcome.Applied,
+                    pending.Losses.Read(),
+                    none,
+                    none
+                ));
+                _history = _history.Add([.. records]);
                 _pending.Clear();
-                return _losses = losses;
+                return _history;
             }
         }
+        set => _history = value;
     }
+
+    /// <inheritdoc cref="Replica.KnownSkips"/>
+    public SkipHistory KnownSkips => _history.Skips;
 
     /// <summary>Number of updates since the trial began.</summary>
     public long Updates { get; private set; }
@@ -165,7 +171,7 @@ internal sealed class TrainingState : IDisposable
         _backedUp = null;
         if (_backup.TrySave([.. buffers, .. losses]))
         {
-            _backedUp = new Progress(Step, _losses, [.. _pending]);
+            _backedUp = new Progress(Step, _history, [.. _pending]);
         }
     }
 
@@ -184,7 +190,7 @@ internal sealed class TrainingState : IDisposable
         }
 
         _backup.Restore();
-        SetProgress(Updates - Next, before.Losses);
+        SetProgress(Updates - Next, before.History);
         _pending.AddRange(before.Pending);
         return true;
     }
@@ -203,16 +209,15 @@ internal sealed class TrainingState : IDisposable
             moments.Clear();
         }
 
-        SetProgress(0, new Dictionary<string, double>());
+        SetProgress(0, TrainingHistory.Empty);
     }
 
     /// <summary>Sets the number of updates and the losses, after all tensors were overwritten.</summary>
-    public void SetProgress(long updates, IReadOnlyDictionary<string, double> losses)
+    public void SetProgress(long updates, TrainingHistory history)
     {
-        var newLosses = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
         _pending.Clear();
         Updates = updates;
-        _losses = newLosses;
+        _history = history;
         _backedUp = null;
     }
 
@@ -317,7 +322,7 @@ internal sealed class TrainingState : IDisposable
     /// <param name="Pending">The losses that were still on the device.</param>
     private sealed record Progress(
         int Step,
-        IReadOnlyDictionary<string, double> Losses,
+        TrainingHistory History,
         (int Update, UpdateLosses Losses)[] Pending
     );
 }

@@ -20,7 +20,7 @@ public sealed class FolderOrderTests
             "PythonSteps",
             "Tasks Checkpoints",
             "Data",
-            "Torch",
+            "Torch History",
             "Config",
             "Rules",
         ],

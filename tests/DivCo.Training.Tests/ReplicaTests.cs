@@ -81,8 +81,8 @@ public sealed class ReplicaTests
             loaded.Load(folder.Checkpoints, folder.Written[^1].Path, TrainingFolder.TrialHash)
         );
         Assert.Equal((trained.Updates, trained.Sha256()), (loaded.Updates, loaded.Sha256()));
-        Assert.Equal(["loss_adv", "loss_contra", "loss_d", "loss_g"], loaded.State.Losses.Keys);
-        Assert.Equal(trained.State.Losses, loaded.State.Losses);
+        Assert.Equal(["loss_adv", "loss_contra", "loss_d", "loss_g"], loaded.History.Losses.Keys);
+        Assert.Equal(trained.History.Losses, loaded.History.Losses);
     }
 
     [Fact]
@@ -98,7 +98,7 @@ public sealed class ReplicaTests
         Assert.Equal(source.StateBytes, sent.Length);
         joiner.Receive(new MemoryStream(sent), sent.Length, 3, source.Sha256(), Cancellation);
         Assert.Equal((3L, source.Sha256()), (joiner.Updates, joiner.Sha256()));
-        Assert.Equal(source.State.Losses, joiner.State.Losses);
+        Assert.Equal(source.History.Losses, joiner.History.Losses);
         Assert.Equal(sent, Sent(joiner));
     }
 

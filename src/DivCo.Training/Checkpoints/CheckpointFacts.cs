@@ -1,4 +1,5 @@
 using DivCo.Training.Data;
+using DivCo.Training.History;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -35,4 +36,7 @@ public sealed record CheckpointFacts(
 
     /// <inheritdoc cref="CheckpointManifest.PixelsSha256"/>
     public string? PixelsSha256 { get; init; }
+
+    /// <inheritdoc cref="CheckpointManifest.Skips"/>
+    public SkipHistory? Skips { get; init; }
 }

@@ -5,6 +5,7 @@ using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.History;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -72,7 +73,7 @@ public sealed record CheckpointManifest(
     /// <summary>
     /// Version of the arithmetic. It increases with each release that computes different bits for the same trial.
     /// </summary>
-    public const int CurrentArithmetic = 11;
+    public const int CurrentArithmetic = 12;
 
     internal const int CurrentFormatVersion = 1;
 
@@ -90,6 +91,10 @@ public sealed record CheckpointManifest(
     /// <summary>The training data's <see cref="Dataset.PixelsSha256"/>. Null if unknown.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? PixelsSha256 { get; init; }
+
+    /// <summary>The updates that the trial has skipped up to this step. Absent if there are none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public SkipHistory? Skips { get; init; }
 
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]

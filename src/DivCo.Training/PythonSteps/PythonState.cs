@@ -2,20 +2,21 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.History;
 using DivCo.Training.Rules;
 
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>
-/// The trained state of a user's step. Its tensors are in a child, and its number of updates and its losses are here. After a
+/// The trained state of a user's step. Its tensors are in a child, and its number of updates and its history are here. After a
 /// <see cref="ChildException"/>, it must be discarded.
 /// </summary>
 internal sealed class PythonState : IDisposable
 {
-    /// <summary>The updates whose losses are still on the device.</summary>
-    private readonly List<string> _pending = [];
+    /// <summary>The updates whose numbers are still on the GPU, oldest first.</summary>
+    private readonly List<PendingUpdate> _pending = [];
     private readonly List<IDisposable> _owned = [];
-    private IReadOnlyDictionary<string, double> _losses = new Dictionary<string, double>();
+    private TrainingHistory _history = TrainingHistory.Empty;
 
     /// <summary>The current state as files. Null if nobody has needed them since the last update.</summary>
     private StateFiles? _files;
@@ -84,20 +85,24 @@ internal sealed class PythonState : IDisposable
     /// <summary>Positions of the updates that the current step still has to run.</summary>
     public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
 
-    /// <summary>The latest losses of all updates, by metric name. Reading them may wait for the child, so the caller must not have borrowed it.</summary>
-    public IReadOnlyDictionary<string, double> Losses
+    /// <summary>The numbers of all updates so far. Reading them may wait for the child, so the caller must not have borrowed it.</summary>
+    public TrainingHistory History
     {
         get
         {
             if (_pending.Count > 0)
             {
                 using var loan = Python.Borrow(CancellationToken.None);
-                ReadPendingLosses();
+                ReadPendingRecords();
             }
 
-            return _losses;
+            return _history;
         }
+        set => _history = value;
     }
+
+    /// <inheritdoc cref="Replica.KnownSkips"/>
+    public SkipHistory KnownSkips => _history.Skips;
 
     /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
     public StateFiles Files => _files ?? Save();
@@ -109,6 +114,13 @@ internal sealed class PythonState : IDisposable
     {
         _ = _listed is null ? Save() : Files;
         return _listed!.Frozen;
+    }
+
+    /// <inheritdoc cref="Replica.ListNonFinite"/>
+    public IReadOnlyList<string> ListNonFinite()
+    {
+        _ = _listed is null ? Save() : Files;
+        return _listed!.NonFinite;
     }
 
     /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
@@ -128,18 +140,14 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
-    /// <param name="shards">The losses of all shards. Null if they are still in the child.</param>
-    public void Commit(IEnumerable<IReadOnlyDictionary<string, double>>? shards)
+    /// <param name="shards">The losses of all shards. Null if only the child has them.</param>
+    /// <param name="record">The child's numbers. Null if they are still on its GPU.</param>
+    public void Commit(IReadOnlyList<IReadOnlyDictionary<string, double>>? shards, ChildRecord? record)
     {
-        var name = Definition.Updates[Remaining.First()].Name;
-        _pending.Remove(name);
-        if (shards is null)
+        _pending.Add(new(Step + 1, Definition.Updates[Remaining.First()], shards));
+        if (record is not null)
         {
-            _pending.Add(name);
-        }
-        else
-        {
-            _losses = PythonStepLosses.Merge(_losses, shards);
+            AddRecords([record]);
         }
 
         Forget();
@@ -203,9 +211,9 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <summary>Replaces the state with verified files, and takes them over.</summary>
-    public void Load(StateFiles files, long updates, IReadOnlyDictionary<string, double> losses)
+    public void Load(StateFiles files, long updates, TrainingHistory history)
     {
-        SetProgress(updates, losses);
+        SetProgress(updates, history);
         _files = files;
         using var loan = Python.Borrow(CancellationToken.None);
         var request = new { Entries = new[] { files.Weights.Entries, files.Optimizer.Entries } };
@@ -222,9 +230,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
     /// <param name="step">The checkpoint's step.</param>
     /// <param name="taken">The rows to take of each tensor, or null to take all of it.</param>
-    public void StartFrom(StateFiles source, int step, IReadOnlyDictionary<string, ClassRows?> taken)
+    public void StartFrom(StateFiles source, int step, IReadOnlyDictionary<string, ClassRows?> taken, TrainingHistory history)
     {
-        SetProgress((long)step * PythonStepFields.MaxUpdates, new Dictionary<string, double>());
+        SetProgress((long)step * PythonStepFields.MaxUpdates, history);
         using var loan = Python.Borrow(CancellationToken.None);
         var request = new
         {
@@ -289,7 +297,7 @@ internal sealed class PythonState : IDisposable
     private StateFiles Save()
     {
         using var loan = Python.Borrow(CancellationToken.None);
-        ReadPendingLosses();
+        ReadPendingRecords();
         var listed = Python.Child.Call<ListedState>("list_state", new { });
         _files?.Dispose();
         _files = StateFiles.Create(() => CreateFile(listed.Weights), () => CreateFile(listed.Optimizer));
@@ -318,22 +326,34 @@ internal sealed class PythonState : IDisposable
         }
     }
 
-    private void ReadPendingLosses()
+    private void ReadPendingRecords()
     {
         if (_pending.Count > 0)
         {
-            var request = new { Updates = _pending };
-            var updates = Python.Child.Call<List<List<Dictionary<string, double>>>>("read_losses", request);
-            _losses = updates.Aggregate(_losses, PythonStepLosses.Merge);
-            _pending.Clear();
+            AddRecords(Python.Child.Call<List<ChildRecord>>("read_records", new { }));
         }
     }
 
-    private void SetProgress(long updates, IReadOnlyDictionary<string, double> losses)
+    private void AddRecords(List<ChildRecord> records)
+    {
+        if (records.Count != _pending.Count)
+        {
+            throw Python.Child.Reject($"it has the numbers of {records.Count} updates instead of {_pending.Count}");
+        }
+
+        var history = _history.Add([
+            .. _pending.Zip(records, (pending, record) => record.ToRecord(pending.Step, pending.Update, pending.Shards)),
+        ]);
+        PythonStepLosses.CheckCount(history.Losses.Count);
+        _history = history;
+        _pending.Clear();
+    }
+
+    private void SetProgress(long updates, TrainingHistory history)
     {
         Forget();
         _pending.Clear();
-        _losses = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
+        _history = history;
         Updates = updates;
     }
 
@@ -351,7 +371,16 @@ internal sealed class PythonState : IDisposable
         IReadOnlyList<TensorEntry> Weights,
         IReadOnlyList<TensorEntry> Optimizer,
         IReadOnlyDictionary<string, string> Frozen,
-        IReadOnlyDictionary<string, IReadOnlyList<string>> Keys
+        IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
+        IReadOnlyList<string> NonFinite
+    );
+
+    /// <param name="Step">The update's step, counted from 1.</param>
+    /// <param name="Shards">The losses of all shards. Null if only the child has them.</param>
+    private sealed record PendingUpdate(
+        int Step,
+        UpdateDefinition Update,
+        IReadOnlyList<IReadOnlyDictionary<string, double>>? Shards
     );
 }
 

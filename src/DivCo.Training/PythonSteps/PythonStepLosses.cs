@@ -9,29 +9,28 @@ internal static class PythonStepLosses
     /// <summary>The most curves that a step may have, for its updates and their terms together.</summary>
     public const int MaxCurves = 64;
 
-    /// <summary>Returns the losses with the new values of an update. Each is the mean over the shards that have it, added in their order.</summary>
+    /// <summary>Returns the losses of an update, by metric name. Each is the mean over the shards that have it, added in their order.</summary>
     /// <param name="shards">The values of each shard, by the names of their curves.</param>
-    /// <exception cref="ChildException">The step has too many terms, or a name that a metric can't have.</exception>
-    public static SortedDictionary<string, double> Merge(
-        IReadOnlyDictionary<string, double> losses,
-        IEnumerable<IReadOnlyDictionary<string, double>> shards
-    )
-    {
-        var merged = new SortedDictionary<string, double>(losses.ToDictionary(), StringComparer.Ordinal);
-        foreach (var curve in shards.SelectMany(values => values).GroupBy(value => value.Key, value => value.Value))
-        {
-            merged[NameMetric(curve.Key)] = curve.Average();
-        }
+    /// <inheritdoc cref="NameMetric" path="/exception"/>
+    public static Dictionary<string, double> Average(IEnumerable<IReadOnlyDictionary<string, double>> shards) =>
+        shards
+            .SelectMany(values => values)
+            .GroupBy(value => value.Key, value => value.Value)
+            .ToDictionary(curve => NameMetric(curve.Key), curve => curve.Average());
 
-        return merged.Count <= MaxCurves
-            ? merged
-            : throw new ChildException(
+    /// <exception cref="ChildException">The step has too many curves.</exception>
+    public static void CheckCount(int curves)
+    {
+        if (curves > MaxCurves)
+        {
+            throw new ChildException(
                 ChildFault.Refused,
-                $"the step has {merged.Count} updates and terms; return fewer, so that at most {MaxCurves} are left"
+                $"the step has {curves} updates and terms; return fewer, so that at most {MaxCurves} are left"
             );
+        }
     }
 
-    /// <inheritdoc cref="Merge" path="/exception"/>
+    /// <exception cref="ChildException">A metric can't have this name.</exception>
     public static string NameMetric(string curve) =>
         PythonStepFields.IsMetric(MetricNames.LossPrefix + curve)
             ? MetricNames.LossPrefix + curve

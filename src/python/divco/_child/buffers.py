@@ -3,6 +3,7 @@
 import torch
 from torch import Tensor
 
+from . import finite
 from .errors import StepError
 from .step import CONSTANT, PER_SHARD, SUMMED, Buffer, Step
 from .sums import Layout, as_real
@@ -23,6 +24,10 @@ class BufferChanges:
         self._tensors = [buffer.tensor for buffer in self._buffers]
         self._starts = [tensor.detach().clone() for tensor in self._tensors]
         self._has_infinities = [not as_real(tensor).isfinite().all().item() for tensor in self._tensors]
+        self._targets = [tensor for buffer in self._buffers for tensor in (buffer.tensor, *buffer.others)]
+        self._graded = [position for position, tensor in enumerate(self._targets) if finite.is_graded(tensor)]
+        self._first_grades = finite.grade([self._targets[at] for at in self._graded]) if self._graded else None
+        self._false = torch.zeros((), dtype=torch.bool, device=step.device)
 
     def reserve(self, layout: Layout) -> list[list[int]]:
         """Adds the buffers to a layout. Returns the places of each: one for every shard, or one for all."""
@@ -68,15 +73,29 @@ class BufferChanges:
         self.end_shard()
 
     @torch.no_grad()
-    def apply(self, views: list[Tensor], places: list[list[int]], shards: int) -> None:
-        """Changes the buffers. `views` has the sum over so many shards."""
+    def combine(self, views: list[Tensor], places: list[list[int]], shards: int) -> list[Tensor]:
+        """Returns the new value of each buffer and of each shard's copy. `views` has the sum over so many shards."""
+        values = []
         for buffer, start, has_infinities, own in zip(self._buffers, self._starts, self._has_infinities, places):
             if self._travels_whole(buffer):
-                for target, place in zip([buffer.tensor, *buffer.others], own):
-                    _decode(views[place], target)
+                values += [_decode(views[place], buffer.tensor) for place in own]
             else:
                 difference = views[own[0]] if buffer.rule == SUMMED else views[own[0]].div_(shards)
-                as_real(buffer.tensor).copy_(_restore(start, difference, has_infinities))
+                values.append(_convert(_restore(start, difference, has_infinities), buffer.tensor))
+        return values
+
+    def are_spoiled(self, values: list[Tensor]) -> Tensor:
+        """Returns True if one of the values of `combine` is less finite than its buffer was at the start."""
+        if not self._graded:
+            return self._false
+        return (finite.grade([values[position] for position in self._graded]) > self._first_grades).any()
+
+    @torch.no_grad()
+    def assign(self, values: list[Tensor], is_skipped: Tensor | None) -> None:
+        """Gives the buffers the values of `combine`, unless the device finds that `is_skipped` is True."""
+        if is_skipped is not None:
+            values = [torch.where(is_skipped, old, new) for old, new in zip(self._targets, values)]
+        _copy(self._targets, values)
 
     def call_after(self, method: str, step: Tensor) -> None:
         """Calls a method that follows an update, and keeps what it assigns to buffers."""
@@ -107,11 +126,15 @@ def _encode(tensor: Tensor) -> Tensor:
     return tensor if tensor.dtype in _FITS_FLOAT32 else tensor.contiguous().view(-1).view(torch.int16)
 
 
-def _decode(values: Tensor, target: Tensor) -> None:
-    if target.dtype in _FITS_FLOAT32:
-        target.copy_(values)
-    else:
-        target.copy_(values.to(torch.int16).view(target.dtype).view(target.shape))
+def _decode(values: Tensor, like: Tensor) -> Tensor:
+    if like.dtype in _FITS_FLOAT32:
+        return values.to(like.dtype)
+    return values.to(torch.int16).view(like.dtype).view(like.shape)
+
+
+def _convert(real: Tensor, like: Tensor) -> Tensor:
+    """Reverses `_widen`."""
+    return (torch.view_as_complex(real.contiguous()) if like.is_complex() else real).to(like.dtype)
 
 
 def _widen(tensor: Tensor) -> Tensor:

@@ -67,7 +67,7 @@ class Losses:
                 curves[self.name_term(update, term)] = mean
         return curves
 
-    def backpropagate(self, update: str, result: Any, backpropagated: list[Tensor]) -> Outcome:
+    def backpropagate(self, update: str, result: Any, backpropagated: list[Tensor], scale: Tensor | None) -> Outcome:
         """Backpropagates the weighted sum of the terms' means, unless the method has called backward() itself."""
         returned = _name_terms(update, result)
         means = {term: _average(value) for term, value in returned.items()}
@@ -81,23 +81,26 @@ class Losses:
             loss = sum(_average(one.detach()) for one in backpropagated)
         elif parts:
             loss = sum(parts[1:], parts[0])
-            loss.backward()
+            _scale(loss, scale).backward()
         detached = {term: mean.detach() for term, mean in means.items()}
         return Outcome(returned, detached, trained, backpropagated, None if loss is None else loss.detach())
 
 
 @contextlib.contextmanager
-def watch_backward(device: str) -> Iterator[list[Tensor]]:
-    """Lists the tensors on which the user's code calls backward(), and runs those passes without autocast."""
+def watch_backward(device: str, scale: Tensor | None) -> Iterator[list[Tensor]]:
+    """Lists the tensors on which the user's code calls backward(), and runs those passes scaled, without autocast."""
     original = torch.autograd.backward
     roots: list[Tensor] = []
 
     def backward(tensors, *arguments, **keywords):
-        roots.extend([tensors] if isinstance(tensors, Tensor) else tensors)
+        listed = [tensors] if isinstance(tensors, Tensor) else list(tensors)
+        roots.extend(listed)
+        with torch.enable_grad():
+            scaled = [_scale(root, scale) for root in listed]
         torch.autograd.backward = original  # reentrant checkpoints call it again, with their activations
         try:
             with torch.autocast(device, enabled=False):
-                return original(tensors, *arguments, **keywords)
+                return original(scaled, *arguments, **keywords)
         finally:
             torch.autograd.backward = backward
 
@@ -106,6 +109,10 @@ def watch_backward(device: str) -> Iterator[list[Tensor]]:
         yield roots
     finally:
         torch.autograd.backward = original
+
+
+def _scale(loss: Tensor, scale: Tensor | None) -> Tensor:
+    return loss if scale is None else loss * scale
 
 
 def _name_terms(update: str, result: Any) -> dict[str, Any]:

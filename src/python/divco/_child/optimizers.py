@@ -12,7 +12,9 @@ from torch.optim import Optimizer
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
 from .errors import StepError, format_names
+from .scaling import LossScale
 from .step import Step
+from .sums import as_real
 
 _FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
 _LIGHTNING_OPTIONS = {"interval": "step", "frequency": 1}
@@ -62,6 +64,11 @@ class Optimizers:
         self.entries: list[Entry] = []
         self.averages: dict[str, Tensor] = {}
         """The average of each weight that has one, by the weight's name."""
+        self._holds: dict[str, Tensor] = {}
+        """For each network with an average, 1 if one of its updates was skipped in this step, and otherwise 0."""
+
+        is_fp16 = step.autocast_type == torch.float16
+        self.scales = {update: LossScale(step.device) for update in step.updates if is_fp16}
 
         create = getattr(step.module, "create_optimizers", None)
         if create is not None:
@@ -79,10 +86,45 @@ class Optimizers:
                 self._clips[network] = own["clip"]
             if own["has_average"]:
                 self.averages |= {name: _widen(weight) for name, weight in weights.items()}
+                self._holds[network] = torch.zeros((), dtype=torch.float32, device=self._step.device)
+
+    @property
+    def controls(self) -> dict[str, Tensor]:
+        """The numbers on the device that belong to the state, but to no optimizer."""
+        controls = {f"holds_average.{network}": hold for network, hold in self._holds.items()}
+        for update, scale in self.scales.items():
+            controls |= {f"loss_scale.{update}.value": scale.value, f"loss_scale.{update}.age": scale.age}
+        return controls
+
+    def can_skip_on_device(self, update: str) -> bool:
+        """Returns True if an update only has our fused Adam, which reads from the device whether to skip."""
+        entries = {entry.network: entry for entry in self.entries}
+        networks = self._step.updates[update].networks
+        return all(network in entries and entries[network].optimizer.defaults["fused"] for network in networks)
+
+    def read_rates(self, update: str, rates: Mapping[str, float]) -> dict[str, float | Tensor]:
+        """Returns `rates`, but for a network with the user's optimizer the rate of the first group that trains it."""
+        found: dict[str, float | Tensor] = {}
+        for network in self._step.updates[update].networks:
+            if network not in self.own_networks:
+                found[network] = rates[network]
+            elif (rate := self._find_own_rate(network)) is not None:
+                found[network] = rate.clone() if isinstance(rate, Tensor) else float(rate)
+        return found
+
+    def hold_averages(self, update: str, is_skipped: Tensor) -> None:
+        """Keeps the averages of an update's networks from moving in this step, if the update is skipped."""
+        for network in self._holds.keys() & self._step.updates[update].networks:
+            self._holds[network].masked_fill_(is_skipped, 1)
 
     @torch.no_grad()
-    def step(self, update: str, rates: Mapping[str, float], loss: Tensor) -> None:
-        """Applies the gradients that the weights have. `rates` has the learning rate of each network."""
+    def step(self, update: str, rates: Mapping[str, float], loss: Tensor, is_skipped: Tensor | None) -> None:
+        """Applies the gradients that the weights have.
+
+        Args:
+            rates: The learning rate of each network.
+            is_skipped: If this is True on the device, nothing changes. Needs `can_skip_on_device`.
+        """
         mark = self._step.updates[update]
         if mark.clip is not None:
             _clip(self._step.list_weights(update), mark.clip)
@@ -94,7 +136,8 @@ class Optimizers:
             if any(self._step.parameters[name].grad is not None for name in entry.weights):
                 if entry.network is not None:
                     entry.optimizer.param_groups[0]["lr"] = rates[entry.network]
-                entry.optimizer.step()
+                with _skipping(entry.optimizer, is_skipped):
+                    entry.optimizer.step()
                 for scheduler in entry.schedulers:
                     if isinstance(scheduler, ReduceLROnPlateau):
                         scheduler.step(loss.item())
@@ -109,7 +152,9 @@ class Optimizers:
             weights = self._step.networks[network]
             averages = [self.averages[name] for name in weights]
             targets = [weight.to(average.dtype) for weight, average in zip(weights.values(), averages)]
-            torch._foreach_lerp_(averages, targets, 1 - decay)
+            _interpolate(averages, targets, 1 - decay, self._holds[network])
+        for hold in self._holds.values():
+            hold.zero_()
 
     def read_evaluation_weights(self) -> dict[str, Tensor]:
         """Returns the weights for samples and exports where they differ: averages, and those of `optimizer.eval()`."""
@@ -120,6 +165,14 @@ class Optimizers:
                     trained = [name for name in entry.weights if name in self._step.trained]
                     found |= {name: self._step.parameters[name].detach().to("cpu", copy=True) for name in trained}
         return found | self.averages
+
+    def _find_own_rate(self, network: str) -> float | Tensor | None:
+        weights = self._step.networks[network]
+        for entry in self.entries:
+            for group in entry.optimizer.param_groups:
+                if any(self._names.get(id(parameter)) in weights for parameter in group["params"]):
+                    return group.get("lr")
+        return None
 
     def _add_own(self, objects: list[Any]) -> None:
         schedulers = [one for one in objects if not _is_optimizer(one)]
@@ -213,6 +266,44 @@ def _check(optimizer: Optimizer) -> None:
 
 def _clip(weights: Mapping[str, Tensor], limit: float) -> None:
     torch.nn.utils.clip_grad_norm_(list(weights.values()), limit)
+
+
+@contextlib.contextmanager
+def _skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]:
+    """Lets a fused optimizer skip its step on the device, as torch.amp.GradScaler does."""
+    if is_skipped is None:
+        yield
+        return
+    optimizer.found_inf = is_skipped.float()
+    try:
+        yield
+    finally:
+        del optimizer.found_inf
+
+
+def _interpolate(averages: list[Tensor], targets: list[Tensor], share: float, hold: Tensor) -> None:
+    """Moves the averages by a share of their distance to the targets, unless `hold` is 1."""
+    if not hold.is_cuda:
+        if not hold:
+            torch._foreach_lerp_(averages, targets, share)
+        return
+
+    # Only fused optimizers can skip without a wait. SGD computes p - lr * (g + weight_decay * p).
+    pairs = [(as_real(average), as_real(target)) for average, target in zip(averages, targets)]
+    for dtype in dict.fromkeys(average.dtype for average, _ in pairs):
+        torch._fused_sgd_(
+            [average for average, _ in pairs if average.dtype == dtype],
+            [target for _, target in pairs if target.dtype == dtype],
+            [],
+            weight_decay=-1.0,
+            momentum=0.0,
+            lr=-share,
+            dampening=0.0,
+            nesterov=False,
+            maximize=False,
+            is_first_step=False,
+            found_inf=hold,
+        )
 
 
 def _widen(weight: Tensor) -> Tensor:

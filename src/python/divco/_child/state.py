@@ -13,7 +13,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from . import tensors, trees
+from . import finite, tensors, trees
 from .errors import ChangedError, format_names
 from .optimizers import Entry, Optimizers
 from .step import CONSTANT, Step, find_attribute
@@ -72,6 +72,7 @@ class State:
             for path, layer in step.module.named_modules()
             if type(layer).get_extra_state is not nn.Module.get_extra_state
         }
+        self._first_grades = finite.read_grades(self.mutable | self.copies | self.capture().tensors)
 
     @property
     def copies(self) -> dict[str, Tensor]:
@@ -84,6 +85,12 @@ class State:
         live = self._step.tensors
         now = tensors.checksum_each({name: live[name] for name in self._fixed})
         return [name for name in now if now[name] != self._fixed[name]]
+
+    def list_non_finite(self, stored: Mapping[str, Tensor]) -> list[str]:
+        """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one."""
+        changing = {name: tensor for name, tensor in stored.items() if name not in self._fixed}
+        grades = finite.read_grades(changing).items()
+        return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
 
     def list_frozen(self) -> dict[str, str]:
         """Returns the checksums of the tensors that a checkpoint leaves out, because the step's code creates them."""
@@ -114,7 +121,9 @@ class State:
         extra = self.capture_extra_state()
         encoder = trees.Encoder(self._step.device)
         optimizers = {entry.name: _encode_optimizer(entry, encoder) for entry in self._optimizers.entries}
-        return Captured({"optimizers": optimizers, "extra_state": extra.tree}, extra.tensors | encoder.tensors)
+        controls = self._optimizers.controls
+        tree = {"optimizers": optimizers, "extra_state": extra.tree, "controls": list(controls)}
+        return Captured(tree, extra.tensors | encoder.tensors | controls)
 
     def install(self, tree: Mapping[str, Any], read: Any) -> None:
         """Reverses `capture`. `read` returns a tensor by its name."""
@@ -130,6 +139,7 @@ class State:
                 scheduler.load_state_dict(state)
         for path, layer in self._layers_with_extra_state.items():
             layer.set_extra_state(decode(tree["extra_state"][path]))
+        self._take_controls(tree, read)
 
     def list_files(self) -> tuple[dict[str, Tensor], dict[str, Tensor], dict[str, str]]:
         """Returns the tensors of the weights' file, those of the optimizer's file, and `list_frozen`."""
@@ -186,6 +196,12 @@ class State:
             _continue_optimizer(entry, self._step, tree["optimizers"], decode, step, taken)
         for path in self._layers_with_extra_state.keys() & tree["extra_state"].keys():
             self._layers_with_extra_state[path].set_extra_state(decode(tree["extra_state"][path]))
+        self._take_controls(tree, optimizer.read)
+
+    def _take_controls(self, tree: Mapping[str, Any], read: Any) -> None:
+        for name, control in self._optimizers.controls.items():
+            if name in tree.get("controls", ()):
+                control.copy_(read(name))
 
     def _overwrite(self, name: str, tensor: Tensor, value: Tensor) -> None:
         if name not in self.initial or tensors.checksum(tensor) != tensors.checksum(value):

@@ -79,7 +79,7 @@ class Step:
         self.name = type(module).__name__
         self.device = device
         self.shards = shards
-        self._has_autocast = precision == "bf16"
+        self.autocast_type = {"bf16": torch.bfloat16, "fp16": torch.float16}.get(precision)
         self.updates, self.afters = self._list_methods()
         self._refuse_lazy_tensors()
         module.to(device)
@@ -113,11 +113,11 @@ class Step:
 
     def autocast(self) -> contextlib.AbstractContextManager[Any]:
         """Returns the context for the trial's precision."""
-        if not self._has_autocast:
+        if self.autocast_type is None:
             return contextlib.nullcontext()
 
         # The cache would keep a weight that was cast under no_grad, and so cut its gradient.
-        return torch.autocast(self.device, torch.bfloat16, cache_enabled=False)
+        return torch.autocast(self.device, self.autocast_type, cache_enabled=False)
 
     def check_parameters(self, method: str) -> None:
         """Raises StepError if a method has added or replaced a parameter."""

@@ -85,6 +85,11 @@ class Summary:
                 f"weights has {format_names(unused)}, but no update returns such a term in its first call; "
                 "unless one does later, correct the name"
             )
+        if training.step.autocast_type == torch.bfloat16 and _lacks_bf16(training.step.device):
+            warnings.append(
+                f"the {torch.cuda.get_device_name()} has no hardware for bf16, so it may be slower than float32; "
+                "set precision: fp16"
+            )
         if training.step.shards > 1:
             warnings += self._check_shards(training)
         return warnings
@@ -112,6 +117,10 @@ class Summary:
                 f"{format_names(dict.fromkeys(self._group_users))} asks for a process group. There is none, so it sees "
                 f"only the rows of its shard; list sums over all shards in summed, or {advice}"
             )
+
+
+def _lacks_bf16(device: str) -> bool:
+    return device == "cuda" and torch.cuda.get_device_capability() < (8, 0)
 
 
 def _describe_update(training: Training, name: str, outcome: Outcome) -> str:

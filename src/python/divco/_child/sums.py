@@ -1,7 +1,7 @@
 """The float32 vectors in which shards add up an update: its loss, its gradients, and its changes to buffers."""
 
 import mmap
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 import torch
 from torch import Tensor
@@ -26,6 +26,16 @@ class Layout:
         self._places.append((like.shape, strides, self.length))
         self.length += -(-like.numel() // _ALIGNMENT) * _ALIGNMENT
         return len(self._places) - 1
+
+    def find_ranges(self, places: Iterable[int]) -> list[slice]:
+        """Returns the fewest ranges of a vector that cover some places. Their gaps hold zeros."""
+        starts = [start for _, _, start in self._places] + [self.length]
+        ranges: list[slice] = []
+        for place in sorted(places):
+            is_adjacent = bool(ranges) and ranges[-1].stop == starts[place]
+            start = ranges.pop().start if is_adjacent else starts[place]
+            ranges.append(slice(start, starts[place + 1]))
+        return ranges
 
     def split(self, vector: Tensor) -> list[Tensor]:
         """Returns a view for each place."""
@@ -86,6 +96,17 @@ class Slots:
             self._device.pin(self._shared[slot])
             self._pinned.add(slot)
         return self._shared[slot]
+
+
+def measure_norm(parts: Sequence[Tensor]) -> Tensor:
+    """Returns the L2 norm of some vectors together. It's infinite if its square is too large for their type."""
+    if parts[0].is_cuda:
+        norms = [torch.linalg.vector_norm(part) for part in parts]
+        return norms[0] if len(norms) == 1 else torch.linalg.vector_norm(torch.stack(norms))
+
+    # On a CPU, vector_norm is slower, and loses digits on long vectors.
+    squares = [torch.dot(part, part) for part in parts]
+    return sum(squares[1:], squares[0]).sqrt()
 
 
 def as_real(tensor: Tensor) -> Tensor:

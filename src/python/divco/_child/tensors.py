@@ -8,6 +8,7 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.utils import _pytree
 
 from .errors import StepError
 
@@ -137,3 +138,20 @@ def _condense(tensor: Tensor) -> Tensor:
     table = aligned[:whole].view(torch.int64).view(-1, _COLUMNS)
     sums = torch.cat([table.sum(0), table.sum(1)])
     return torch.cat([sums.view(torch.uint8), data[whole:]])
+
+
+def read_numbers(tree: Any) -> Any:
+    """Returns nested lists and dictionaries with a Python number for each tensor. A GPU waits only once."""
+    on_gpu = [leaf for leaf in _pytree.tree_leaves(tree) if isinstance(leaf, Tensor) and leaf.is_cuda]
+    by_type: dict[torch.dtype, list[Tensor]] = {}
+    for tensor in on_gpu:
+        by_type.setdefault(tensor.dtype, []).append(tensor)
+    stacks = [torch.stack([tensor.view(()) for tensor in group]).double() for group in by_type.values()]
+    order = [id(tensor) for group in by_type.values() for tensor in group]
+    values = dict(zip(order, torch.cat(stacks).tolist() if stacks else []))
+
+    def read(tensor: Tensor) -> float | bool:
+        value = values[id(tensor)] if tensor.is_cuda else tensor.item()
+        return bool(value) if tensor.dtype == torch.bool else value
+
+    return _pytree.tree_map_only(Tensor, read, tree)

@@ -13,17 +13,22 @@ from .losses import Losses, Outcome, watch_backward
 from .optimizers import Optimizers
 from .seeds import Generators
 from .step import Step, create_batch, create_number
-from .sums import Layout, Slots, as_real
+from .sums import Layout, Slots, as_real, measure_norm
 from .switches import Switches
+from .tensors import read_numbers
 
 Pairs = int | list["Pairs"]
 """A shard, or two parts of the tree whose sums are added, such as [[0, 1], [2, 3]]."""
+
+Record = dict[str, Any]
+"""The numbers of an applied or skipped update, with the fields of the server's ChildRecord."""
 
 
 class Places:
     """The places of an update in a vector: its loss, then its gradients, then the changes of the buffers."""
 
-    def __init__(self, weights: Mapping[str, Tensor], buffers: BufferChanges):
+    def __init__(self, step: Step, update: str, buffers: BufferChanges):
+        weights = step.list_weights(update)
         self.layout = Layout()
         self.loss = self.layout.add(torch.empty(()))
         self.start = self.layout.length
@@ -31,6 +36,11 @@ class Places:
         self.names = list(weights)
         self.gradients = [self.layout.add(as_real(weight.detach())) for weight in self.weights]
         self.end = self.layout.length
+        by_name = dict(zip(self.names, self.gradients))
+        self.networks = {
+            network: self.layout.find_ranges(by_name[name] for name in step.networks[network])
+            for network in step.updates[update].networks
+        }
         self.buffers = buffers.reserve(self.layout)
 
 
@@ -113,17 +123,34 @@ class Training:
         self.step.prepare(None)
         return computed
 
-    def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> None:
-        """Applies the sum over so many shards, which is in slot 0.
+    def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> Record:
+        """Applies the sum over so many shards, which is in slot 0. Skips it as a whole if it isn't finite.
+
+        A GPU skips without a wait, unless the user's optimizer or a method with @divco.after needs the decision.
 
         Args:
             unreached: The positions of the weights that no shard has reached. They keep None, as in PyTorch.
             rates: The learning rate of each network without an optimizer of the user's.
+
+        Returns:
+            The update's numbers, as tensors if they are still on a GPU. See `read_numbers`.
         """
-        places = self.places[computed.update]
+        update = computed.update
+        places = self.places[update]
         views = places.layout.split(self.slots[0])
         if shards > 1:
             self.slots[0][: places.end].div_(shards)
+        buffers = self.buffers.combine(views, places.buffers, shards)
+        record = self._examine(update, views[places.loss], buffers)
+        record |= {"losses": computed.curves, "rates": self.optimizers.read_rates(update, rates)}
+
+        is_skipped = record["has_bad_gradient"] | record["has_bad_buffers"]
+        self.optimizers.hold_averages(update, is_skipped)
+        if not is_skipped.is_cuda or self.step.afters[update] or not self.optimizers.can_skip_on_device(update):
+            record = read_numbers(record)
+            if record["has_bad_gradient"] or record["has_bad_buffers"]:
+                return record
+            is_skipped = None
 
         # The user's optimizer may keep a gradient, but the next update overwrites the slot.
         must_copy = bool(self.optimizers.own_networks)
@@ -132,23 +159,44 @@ class Training:
                 gradient = torch.view_as_complex(views[place]) if weight.is_complex() else views[place]
                 weight.grad = gradient.to(weight.dtype, copy=must_copy)
 
-        self.buffers.apply(views, places.buffers, shards)
-        self.generators.seed(self.seed, computed.step, computed.update, "apply")
-        self.optimizers.step(computed.update, rates, views[places.loss])
+        self.buffers.assign(buffers, is_skipped)
+        self.generators.seed(self.seed, computed.step, update, "apply")
+        self.optimizers.step(update, rates, views[places.loss], is_skipped)
         self.step.prepare(None)
-        for method in self.step.afters[computed.update]:
+        for method in self.step.afters[update]:
             self.buffers.call_after(method, create_number(computed.step))
             self.switches.check(method)
+        return record
+
+    def _examine(self, update: str, loss: Tensor, buffers: list[Tensor]) -> Record:
+        """Unscales the gradient in slot 0, measures it, and adapts the loss scale."""
+        places = self.places[update]
+        total = self.slots[0]
+        scale = self.optimizers.scales.get(update)
+        if scale:
+            total[places.start : places.end].div_(scale.value)
+
+        norms = {name: measure_norm([total[part] for part in parts]) for name, parts in places.networks.items()}
+        has_bad_gradient = ~torch.stack(list(norms.values())).isfinite().all()
+        has_bad_buffers = self.buffers.are_spoiled(buffers)
+        return {
+            "norms": norms,
+            "has_bad_gradient": has_bad_gradient,
+            "has_bad_buffers": has_bad_buffers,
+            "loss_scale": scale and scale.value.clone(),
+            "has_overflowed": scale.adapt(has_bad_gradient & loss.isfinite() & ~has_bad_buffers) if scale else False,
+        }
 
     def _run_shard(self, step: int, update: str, shard: int, rows: Mapping[str, Any]) -> Outcome:
         self.step.prepare(update)
         self.buffers.begin_shard(shard)
         versions = [weight._version for weight in self.step.trained.values()]
         self.generators.seed(self.seed, step, update, shard)
+        scale = self.optimizers.scales[update].value if self.optimizers.scales else None
         with torch.enable_grad():
-            with watch_backward(self.step.device) as backpropagated, self.step.autocast():
+            with watch_backward(self.step.device, scale) as backpropagated, self.step.autocast():
                 result = getattr(self.step.module, update)(create_batch(rows, step))
-            outcome = self.losses.backpropagate(update, result, backpropagated)
+            outcome = self.losses.backpropagate(update, result, backpropagated, scale)
 
         self.switches.check(update)
         for (name, weight), version in zip(self.step.trained.items(), versions):

@@ -32,7 +32,7 @@ from .step import Step
 from .summary import Summary
 from .sums import Slots
 from .switches import Switches
-from .training import Computed, Pairs, Places, Training
+from .training import Computed, Pairs, Places, Record, Training
 
 Json = dict[str, Any]
 
@@ -48,7 +48,7 @@ class Worker:
         self.device = Device("cpu")
         self.rows: Rows | None = None
         self._computed: Computed | None = None
-        self._applied: dict[str, Computed] = {}
+        self._records: list[Record] = []
         self._files: tuple[dict[str, Tensor], ...] = ()
         self._data_seconds = 0.0
 
@@ -85,7 +85,7 @@ class Worker:
         self.optimizers = Optimizers(self.step)
         self._buffers = BufferChanges(self.step)
         self._first_buffers = copy_buffers(self.step)
-        self._places = {name: Places(self.step.list_weights(name), self._buffers) for name in self.step.updates}
+        self._places = {name: Places(self.step, name, self._buffers) for name in self.step.updates}
         return {
             "name": self.step.name,
             "updates": [self._describe_update(name) for name in self.step.updates],
@@ -178,24 +178,31 @@ class Worker:
             self.training.slots.download(len(nodes), self._places[update].layout.length)
         return {
             "unreached": sorted(self._computed.unreached),
-            "losses": _read_curves(self._computed) if shares else None,
+            "losses": tensors.read_numbers(self._computed.curves) if shares else None,
             "data_seconds": self._data_seconds,
         }
 
-    def apply(self, *, unreached: list[int], rates: Json, decays: Json | None, shares: bool) -> None:
-        """Applies the sum of all shards. `decays` is None unless the update is the last of its step."""
+    def apply(self, *, unreached: list[int], rates: Json, decays: Json | None, shares: bool) -> Json:
+        """Applies or skips the sum of all shards. `decays` is None unless the update is the last of its step.
+
+        Returns the update's "record". That of a GPU is None, and waits for `read_records`.
+        """
         computed = self._computed
         if shares:
             self.training.slots.upload(self._places[computed.update].layout.length)
-        self.training.apply(computed, self.step.shards, set(unreached), rates)
+        record = self.training.apply(computed, self.step.shards, set(unreached), rates)
         if decays is not None:
             self.optimizers.end_step(computed.step, decays)
         self.device.check()
-        self._applied[computed.update] = computed
+        if self.device.is_gpu:
+            self._records.append(record)
+        return {"record": None if self.device.is_gpu else record}
 
-    def read_losses(self, *, updates: list[str]) -> list[list[dict[str, float]]]:
-        """Returns the losses of each shard, from the last time that each of these updates was applied."""
-        return [_read_curves(self._applied[update]) for update in updates]
+    def read_records(self) -> list[Record]:
+        """Returns the records that a GPU has kept since the last call, oldest first."""
+        records = tensors.read_numbers(self._records)
+        self._records = []
+        return records
 
     def audit(self, *, updates: list[Json], decays: Json | None, batch: Json) -> dict[str, str]:
         """Raises StepError if a new child would compute other bits from this state. Returns the state's proof."""
@@ -216,6 +223,7 @@ class Worker:
             "optimizer": [tensors.describe(name, tensor) for name, tensor in optimizer.items()],
             "frozen": frozen,
             "keys": self.state.list_keys(),
+            "non_finite": self.state.list_non_finite(weights | optimizer),
         }
 
     def write_state(self, *files: int, offsets: list[dict[str, int]]) -> None:
@@ -227,6 +235,7 @@ class Worker:
 
     def load(self, weights: int, optimizer: int, *, entries: list[list[Json]]) -> None:
         """Replaces the state with that in two files, as if this child were new."""
+        self._records = []
         self.auditor.rewind()
         self.state.load(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]))
 
@@ -400,13 +409,3 @@ def _list_versions(*roots: object) -> dict[str, str]:
         if version := getattr(sys.modules.get(name), "__version__", None):
             versions[name] = str(version)
     return versions
-
-
-def _read_curves(computed: Computed) -> list[dict[str, float]]:
-    """Returns the values of each shard. A GPU waits only once."""
-    on_gpu = [value for curves in computed.curves for value in curves.values() if value.is_cuda]
-    read = iter(torch.stack(on_gpu).tolist() if on_gpu else [])
-    return [
-        {name: next(read) if value.is_cuda else value.item() for name, value in curves.items()}
-        for curves in computed.curves
-    ]

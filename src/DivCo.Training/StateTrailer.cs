@@ -1,21 +1,20 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using DivCo.Training.History;
 
 namespace DivCo.Training;
 
 /// <summary>
-/// The latest losses and reports of a trial. A worker that sends its training state to another worker also sends these losses and reports, because
-/// the receiver needs them if it becomes rank 0. Losses and reports don't affect the training, so the hash by which workers compare their states
-/// doesn't include them. Encoding: the JSON text, and its SHA-256 (32 bytes).
+/// The part of a state's transfer that follows its tensors. The receiver needs the skips to go on, and the losses and reports if it becomes rank 0.
+/// The hash by which workers compare their states doesn't include it. Encoding: the JSON text, and its SHA-256 (32 bytes).
 /// </summary>
-/// <param name="Losses">The latest losses of each update within a step, by metric name.</param>
 /// <param name="Reports">The reports, oldest first.</param>
 /// <param name="IsInexact">
 /// True if the trial was ever resumed from a checkpoint of another release or hardware class that computes slightly different weights.
 /// </param>
-internal sealed record LatestLosses(
-    IReadOnlyDictionary<string, double> Losses,
+internal sealed record StateTrailer(
+    TrainingHistory History,
     IReadOnlyList<StepReport> Reports,
     bool IsInexact = false
 )
@@ -38,7 +37,7 @@ internal sealed record LatestLosses(
     }
 
     /// <exception cref="InvalidDataException">The bytes weren't created by <see cref="Encode"/>, or were damaged.</exception>
-    public static LatestLosses Decode(ReadOnlySpan<byte> bytes)
+    public static StateTrailer Decode(ReadOnlySpan<byte> bytes)
     {
         var json = bytes[..^MinBytes];
         if (!bytes.EndsWith(SHA256.HashData(json)))
@@ -51,9 +50,9 @@ internal sealed record LatestLosses(
         try
         {
             return
-                JsonSerializer.Deserialize<LatestLosses>(json, _options)
-                    is { Losses: not null, Reports: not null } latest
-                ? latest
+                JsonSerializer.Deserialize<StateTrailer>(json, _options)
+                    is { History: not null, Reports: not null } trailer
+                 ? trailer
                 : throw new InvalidDataException("The losses sent with the state are missing.");
         }
         catch (JsonException e)
