@@ -118,15 +118,18 @@ class Loop:
             for name, mark in self.updates.items():
                 if number >= mark.start and (number - mark.start) % mark.every == 0:
                     self.update(name, number, read_shard)
-            for scheduler in self.schedulers:
-                if number >= self.find_start(list_weights(scheduler.optimizer)):
-                    scheduler.step()
-            for name, average in self.averages.items():
-                weight = self.step.get_parameter(name)
-                count = max(0, number - self.find_start([weight]))
-                decay = min(self.settings[name.split(".")[0]]["average"], (2 + count) / (11 + count))
-                average.lerp_(weight.detach(), 1 - decay)
+            self.end_step(number)
         return self
+
+    def end_step(self, number):
+        for scheduler in self.schedulers:
+            if number >= self.find_start(list_weights(scheduler.optimizer)):
+                scheduler.step()
+        for name, average in self.averages.items():
+            weight = self.step.get_parameter(name)
+            count = max(0, number - self.find_start([weight]))
+            decay = min(self.settings[name.split(".")[0]]["average"], (2 + count) / (11 + count))
+            average.lerp_(weight.detach(), 1 - decay)
 
     def update(self, name, number, read_shard):
         mark = self.updates[name]

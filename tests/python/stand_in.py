@@ -25,21 +25,21 @@ def choose_rows(count, shards, step, shard):
     return list(range(first, first + ROWS)), epoch
 
 
-def run_loop(create, steps, shards, precision="float32", names=None):
+def run_loop(create, steps, shards, precision="float32", names=None, create_loop=plain_loop.Loop):
     """Returns the plain loop that has trained on the rows of a `Trial`."""
     step = plain_loop.construct(create)
     reader = plain_loop.DatasetReader(step, names)
-    loop = plain_loop.Loop(step, steps, shards, precision=precision)
+    loop = create_loop(step, steps, shards, precision=precision)
     return loop.run(lambda number, shard: reader.read(*choose_rows(len(reader.dataset), shards, number, shard)))
 
 
 class Child:
     """A worker, whose messages and answers pass through JSON."""
 
-    def __init__(self, create, shards, precision, is_exact):
+    def __init__(self, create, shards, precision, is_exact, device):
         self.worker = worker.Worker()
         bundle = types.SimpleNamespace(create=lambda _: create(), data=None, list_warnings=list)
-        settings = {"seed": 0, "shards": shards, "precision": precision, "is_exact": is_exact, "device": "cpu"}
+        settings = {"seed": 0, "shards": shards, "precision": precision, "is_exact": is_exact, "device": device}
         with mock.patch.object(worker.bundle, "load", lambda file: file.close() or bundle), create_files(1) as files:
             self.opened = self.send("open", *files, arguments={}, numbers={}, loaders=0, **settings)
 
@@ -67,12 +67,14 @@ class Trial:
 
     Attributes:
         probed: The first worker's answer to `probe`.
+        records: The last worker's numbers of each update so far.
     """
 
-    def __init__(self, create, shards=2, workers=1, precision="float32", is_exact=True):
+    def __init__(self, create, shards=2, workers=1, precision="float32", is_exact=True, device="cpu"):
         self.shards = shards
         self.step = 0
-        self.children = [Child(create, shards, precision, is_exact) for _ in range(workers)]
+        self.records = []
+        self.children = [Child(create, shards, precision, is_exact, device) for _ in range(workers)]
         self.updates = self.children[0].opened["updates"]
         self.settings = self.children[0].settings
         first = [self.plan(update, update["start"]) for update in self.updates]
@@ -133,7 +135,9 @@ class Trial:
         unreached = set.intersection(*(set(answer["unreached"]) for answer in answers))
         rates = self.plan(update, self.step)["rates"]
         for child in self.children:
-            child.send("apply", unreached=sorted(unreached), rates=rates, decays=decays, shares=True)
+            applied = child.send("apply", unreached=sorted(unreached), rates=rates, decays=decays, shares=True)
+            records = [applied["record"]] if applied["record"] else child.send("read_records")
+        self.records += records
         self.losses = [losses for answer in answers for losses in answer["losses"]]
 
     def plan(self, update, step):

@@ -64,11 +64,10 @@ public sealed class PythonStepScheduleTests
     }
 
     [Fact]
-    public void A_term_is_the_mean_of_the_shards_that_have_it_and_others_keep_their_values()
+    public void A_term_is_the_mean_of_the_shards_that_have_it()
     {
         Dictionary<string, double>[] shards = [new() { ["g"] = 1, ["VGG/conv 1"] = 8 }, new() { ["g"] = 2 }];
-        var merged = PythonStepLosses.Merge(new Dictionary<string, double> { ["loss_d"] = 5, ["loss_g"] = 9 }, shards);
-        Assert.Equal([new("loss_VGG/conv 1", 8), new("loss_d", 5), new("loss_g", 1.5)], merged);
+        Assert.Equal([new("loss_g", 1.5), new("loss_VGG/conv 1", 8)], PythonStepLosses.Average(shards).ToList());
     }
 
     private static PythonStepSchedule Create(OptimizersSpec late)

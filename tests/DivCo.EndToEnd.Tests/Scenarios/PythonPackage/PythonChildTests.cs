@@ -1,6 +1,6 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Runs the classes of tests/python/test_child.py.</summary>
+/// <summary>Runs the classes of tests/python/test_child.py and test_skips.py.</summary>
 public sealed class PythonChildTests
 {
     [Fact]
@@ -17,6 +17,14 @@ public sealed class PythonChildTests
             "Forms",
             "OwnOptimizers"
         );
+    }
+
+    [Fact]
+    public async Task A_child_skips_updates_that_are_not_finite_and_scales_losses_in_fp16()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_skips.py", "OnCpu");
     }
 
     [Fact]

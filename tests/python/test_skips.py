@@ -1,0 +1,228 @@
+"""Tests how a child skips updates that aren't finite, and its loss scaling. PythonChildTests and StepGpuTests run it:
+
+PYTHONPATH=src/python python tests/python/test_skips.py OnCpu
+PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_skips.py OnGpu
+"""
+
+import copy
+import math
+import unittest
+
+import divco
+import plain_loop
+import stand_in
+import torch
+from ordinary_steps import Base
+from test_child import ChildTest
+from torch import nn, optim
+
+BAD_STEPS = (0, 3)
+
+
+def is_bad(batch):
+    return int(batch["step"]) in BAD_STEPS
+
+
+class BadGradient(Base):
+    """In some steps, the loss has the root of 0: its value is finite, but its gradient isn't."""
+
+    optimizers = {"G": {"lr": 3e-3, "average": 0.9, "clip": 0.5}}
+    summed = ("count",)
+    per_shard = ("last",)
+
+    def setup(self):
+        self.G.insert(1, nn.BatchNorm1d(16))
+        self.G[0].bias = None  # the norm cancels it, so its gradient would be only noise
+        self.register_buffer("count", torch.zeros((), dtype=torch.int64))
+        self.register_buffer("last", torch.zeros((), dtype=torch.float64))
+
+    def loss(self, x, y, batch):
+        loss = (self.G(x) - y).square().mean()
+        self.count += len(x)
+        self.last.copy_(loss.detach())
+        return self.spoil(loss) if is_bad(batch) else loss
+
+    def spoil(self, loss):
+        return (loss * 0).sqrt()
+
+
+class HugeGradient(BadGradient):
+    """The gradient is finite, but its square isn't."""
+
+    def spoil(self, loss):
+        return loss * 1e30
+
+
+class BadBuffer(BadGradient):
+    def spoil(self, loss):
+        self.G[1].running_var[0] = math.inf
+        return loss.detach() + self.G[-1].bias.sum()
+
+
+class BadWideBuffer(BadGradient):
+    def spoil(self, loss):
+        self.last.fill_(math.nan)
+        return loss
+
+
+class OwnOptimizer(BadGradient):
+    def create_optimizers(self):
+        return optim.SGD(self.G.parameters(), lr=0.05, momentum=0.9)
+
+
+class WithTeacher(BadGradient):
+    def setup(self):
+        super().setup()
+        self.teacher = copy.deepcopy(self.G[-1]).requires_grad_(False)
+
+    @divco.after("g")
+    def follow(self, step):
+        self.teacher.weight.lerp_(self.G[-1].weight, 0.5)
+
+
+class Masked(Base):
+    """Its buffers start with infinities. One keeps them, and the other becomes finite."""
+
+    def setup(self):
+        self.register_buffer("mask", torch.tensor([0, 0, 0, -math.inf]))
+        self.register_buffer("lowest", torch.tensor(math.inf))
+
+    def loss(self, x, y, batch):
+        out = self.G(x)
+        self.lowest = self.lowest.minimum(out.detach().min())
+        return ((out + self.mask).softmax(1) - y).square().mean()
+
+
+class SpoilsItsTeacher(WithTeacher):
+    @divco.after("g")
+    def follow(self, step):
+        self.teacher.weight /= 0
+
+
+class SteepLoss(Base):
+    """With the first scales, its gradient overflows in fp16."""
+
+    def loss(self, x, y, batch):
+        return 40 * (self.G(x).float() - y).square().mean()
+
+
+class OwnBackward(SteepLoss):
+    @divco.update("G")
+    def g(self, batch):
+        self.loss(batch["x"], batch["y"], batch).backward()
+
+
+class ForwardOverflow(Base):
+    def loss(self, x, y, batch):
+        return (self.G(x) * (1e9 if is_bad(batch) else 1)).float().square().mean() / 1024
+
+
+class LoopWithoutBadSteps(plain_loop.Loop):
+    """Leaves out the bad steps, and with them their part of the average."""
+
+    def update(self, name, number, read_shard):
+        if number not in BAD_STEPS:
+            super().update(name, number, read_shard)
+
+    def end_step(self, number):
+        if number not in BAD_STEPS:
+            super().end_step(number)
+
+
+def is_skipped(record):
+    return record["has_bad_gradient"] or record["has_bad_buffers"]
+
+
+def list_skips(trial):
+    return tuple(step for step, record in enumerate(trial.records) if is_skipped(record))
+
+
+class OnCpu(ChildTest):
+    device = "cpu"
+
+    def start(self, create, **settings):
+        return stand_in.Trial(create, device=self.device, **settings)
+
+    def test_a_skipped_update_changes_nothing_and_the_rest_trains_as_without_it(self):
+        for case in (BadGradient, HugeGradient, BadBuffer, BadWideBuffer, OwnOptimizer, WithTeacher):
+            for shards in (1, 2):
+                with self.subTest(case.__name__, shards=shards):
+                    trial = self.start(case, shards=shards).train(3)
+                    before = trial.hash()
+                    self.assertEqual(before, trial.train(4).hash())
+                    self.assertEqual(BAD_STEPS, list_skips(trial.train(6, audits=[4])))
+                    self.assertEqual([], trial.children[0].send("list_state")["non_finite"])
+                    loop = stand_in.run_loop(case, 6, shards, create_loop=LoopWithoutBadSteps)
+                    errors = plain_loop.measure_errors(loop, *trial.save())
+                    self.assertTrue(all(error < 1e-4 for error in errors), errors)
+
+    def test_two_new_workers_continue_with_the_hash_of_one(self):
+        for case, precision in [(BadGradient, "float32"), (BadBuffer, "float32"), (SteepLoss, "fp16")]:
+            with self.subTest(case.__name__):
+                alone = self.start(case, precision=precision).train(2)
+                continued = self.start(case, workers=2, precision=precision).load(2, alone.save())
+                self.assertEqual(alone.check("audit"), continued.check("prove"))
+                self.assertEqual(alone.train(9).hash(), continued.train(9).hash())
+
+    def test_infinities_that_a_buffer_starts_with_are_harmless(self):
+        trial = self.start(Masked).train(3)
+        self.assertEqual((), list_skips(trial))
+        self.assertEqual([], trial.children[0].send("list_state")["non_finite"])
+
+    def test_a_state_that_is_not_finite_is_named(self):
+        trial = self.start(SpoilsItsTeacher).train(2)
+        self.assertEqual(["teacher.weight"], trial.children[0].send("list_state")["non_finite"])
+
+    def test_a_record_has_the_norm_before_clipping_and_the_rate(self):
+        for case, rate in [(BadGradient, 3e-3), (OwnOptimizer, 0.05)]:
+            with self.subTest(case.__name__):
+                record = self.start(case, shards=1).train(2).records[1]
+                step = plain_loop.construct(case)
+                batch = plain_loop.DatasetReader(step).read(*stand_in.choose_rows(24, 1, step=1, shard=0))
+                step.g(batch | {"step": 1}).backward()
+                norm = torch.cat([weight.grad.flatten() for weight in step.G.parameters()]).norm()
+                self.assertGreater(norm, 0.5)
+                self.assertAlmostEqual(norm.item(), record["norms"]["G"], places=4)
+                self.assertEqual({"G": rate}, record["rates"])
+
+    def test_fp16_trains_as_with_GradScaler(self):
+        steps = 12
+        step = plain_loop.construct(SteepLoss)
+        reader = plain_loop.DatasetReader(step)
+        first = step.G[0].weight.detach().clone()
+        step.to(self.device)
+        adam = optim.Adam(step.G.parameters(), lr=3e-3, betas=(0.5, 0.999))
+        scaler = torch.amp.GradScaler(self.device)
+        scales = []
+        for number in range(steps):
+            batch = reader.read(*stand_in.choose_rows(24, 1, number, shard=0))
+            adam.zero_grad()
+            with torch.autocast(self.device, torch.float16):
+                loss = step.g({name: tensor.to(self.device) for name, tensor in batch.items()})
+            scales.append(scaler.get_scale())
+            scaler.scale(loss).backward()
+            scaler.step(adam)
+            scaler.update()
+        expected = step.G[0].weight.detach().cpu()
+        self.assertLess(scales[-1], scales[0])
+
+        for case in (SteepLoss, OwnBackward):
+            with self.subTest(case.__name__):
+                trial = self.start(case, shards=1, precision="fp16").train(steps, audits=[1, 8])
+                self.assertEqual(scales, [record["loss_scale"] for record in trial.records])
+                self.assertTrue(all(record["has_overflowed"] == is_skipped(record) for record in trial.records))
+                error = (trial.save()[0]["G.0.weight"] - expected).norm() / (expected - first).norm()
+                self.assertLess(error, 1e-3)
+
+    def test_an_overflow_in_the_forward_pass_counts_and_keeps_the_scale(self):
+        trial = self.start(ForwardOverflow, precision="fp16").train(5)
+        self.assertEqual(BAD_STEPS, list_skips(trial))
+        self.assertEqual({(2.0**16, False)}, {(one["loss_scale"], one["has_overflowed"]) for one in trial.records})
+
+
+class OnGpu(OnCpu):
+    device = "cuda"
+
+
+if __name__ == "__main__":
+    unittest.main()
