@@ -5,13 +5,16 @@ PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/
 """
 
 import copy
+import functools
 import math
 import unittest
+from unittest import mock
 
 import divco
 import plain_loop
 import stand_in
 import torch
+from divco._child import replacements
 from ordinary_steps import Base
 from test_child import ChildTest
 from torch import nn, optim
@@ -222,6 +225,11 @@ class OnCpu(ChildTest):
 
 class OnGpu(OnCpu):
     device = "cuda"
+
+    @classmethod
+    def setUpClass(cls):
+        # A process can register the operators only once, and these tests have many children.
+        cls.enterClassContext(mock.patch.object(replacements, "register", functools.cache(replacements.register)))
 
 
 if __name__ == "__main__":

@@ -75,7 +75,7 @@ public static class KnownMetrics
             Frechet => "feature distance between generated and real images (FID): quality and variety in one number",
             Kernel => "feature distance between generated and real images (KID), reliable with few images",
             DifferentBins => "number of bins, out of at most 100, that generated and real images fill differently",
-            MetricNames.Divergence => "Jensen-Shannon divergence between generated and real images over the bins of ndb",
+            Protocol.MetricNames.Divergence => "Jensen-Shannon divergence between generated and real images over the bins of ndb",
             Precision => "share of generated images that look real",
             Recall => "share of real images that the generator can reproduce",
             Density => "closeness of generated to real images; about 1 for real images",
