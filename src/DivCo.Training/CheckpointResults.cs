@@ -69,7 +69,14 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     }
 
     /// <summary>Cancels all jobs, without waiting for the running one. The next run computes what's missing.</summary>
-    public void Cancel() => _leaving.Cancel();
+    /// <remarks>It may follow <see cref="Dispose"/>, because a replica that loads a state ends its results.</remarks>
+    public void Cancel()
+    {
+        if (!_leaving.IsCancellationRequested)
+        {
+            _leaving.Cancel();
+        }
+    }
 
     /// <summary>Cancels all jobs, and waits until the running one no longer uses the replica.</summary>
     public void Dispose()

@@ -1,7 +1,5 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.History;
-using DivCo.Training.Rules;
 
 namespace DivCo.Training;
 
@@ -37,13 +35,7 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
     }
 
     /// <summary>Returns the exception that ends the trial.</summary>
-    public DivergedException ToException(TrainingConfig config)
-    {
-        var advice = config.Step is null
-            ? FormattableString.Invariant(
-                $"lower optimizer.lr (now {config.GetOptimizer(TrainedNetworks.Generator).LearningRate}) or the weights of the losses, or set optimizer.clip"
-            )
-            : "check the roots, logarithms and divisions in the step, lower optimizer.lr, or set optimizer.clip";
-        return new($"the training has diverged: {Reason}; {advice}");
-    }
+    /// <param name="explanation">Lines with the cause and the cure.</param>
+    public DivergedException ToException(string explanation) =>
+        new($"the training has diverged: {Reason}\n{explanation}");
 }

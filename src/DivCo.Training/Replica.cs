@@ -2,6 +2,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Explanations;
 using DivCo.Training.Export;
 using DivCo.Training.History;
 
@@ -78,6 +79,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
     internal Evaluator? Evaluator { get; set; }
+
+    /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
+    internal Explainer Explainer { get; } = new();
 
     private protected abstract int UpdatesPerStep { get; }
 
@@ -203,6 +207,32 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
     internal virtual void Audit(CancellationToken abort) { }
+
+    /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
+    /// <param name="step">Counted from 1.</param>
+    internal virtual IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
+        BatchSource.NameRows(Dataset!, config, step - 1);
+
+    /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
+    internal virtual Finding Examine(SkippedUpdate skip, Deadline deadline) =>
+        new(skip.Step, skip.Update, FaultCause.Unknown);
+
+    /// <summary>Runs a step, and returns the update that has spoiled the state in it. Null if the state is still finite.</summary>
+    internal virtual Finding? WatchStep(Action runStep)
+    {
+        runStep();
+        return ListNonFinite() is [var name, ..]
+            ? new(Step, Update: "", FaultCause.Optimizer) { Fault = new(name, Terms: [], Origin: null) }
+            : null;
+    }
+
+    /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
+    internal virtual IReadOnlyDictionary<string, double> ListRates() =>
+        config
+            .Optimizers.Where(network => network.Value.LearningRate != config.Optimizer.LearningRate)
+            .Select(network => KeyValuePair.Create($"optimizers.{network.Key}.lr", network.Value.LearningRate))
+            .Prepend(KeyValuePair.Create("optimizer.lr", config.Optimizer.LearningRate))
+            .ToDictionary();
 
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
     internal abstract ICheckpointContent Copy();

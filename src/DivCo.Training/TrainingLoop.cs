@@ -72,7 +72,12 @@ public static class TrainingLoop
             steps.Run(run.StopRequested, CancellationToken.None);
         }
 
-        ThrowIfDiverged(replica);
+        // A worker that leaves has no time for an examination. The next run gets to the same divergence.
+        if (Divergence.Find(replica, checksState: true) is { } divergence)
+        {
+            throw Explainer.Summarize(run, divergence);
+        }
+
         Task<WrittenCheckpoint?> saved;
         using (var recorder = new CheckpointRecorder(run))
         {
@@ -100,6 +105,7 @@ public static class TrainingLoop
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
         if (isFirst)
         {
+            replica.Explainer.Begin(replica);
             CompleteCheckpoints(run, end, recorder!, results!, evaluation, abort);
         }
 
@@ -127,13 +133,20 @@ public static class TrainingLoop
             var isReport = last || replica.Step % config.ReportEvery == 0;
             var isRead = isCheckpoint || isReport || replica.Step % SkipLimit.CheckEvery == 0;
             metrics.EndStep(isRead);
+            if (isFirst)
+            {
+                replica.Explainer.ReportSkips(run, abort);
+            }
 
             // The trial's last report shows how it diverged.
             var divergence = isRead ? Divergence.Find(replica, checksState: isCheckpoint) : null;
             if (isReport || divergence is not null)
             {
                 var all = metrics.Latest.Concat(replica.History.ListDiagnostics()).ToDictionary();
-                var report = new StepReport(replica.Step, new SortedDictionary<string, double>(all, StringComparer.Ordinal));
+                var report = new StepReport(
+                    replica.Step,
+                    new SortedDictionary<string, double>(all, StringComparer.Ordinal)
+                );
                 replica.AddReport(report);
                 metrics.RestartPace();
                 if (isFirst)
@@ -154,9 +167,17 @@ public static class TrainingLoop
                 RankComparison.Check(run, hasDiverged: divergence is not null, comparesStates: isCheckpoint);
             }
 
+            if (divergence is not null && !isFirst)
+            {
+                throw Explainer.Summarize(run, divergence);
+            }
+
             if (divergence is not null)
             {
-                throw divergence.ToException(config);
+                // The explanation may replace the replica's state.
+                recorder!.Flush(abort);
+                results!.Wait(unfinished: 0, abort);
+                throw replica.Explainer.Explain(run, divergence, abort);
             }
 
             if (isCheckpoint)
@@ -213,9 +234,9 @@ public static class TrainingLoop
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
         var isMissing = replica.Step == end || (isDue && found.TrueForAll(one => one.Manifest.Step < replica.Step));
         var mustSave = isMissing && !replica.IsLoaded;
-        if (mustSave)
+        if (mustSave && Divergence.Find(replica, checksState: true) is { } divergence)
         {
-            ThrowIfDiverged(replica);
+            throw replica.Explainer.Explain(run, divergence, abort);
         }
 
         var saved = mustSave ? recorder.Save(replica.History.ListMetrics(), abort) : null;
@@ -240,16 +261,8 @@ public static class TrainingLoop
         }
     }
 
-    private static void ThrowIfDiverged(Replica replica)
-    {
-        if (Divergence.Find(replica, checksState: true) is { } divergence)
-        {
-            throw divergence.ToException(replica.Config);
-        }
-    }
-
     /// <summary>Returns the checkpoints that earlier runs have saved up to the current step, oldest first. Reads only their manifests and metrics.</summary>
-    private static List<WrittenCheckpoint> FindCheckpoints(TrainingRun run)
+    internal static List<WrittenCheckpoint> FindCheckpoints(TrainingRun run)
     {
         List<WrittenCheckpoint> found = [];
         foreach (var name in run.Checkpoints.ListNames())

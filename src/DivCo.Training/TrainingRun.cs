@@ -73,6 +73,17 @@ public sealed record TrainingRun
     public required Action<StepReport> Report { get; init; }
 
     /// <summary>
+    /// Called on rank 0 for each skipped update that counts, on the training thread. Must not block. A later run may report a skip again.
+    /// </summary>
+    public Action<SkipReport> Skipped { get; init; } = _ => { };
+
+    /// <summary>The longest time for which rank 0 examines skips after a step, or a divergence. The other ranks make no progress meanwhile.</summary>
+    public TimeSpan ExplanationTime { get; init; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>Gives the replica the state from which a trial with <c>start_from</c> began. Without it, its first steps can't be examined.</summary>
+    public Action? StartFromSource { get; init; }
+
+    /// <summary>
     /// Called on rank 0, on a background thread, when a saved checkpoint has its sample metrics, and again when its evaluation metrics are added.
     /// A run first calls it for the checkpoints that are already on disk, because an earlier run may not have delivered them.
     /// </summary>

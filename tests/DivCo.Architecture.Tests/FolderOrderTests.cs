@@ -19,7 +19,7 @@ public sealed class FolderOrderTests
             "Steps Export",
             "PythonSteps",
             "Tasks Checkpoints",
-            "Data",
+            "Data Explanations",
             "Torch History",
             "Config",
             "Rules",

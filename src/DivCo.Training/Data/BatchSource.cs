@@ -88,6 +88,19 @@ public abstract class BatchSource
         return buffers;
     }
 
+    /// <summary>Returns the name of each row in the whole batch of a step. With several streams, it joins their rows with a plus sign.</summary>
+    /// <param name="step">Number of completed steps.</param>
+    internal static IReadOnlyList<string> NameRows(Dataset dataset, TrainingConfig config, int step)
+    {
+        var source = For(dataset);
+        var find = source.ChooseRows(config)(step);
+        var streams = Enumerable.Range(0, source._counts.Length);
+        return [.. Enumerable.Range(0, config.BatchSize).Select(Name)];
+
+        string Name(int sample) =>
+            string.Join(" + ", streams.Select(stream => dataset.NameRow(stream, find(sample, stream))));
+    }
+
     /// <summary>Copies the tensors of one stream into a row of a batch.</summary>
     /// <param name="draw">Null for the centre crop without mirroring.</param>
     private protected abstract void Copy(int stream, int index, RowDraw? draw, BatchRow row);
@@ -124,6 +137,23 @@ public abstract class BatchSource
             );
         }
 
+        var choose = ChooseRows(config);
+        return step =>
+        {
+            var find = choose(step);
+            return (sample, row) =>
+            {
+                for (var stream = 0; stream < _counts.Length; stream++)
+                {
+                    Copy(stream, find(sample, stream), new RowDraw(config.Seed, step, sample, stream), row);
+                }
+            };
+        };
+    }
+
+    /// <summary>Returns, for a step, the function from a position in the whole batch and a stream to the index of its row.</summary>
+    private Func<int, Func<int, int, int>> ChooseRows(TrainingConfig config)
+    {
         var epochs = new ShardedSampler(config.Seed, Count, config.BatchSize)
         {
             Classes = config.Dataset.Balance ? GroupByLabel() : null,
@@ -133,14 +163,7 @@ public abstract class BatchSource
         return step =>
         {
             var indices = epochs.Batch(step).ToArray();
-            return (sample, row) =>
-            {
-                for (var stream = 0; stream < _counts.Length; stream++)
-                {
-                    var index = stream == longest ? indices[sample] : DrawIndex(step, sample, stream);
-                    Copy(stream, index, new RowDraw(config.Seed, step, sample, stream), row);
-                }
-            };
+            return (sample, stream) => stream == longest ? indices[sample] : DrawIndex(step, sample, stream);
         };
 
         int DrawIndex(int step, int sample, int stream) =>

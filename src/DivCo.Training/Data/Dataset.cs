@@ -63,6 +63,10 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     internal T As<T>(string task)
         where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(this, task);
 
+    /// <summary>Returns the name of a row for users: its file below the data set's folder, or otherwise its number, as in "row 1844".</summary>
+    /// <param name="stream">0, except for domain B and for the further streams of a pack.</param>
+    internal virtual string NameRow(int stream, int index) => Packed?.FindFile(index) ?? $"row {index}";
+
     /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
     internal abstract void CopyCondition(int condition, Span<float> values);
 

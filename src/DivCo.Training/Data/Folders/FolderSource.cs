@@ -135,6 +135,13 @@ internal sealed class FolderSource : CachedSource
             };
     }
 
+    public override string FindFile(SourceFacts facts, int number)
+    {
+        // The skipped files are in the order of their numbers.
+        var position = facts.Skipped.Aggregate(number, (at, skipped) => skipped.Number <= at ? at + 1 : at);
+        return NameOf(_files[position].Path);
+    }
+
     /// <summary>Also tries the skipped files again, because an error of the disk or the network may have gone.</summary>
     protected override bool IsCurrent(CacheEntry entry) =>
         base.IsCurrent(entry)

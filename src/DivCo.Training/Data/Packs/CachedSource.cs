@@ -49,6 +49,9 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
     /// <exception cref="DatasetException">A file is gone or has changed. The function can throw this too.</exception>
     public abstract Func<int, byte[]> Reopen(SourceFacts facts, PackIndex index);
 
+    /// <summary>Returns the name of a sample's file, given its number in the pack. Null if samples have no files of their own.</summary>
+    public virtual string? FindFile(SourceFacts facts, int number) => null;
+
     /// <summary>Reads all files, and appends their samples.</summary>
     protected abstract SourceFacts WriteTo(PackWriter writer);
 

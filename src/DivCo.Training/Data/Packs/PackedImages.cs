@@ -70,6 +70,9 @@ internal sealed class PackedImages(
             _ => new Labelled(this),
         };
 
+    /// <summary>Returns the file of a sample, below the data set's folder. Null unless the samples come from a folder on this machine.</summary>
+    public string? FindFile(int number) => source?.FindFile(facts, number);
+
     /// <summary>Returns the error for a sample that matches its checksum, but has values that no writer may store.</summary>
     public DatasetException RefuseSample(int number, string values) =>
         new(
@@ -210,6 +213,9 @@ internal sealed class PackedImages(
         public override IReadOnlyList<string> DomainNames => images.Index.Description.Names;
 
         private protected override PackedImages Packed => images;
+
+        internal override string NameRow(int stream, int index) =>
+            images.FindFile(_samples[stream][index]) ?? $"row {index} of {DomainNames[stream]}";
 
         private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) =>
             images.Copy(_samples[domain][index], augmentation, chw);
