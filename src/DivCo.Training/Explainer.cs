@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Explanations;
 using DivCo.Training.History;
