@@ -24,6 +24,9 @@ internal sealed record Gpu(
     public string Hardware =>
         $"{Model} sm_{ComputeCapability.Major}{ComputeCapability.Minor} {Multiprocessors} multiprocessors";
 
+    /// <summary>False for GPUs before Ampere, which only emulate bfloat16.</summary>
+    public bool HasBf16 => ComputeCapability.Major >= 8;
+
     /// <summary>The children of this process that compute on this GPU. Their memory doesn't count as that of other programs.</summary>
     public GpuChildren Children => GpuChildren.For(Id);
 

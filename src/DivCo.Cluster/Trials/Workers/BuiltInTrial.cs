@@ -116,6 +116,11 @@ internal sealed class BuiltInTrial(
             }
         }
 
+        if (Owner.Gpu is { HasBf16: false } gpu && Replica?.Config.Precision == Precision.Bf16)
+        {
+            yield return $"the {gpu.Model} has no hardware for bf16, so it may be slower than float32; remove precision: bf16";
+        }
+
         if (_graphFailure is { } failure)
         {
             yield return $"trains without CUDA graphs: {failure}";
