@@ -89,7 +89,7 @@ public sealed class BuiltInReplica : Replica
         return steps;
     }
 
-    internal override IReadOnlyList<string> ListNonFinite() => [];
+    internal override IReadOnlyList<string> ListNonFinite() => State.ListNonFinite();
 
     internal override ICheckpointContent Copy()
     {

@@ -27,7 +27,7 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
     private readonly int _pool = CudaGraph.CreatePool();
     private bool _hasFailed;
 
-    private IEnumerable<Tensor> Buffers => state.Weights.Concat(state.Moments).Select(group => group.Tensors.Buffer);
+    private IEnumerable<Tensor> Buffers => state.Weights.Concat(state.Moments).Select(group => group.Tensors.Buffer).Concat(state.Counters);
 
     /// <summary>Returns the graph for the state's next step. Call it before the task begins this step.</summary>
     /// <returns>Null if the step must run without a graph.</returns>
@@ -97,7 +97,6 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
     /// <returns>The reason why the graph can't be used. Null if it can.</returns>
     private string? CaptureAndTest(int kind, int later)
     {
-        _ = state.History; // read them before the test overwrites them
         using var scope = NewDisposeScope();
         (Tensor Live, Tensor Saved)[] backup = [];
         try
@@ -139,7 +138,7 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         var buffer = new byte[PieceLength * sizeof(double)];
         Begin(number);
-        run(new StepHooks(PretendExchange, losses => Append([losses.Values])));
+        run(new StepHooks(PretendExchange, numbers => Append([numbers.Values])));
         Append(Buffers);
         return Convert.ToHexString(hash.GetHashAndReset());
 

@@ -107,10 +107,10 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
         }
     }
 
-    private void Commit(UpdateLosses losses)
+    private void Commit(UpdateNumbers numbers)
     {
         var update = state.Updates;
-        state.Commit(losses);
+        state.Commit(numbers);
         communicator.Kill?.TriggerAt(communicator.Device, update, KillPhase.AfterCommit);
     }
 }

@@ -24,13 +24,12 @@ internal sealed class TrainingState : IDisposable
     /// <summary>For each update, its tensors in groups whose optimizers have equal settings. A GPU trains each group with one kernel.</summary>
     private readonly IGrouping<OptimizerConfig, FlatTensors>[][] _groups;
     private readonly RunningAverage _average;
-    private readonly List<(int Update, UpdateLosses Losses)> _pending = [];
-    private readonly Dictionary<(int Update, bool HasContrast), Tensor> _lossValues = [];
+    private readonly Dictionary<(int Update, bool HasContrast), Tensor> _numbers = [];
+    private readonly UpdateJournal _journal;
     private readonly StepBackup _backup;
-    private TrainingHistory _history = TrainingHistory.Empty;
 
     /// <summary>The part of the state that isn't in tensors, at the time of the backup. Null if there is no backup.</summary>
-    private Progress? _backedUp;
+    private (int Step, UpdateJournal.Snapshot Journal)? _backedUp;
 
     public TrainingState(GanTask task)
     {
@@ -41,8 +40,10 @@ internal sealed class TrainingState : IDisposable
         }
 
         _groups = [.. task.Updates.Select(update => update.Trained.GroupBy(GetOptimizer).ToArray())];
-        _average = new RunningAverage(task.Generating, task.Config.GetOptimizer(TrainedNetworks.Generator).Average);
+        var decay = task.Config.GetOptimizer(TrainedNetworks.Generator).Average;
+        _average = new RunningAverage(task.Generating, decay, task.Device);
         Canonical = new CanonicalState(new CanonicalFile(Weights), new CanonicalFile(Moments));
+        _journal = new UpdateJournal(task);
         _backup = new StepBackup(task.Device);
     }
 
@@ -66,36 +67,21 @@ internal sealed class TrainingState : IDisposable
     public IEnumerable<(FlatTensors Tensors, string Suffix)> Moments =>
         _optimizers.Values.SelectMany(optimizer => optimizer.Moments);
 
+    /// <summary>The other tensors that a step changes. Checkpoints and transfers leave them out, because they follow from the skips.</summary>
+    public IEnumerable<Tensor> Counters => _optimizers.Values.Select(optimizer => optimizer.Count).Append(_average.Hold);
+
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
 
     /// <inheritdoc cref="Replica.History"/>
     public TrainingHistory History
     {
-        get
-        {
-            // Several threads may read the state while the replica isn't changing.
-            lock (_pending)
-            {
-                var none = new Dictionary<string, double>();
-                var records = _pending.Select(pending => new UpdateRecord(
-                    Step,
-                    Task.Updates[pending.Update].LossName,
-                    UpdateOutcome.Applied,
-                    pending.Losses.Read(),
-                    none,
-                    none
-                ));
-                _history = _history.Add([.. records]);
-                _pending.Clear();
-                return _history;
-            }
-        }
-        set => _history = value;
+        get => _journal.Read();
+        set => _journal.Replace(value);
     }
 
     /// <inheritdoc cref="Replica.KnownSkips"/>
-    public SkipHistory KnownSkips => _history.Skips;
+    public SkipHistory KnownSkips => _journal.KnownSkips;
 
     /// <summary>Number of updates since the trial began.</summary>
     public long Updates { get; private set; }
@@ -107,39 +93,50 @@ internal sealed class TrainingState : IDisposable
     public int Next => (int)(Updates % Task.Updates.Count);
 
     /// <summary>
-    /// Applies the result of an update to the tensors, with the learning rate of the step that the task has begun. It only launches kernels, which
-    /// are the same in every step, so a CUDA graph can contain it. <see cref="Commit"/> must follow.
+    /// Applies the result of an update to the tensors, with the learning rate of the step that the task has begun. Skips the update as a whole if
+    /// its gradient's squared norm or the new running statistics aren't finite. It only launches kernels, which are the same in every step, so a
+    /// CUDA graph can contain it. <see cref="Commit"/> must follow.
     /// </summary>
     /// <param name="index">Position of the update within its step.</param>
-    /// <returns>The update's losses, in memory that only the same update of a later step overwrites.</returns>
-    public UpdateLosses Apply(int index, UpdateSum sum)
+    public UpdateNumbers Apply(int index, UpdateSum sum)
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var update = Task.Updates[index];
-        Train(index, sum.Gradient);
-        foreach (var ((tensors, _), mean) in update.RunningStatistics.Zip(sum.NormStatistics))
+
+        // A GPU may run short of memory here, so nothing changes yet.
+        var change = Task.Device.ComputeExactly(() => Prepare(index, sum));
+
+        var firstRate = _groups.Take(index).Sum(groups => groups.Length);
+        foreach (var (position, group) in _groups[index].Index())
         {
-            UpdateStatistics(tensors, mean);
+            Adam.Step(
+                [.. group.Select(tensors => _optimizers[tensors])],
+                [.. group.Select(tensors => change.Gradients[tensors])],
+                change.Rates[firstRate + position],
+                change.Verdict
+            );
         }
 
-        var key = (index, sum.Losses.HasContrast);
-        if (!_lossValues.TryGetValue(key, out var values))
+        foreach (var (running, values) in update.RunningStatistics.Zip(change.Statistics))
         {
-            values = Task.Device.Empty(sum.Losses.Values.shape, float64).DetachFromDisposeScope();
-            _lossValues.Add(key, values);
+            running.Tensors.Buffer.copy_(values);
         }
 
-        values.copy_(sum.Losses.Values);
-        return sum.Losses with { Values = values };
+        if (TrainsAveraged(update))
+        {
+            _average.HoldIfSkipped(change.Verdict);
+        }
+
+        return change.Numbers;
     }
 
     /// <summary>
     /// Counts the next update, after the kernels of <see cref="Apply"/> were launched. After a step's last update, it also changes the running
     /// average. That stays out of CUDA graphs, because its factor depends on the step.
     /// </summary>
-    /// <param name="losses">The result of <see cref="Apply"/>.</param>
-    public void Commit(UpdateLosses losses)
+    /// <param name="numbers">The result of <see cref="Apply"/>.</param>
+    public void Commit(UpdateNumbers numbers)
     {
         if (Task.Inputs.Step != Step)
         {
@@ -148,9 +145,7 @@ internal sealed class TrainingState : IDisposable
             );
         }
 
-        var index = Next;
-        _pending.RemoveAll(pending => pending.Update == index && pending.Losses.HasContrast == losses.HasContrast);
-        _pending.Add((index, losses));
+        _journal.Add(Step, numbers);
         Updates++;
         if (Next == 0)
         {
@@ -165,13 +160,12 @@ internal sealed class TrainingState : IDisposable
         var trained = early.SelectMany(update => update.Trained).Distinct().ToList();
         var moments = trained.SelectMany(tensors => _optimizers[tensors].Moments).Select(group => group.Tensors);
         var statistics = early.SelectMany(update => update.RunningStatistics).Select(running => running.Tensors);
-        var losses = _lossValues.Where(values => values.Key.Update < early.Count).Select(values => values.Value);
         var buffers = trained.Concat(moments).Concat(statistics).Distinct().Select(tensors => tensors.Buffer);
 
         _backedUp = null;
-        if (_backup.TrySave([.. buffers, .. losses]))
+        if (_backup.TrySave([.. buffers]))
         {
-            _backedUp = new Progress(Step, _history, [.. _pending]);
+            _backedUp = (Step, _journal.TakeSnapshot());
         }
     }
 
@@ -190,8 +184,8 @@ internal sealed class TrainingState : IDisposable
         }
 
         _backup.Restore();
-        SetProgress(Updates - Next, before.History);
-        _pending.AddRange(before.Pending);
+        _journal.Restore(before.Journal);
+        SetProgress(Updates - Next, History);
         return true;
     }
 
@@ -212,14 +206,24 @@ internal sealed class TrainingState : IDisposable
         SetProgress(0, TrainingHistory.Empty);
     }
 
-    /// <summary>Sets the number of updates and the losses, after all tensors were overwritten.</summary>
+    /// <summary>Sets the number of updates and their history, after all tensors were overwritten.</summary>
     public void SetProgress(long updates, TrainingHistory history)
     {
-        _pending.Clear();
         Updates = updates;
-        _history = history;
+        _journal.Replace(history);
         _backedUp = null;
+        foreach (var (tensors, optimizer) in _optimizers)
+        {
+            optimizer.SetCount(CountApplied(tensors, history.Skips));
+        }
+
+        var averaged = Task.Updates.Where(TrainsAveraged).Select(update => update.Name);
+        _average.SetHold(history.Skips.Recent.Any(skip => skip.Step == Step + 1 && averaged.Contains(skip.Update)));
     }
+
+    /// <inheritdoc cref="Replica.ListNonFinite"/>
+    public IReadOnlyList<string> ListNonFinite() =>
+        [.. Weights.Concat(Moments).SelectMany(group => group.Tensors.ListNonFinite().Select(name => name + group.Suffix))];
 
     public void Dispose()
     {
@@ -228,29 +232,30 @@ internal sealed class TrainingState : IDisposable
             optimizer.Dispose();
         }
 
-        foreach (var values in _lossValues.Values)
+        foreach (var values in _numbers.Values)
         {
             values.Dispose();
         }
 
+        _journal.Dispose();
         _backup.Dispose();
         _average.Dispose();
         Task.Dispose();
     }
 
-    /// <summary>Changes the running statistics of the trained networks after an update. <see cref="StateUpdate"/> determines how.</summary>
-    private static void UpdateStatistics(FlatTensors tensors, Tensor mean)
+    /// <summary>Returns the running statistics of a network after an update. <see cref="StateUpdate"/> determines how they change.</summary>
+    private static Tensor ComputeStatistics(FlatTensors tensors, Tensor mean)
     {
         var layout = tensors.Layout;
         if (layout.Tensors.All(tensor => tensor.Update == StateUpdate.MovingAverage))
         {
-            tensors.Buffer.mul_(_rest).add_(mean, _momentum);
-            return;
+            return tensors.Buffer.mul(_rest).add_(mean, _momentum);
         }
 
+        var changed = tensors.Buffer.clone();
         for (var i = 0; i < layout.Tensors.Count; i++)
         {
-            var kept = tensors.Buffer.narrow(0, layout.Offsets[i], layout.Tensors[i].Length);
+            var kept = changed.narrow(0, layout.Offsets[i], layout.Tensors[i].Length);
             var given = mean.narrow(0, layout.Offsets[i], layout.Tensors[i].Length);
             _ = layout.Tensors[i].Update switch
             {
@@ -258,30 +263,56 @@ internal sealed class TrainingState : IDisposable
                 _ => kept.mul_(_rest).add_(given, _momentum),
             };
         }
+
+        return changed;
     }
 
     private OptimizerConfig GetOptimizer(FlatTensors tensors) => Task.Config.GetOptimizer(Task.GetNetwork(tensors));
 
-    private void Train(int index, Tensor gradient)
+    private bool TrainsAveraged(GanUpdate update) => update.Trained.Any(Task.Generating.Contains);
+
+    /// <summary>Computes everything that an update needs new memory for. The state stays as it is.</summary>
+    private Change Prepare(int index, UpdateSum sum)
     {
-        var gradients = Task.Device.ComputeExactly(() => Clip(Task.Updates[index], gradient));
-        var numbers = Task.Inputs.GetOrCreate(nameof(Adam), NumbersOf)[0];
-        var offset = _groups.Take(index).SelectMany(groups => groups).Sum(group => 1 + group.Count());
-        foreach (var group in _groups[index])
-        {
-            Adam.Step(
-                [.. group.Select(tensors => _optimizers[tensors])],
-                [.. group.Select(tensors => gradients[tensors])],
-                numbers.narrow(0, offset, 1 + group.Count())
-            );
-            offset += 1 + group.Count();
-        }
+        var update = Task.Updates[index];
+        var parts = sum.Gradient.split([.. update.Trained.Select(tensors => (long)tensors.Layout.Length)]);
+        var running = update.RunningStatistics.Select(statistics => statistics.Tensors).ToList();
+        var changed = running.Zip(sum.NormStatistics, ComputeStatistics).ToList();
+
+        // The squares are float32, like Adam's second moments. If they overflow here, they might there.
+        var magnitudes = stack([
+            .. parts.Select(part => part.dot(part)),
+            .. changed.Select(values => values.abs().max()),
+        ]);
+        var verdict = UpdateVerdict.Create(magnitudes);
+        return new Change(
+            Clip(update, parts),
+            Task.Inputs.GetOrCreate(nameof(Adam), CreateRates)[0],
+            [.. changed.Zip(running, (values, before) => where(verdict.IsApplied, values, before.Buffer))],
+            verdict,
+            KeepNumbers(index, sum.Losses, magnitudes)
+        );
     }
 
-    /// <summary>Divides an update's gradient among its tensors, and limits the norm of each network's part.</summary>
-    private Dictionary<FlatTensors, Tensor> Clip(GanUpdate update, Tensor gradient)
+    /// <summary>Copies the numbers of an update to memory that lasts, and is the same in every step.</summary>
+    private UpdateNumbers KeepNumbers(int index, UpdateLosses losses, Tensor magnitudes)
     {
-        var parts = gradient.split([.. update.Trained.Select(tensors => (long)tensors.Layout.Length)]);
+        var key = (index, losses.HasContrast);
+        if (!_numbers.TryGetValue(key, out var values))
+        {
+            values = Task.Device.Empty([losses.Count + magnitudes.NumberOfElements], float64).DetachFromDisposeScope();
+            _numbers.Add(key, values);
+        }
+
+        values.narrow(0, 0, losses.Count).copy_(losses.Values);
+        values.narrow(0, losses.Count, magnitudes.NumberOfElements).copy_(magnitudes);
+        return new UpdateNumbers(Task.Updates[index], losses, values);
+    }
+
+    /// <summary>Limits the norm of each network's gradient.</summary>
+    /// <param name="parts">The gradient of each of the update's trained tensors.</param>
+    private Dictionary<FlatTensors, Tensor> Clip(GanUpdate update, Tensor[] parts)
+    {
         Dictionary<FlatTensors, Tensor> gradients = [];
         foreach (var network in update.Trained.Zip(parts).GroupBy(part => Task.GetNetwork(part.First)))
         {
@@ -296,33 +327,30 @@ internal sealed class TrainingState : IDisposable
         return gradients;
     }
 
-    /// <summary>Returns the learning rates and update counts that Adam needs for all updates of a step, in host memory.</summary>
-    private Tensor[] NumbersOf(int step)
-    {
-        List<double> numbers = [];
-        foreach (var (index, groups) in _groups.Index())
-        {
-            foreach (var group in groups)
-            {
-                numbers.Add(group.Key.GetRate(step));
-                numbers.AddRange(group.Select(tensors => (double)CountUpdates(tensors, step, index)));
-            }
-        }
+    /// <summary>Returns the learning rate of each group of each update in a step, in host memory.</summary>
+    private Tensor[] CreateRates(int step) =>
+        [Adam.CreateRates(Task.Device, [.. _groups.SelectMany(groups => groups).Select(group => group.Key.GetRate(step))])];
 
-        return [Adam.CreateNumbers(Task.Device, [.. numbers])];
+    /// <summary>Returns the number of updates that have changed some tensors so far.</summary>
+    private long CountApplied(FlatTensors tensors, SkipHistory skips)
+    {
+        var updates = Task.Updates.Where(update => update.Trained.Contains(tensors)).ToList();
+        var tried = ((long)Step * updates.Count) + Task.Updates.Take(Next).Count(updates.Contains);
+        var names = updates.Select(update => update.Name).Distinct();
+
+        // The source of start_from may have had more updates in a step, and so more skips.
+        return tried - Math.Clamp(names.Sum(name => skips.Counts.GetValueOrDefault(name)), 0, tried);
     }
 
-    /// <summary>Returns the number of updates that have trained some tensors, up to and including an update of a step.</summary>
-    private long CountUpdates(FlatTensors tensors, int step, int index)
-    {
-        var perStep = Task.Updates.Count(update => update.Trained.Contains(tensors));
-        return ((long)step * perStep) + Task.Updates.Take(index + 1).Count(update => update.Trained.Contains(tensors));
-    }
-
-    /// <param name="Pending">The losses that were still on the device.</param>
-    private sealed record Progress(
-        int Step,
-        TrainingHistory History,
-        (int Update, UpdateLosses Losses)[] Pending
+    /// <summary>An update that is ready to be applied.</summary>
+    /// <param name="Gradients">The clipped gradients.</param>
+    /// <param name="Rates">See <see cref="CreateRates"/>.</param>
+    /// <param name="Statistics">The next values of the running statistics. They are the old ones if the update is skipped.</param>
+    private sealed record Change(
+        Dictionary<FlatTensors, Tensor> Gradients,
+        Tensor Rates,
+        Tensor[] Statistics,
+        UpdateVerdict Verdict,
+        UpdateNumbers Numbers
     );
 }

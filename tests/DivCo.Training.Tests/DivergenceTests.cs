@@ -1,3 +1,4 @@
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Torch;
 using TorchSharp;
 
@@ -5,13 +6,13 @@ namespace DivCo.Training.Tests;
 
 public sealed class DivergenceTests
 {
-    /// <summary>With this learning rate, the weights overflow in the second step.</summary>
+    /// <summary>With this learning rate, the first update leaves weights with which all later ones overflow.</summary>
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public void NaN_losses_end_the_training_on_every_rank_at_the_same_step(int workers)
+    public void Too_many_skips_end_the_training_on_every_rank_at_the_same_step(int workers)
     {
-        var config = TestTrials.Config(dataShards: 2) with { Steps = 8, ReportEvery = 3, CheckpointEvery = 4 };
+        var config = TestTrials.Config(dataShards: 2) with { Steps = 20, ReportEvery = 6, CheckpointEvery = 12 };
         config = config with { Optimizer = config.Optimizer with { LearningRate = 1e30 } };
         using var folder = new TrainingFolder();
         var messages = Ranks.Run(workers, communicator =>
@@ -23,31 +24,53 @@ public sealed class DivergenceTests
                 )
                 .Message;
         });
-        var message = Assert.Single(messages.Distinct());
-        Assert.Matches(@"^loss_\w+ .*(NaN|infinite).* step 3\b.*optimizer\.lr.*1E\+30", message);
+        Assert.All(messages, message => Assert.Mentions(message, "update g", "steps 1 to 10", "optimizer.lr"));
 
-        // The last losses are reported, but no checkpoint is written that could replace a good one.
-        Assert.Equal([3], folder.Reports.Select(report => report.Step));
+        // The last numbers are reported, but no checkpoint is written that could replace a good one.
+        Assert.Equal([6, 12], folder.Reports.Select(report => report.Step));
+        Assert.Equal(23, folder.Reports[^1].Metrics["skipped_updates"]);
         Assert.Empty(folder.Written);
     }
 
-    /// <summary>Each rank keeps the loss of its own copy of the statistics. So a faulty device may be the only one that sees NaN.</summary>
-    [Fact]
-    public void A_NaN_that_only_one_rank_has_ends_the_training_on_every_rank()
+    [Theory]
+    [InlineData("generator.layer2.weight", "")]
+    [InlineData("generator.layer1.norm.running_var", "")]
+    [InlineData("generator.layer2.weight", TrainingSnapshot.AverageSuffix)]
+    [InlineData("discriminator.layer1.bias", ".exp_avg_sq")]
+    public void A_state_that_is_not_finite_is_never_saved(string name, string suffix)
     {
-        var config = TestTrials.Config(dataShards: 3) with { Steps = 8, ReportEvery = 2, CheckpointEvery = 8 };
+        var config = TestTrials.Config();
+        using var folder = new TrainingFolder();
+        using var replica = folder.Replica(config with { Optimizer = config.Optimizer with { Average = 0.9 } });
+        Assert.Empty(replica.ListNonFinite());
+        Spoil(replica, name, suffix);
+
+        Assert.Equal([name + suffix], replica.ListNonFinite());
+        Ranks.Run(1, alone => Assert.Throws<DivergedException>(() => TrainingLoop.SaveAlone(folder.Rank(replica, alone))));
+        Assert.Empty(folder.Checkpoints.ListNames());
+    }
+
+    /// <summary>Nothing reads the average during the steps, so the fault stays on its rank.</summary>
+    [Fact]
+    public void An_infinity_that_only_one_rank_has_ends_the_training_on_every_rank()
+    {
+        var config = TestTrials.Config(dataShards: 3);
         using var folder = new TrainingFolder();
         var messages = Ranks.Run(3, communicator =>
         {
-            using var replica = folder.Replica(config);
-            var loss = communicator.Rank == 2 ? double.NaN : 1;
-            replica.State.SetProgress(0, new Dictionary<string, double> { ["loss_faulty"] = loss });
+            using var replica = folder.Replica(config with { Optimizer = config.Optimizer with { Average = 0.9 } });
+            if (communicator.Rank == 2)
+            {
+                Spoil(replica, "generator.layer2.weight", TrainingSnapshot.AverageSuffix);
+            }
+
             var run = folder.Rank(replica, communicator);
             return Assert
-                .Throws<DivergedException>(() => TrainingLoop.Run(run, TestContext.Current.CancellationToken))
+                .Throws<DifferentStatesException>(() => TrainingLoop.Run(run, TestContext.Current.CancellationToken))
                 .Message;
         });
         Assert.Mentions(Assert.Single(messages.Distinct()), "NaN", "step 2", "silo/cpu002", "not on the other workers");
+        Assert.Empty(folder.Checkpoints.ListNames());
     }
 
     /// <summary>The fault is in a rank that writes no checkpoints. Step 5 is the last one.</summary>
@@ -81,5 +104,13 @@ public sealed class DivergenceTests
         });
         Assert.Mentions(Assert.Single(messages.Distinct()), $"step {faultyStep}", "isn't saved");
         Assert.Equal(lastSaved / 2, folder.Checkpoints.ListNames().Count);
+    }
+
+    /// <summary>Makes the last element of a tensor infinite.</summary>
+    private static void Spoil(BuiltInReplica replica, string name, string suffix)
+    {
+        var groups = replica.State.Weights.Concat(replica.State.Moments);
+        var (tensors, _) = groups.Single(group => group.Suffix == suffix && group.Tensors.Constants.ContainsKey(name));
+        TensorMemory.Floats(tensors.Constants[name])[^1] = float.PositiveInfinity;
     }
 }

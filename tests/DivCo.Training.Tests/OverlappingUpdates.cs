@@ -19,12 +19,16 @@ internal sealed class OverlappingUpdates : GanTask
         A = Allocate(new TensorLayout([new TensorSpec("a", [1], InitialValue.Constant(0))]));
         B = Allocate(new TensorLayout([new TensorSpec("b", [1], InitialValue.Constant(0))]));
         NameNetwork("D", B);
-        Updates = [new Linear([A], A, B), new Linear([A, B], A, B), new Linear([B], A, B)];
+        Generating = [A];
+        Updates = [new Linear(this, "a", [A]), new Linear(this, "both", [A, B]), new Linear(this, "b", [B])];
     }
 
     public FlatTensors A { get; }
 
     public FlatTensors B { get; }
+
+    /// <summary>Returns a factor of an update's loss, given the number of steps before it and its name.</summary>
+    public Func<int, string, double> Factor { get; init; } = (_, _) => 1;
 
     protected override Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,
@@ -33,9 +37,9 @@ internal sealed class OverlappingUpdates : GanTask
         Tensor input
     ) => throw new NotSupportedException();
 
-    private sealed class Linear(IReadOnlyList<FlatTensors> trained, FlatTensors a, FlatTensors b) : GanUpdate
+    private sealed class Linear(OverlappingUpdates task, string update, IReadOnlyList<FlatTensors> trained) : GanUpdate
     {
-        public override string LossName => "loss";
+        public override string LossName => $"loss_{update}";
 
         public override IReadOnlyList<FlatTensors> Trained => trained;
 
@@ -45,9 +49,9 @@ internal sealed class OverlappingUpdates : GanTask
         {
             var sum = zeros(1, float64);
             using var one = TorchSharp.ScalarExtensionMethods.ToScalar(1);
-            foreach (var (tensors, name, slope) in new[] { (a, "a", 2.0), (b, "b", -3.0) })
+            foreach (var (tensors, name, slope) in new[] { (task.A, "a", 2.0), (task.B, "b", -3.0) })
             {
-                using var factor = TorchSharp.ScalarExtensionMethods.ToScalar(slope);
+                using var factor = TorchSharp.ScalarExtensionMethods.ToScalar(slope * task.Factor(task.Inputs.Step, update));
                 sum = sum.add(
                     (trained.Contains(tensors) ? tensors.Leaves : tensors.Constants)[name].to(float64) * factor,
                     one
@@ -57,6 +61,6 @@ internal sealed class OverlappingUpdates : GanTask
             return new ShardOutput(sum, null, []);
         }
 
-        public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new("loss", 1, statistics[0])];
+        public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new(LossName, 1, statistics[0])];
     }
 }

@@ -49,6 +49,83 @@ public sealed class OverlappingUpdatesTests
             return 0;
         });
 
+    /// <summary>
+    /// The factor 1e20 leaves the gradient finite, but not its square. The state is transferred after every update, and so also between a skip
+    /// and the end of its step.
+    /// </summary>
+    [Theory]
+    [InlineData(double.NaN, false)]
+    [InlineData(1e20, false)]
+    [InlineData(double.NegativeInfinity, true)]
+    public void A_skipped_update_moves_no_average_and_does_not_count_for_Adam(double fault, bool transfers) =>
+        _ = Ranks.Run(1, communicator =>
+        {
+            const string trial = """
+                {"steps": 4, "optimizer": {"lr": 0.01, "beta1": 0.5, "epsilon": 0.5, "weight_decay": 2, "average": 0.1}}
+                """;
+            var spec = SweepDefaults.Apply(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(trial) });
+            var config = TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
+            (int Step, string Update)[] skips = [(0, "a"), (1, "b"), (2, "both")];
+            using var first = new TrainingState(new OverlappingUpdates(config) { Factor = Factor });
+            using var second = new TrainingState(new OverlappingUpdates(config) { Factor = Factor });
+            var state = first;
+            List<double> averages = [];
+            while (state.Step < 4)
+            {
+                using var runner = new UpdateRunner(state.Task, communicator, ActivationMemory.AllShards);
+                state.Task.Begin(state.Step);
+                state.Commit(runner.Run(state.Task.Updates[state.Next], state.Updates));
+                state = transfers ? Transfer(state) : state;
+                if (state.Next == 0)
+                {
+                    averages.Add(state.Generating[0].ValuesOf(0)[0]);
+                }
+            }
+
+            // Each weight gets two updates in a step. The average of a moves only in steps that skip neither of them.
+            var a = new PlainAdam(beta1: 0.5, isDecoupled: false);
+            var b = new PlainAdam(beta1: 0.5, isDecoupled: false);
+            var average = 0.0;
+            List<double> expectedAverages = [];
+            foreach (var (ofA, ofB) in new[] { (1, 2), (2, 1), (1, 1), (2, 2) })
+            {
+                Repeat(ofA, () => a.Step(gradient: 2, 0.01));
+                Repeat(ofB, () => b.Step(gradient: -3, 0.01));
+                average = ofA == 2 ? (0.1 * average) + (0.9 * a.Value) : average;
+                expectedAverages.Add(average);
+            }
+
+            Assert.Equal(a.Value, state.Task.State[0].ValuesOf(0)[0], 1e-7);
+            Assert.Equal(b.Value, state.Task.State[1].ValuesOf(0)[0], 1e-7);
+            Assert.All(expectedAverages.Zip(averages), pair => Assert.Equal(pair.First, pair.Second, 1e-7));
+            Assert.Equal(skips, state.KnownSkips.Recent.Select(skip => (skip.Step - 1, skip.Update)));
+            var gauges = state.History.Gauges;
+            Assert.Equal((2, 3, 0.01), (gauges["grad_norm/G"], gauges["grad_norm/D"], gauges["lr/D"]));
+            return 0;
+
+            double Factor(int step, string update) => skips.Contains((step, update)) ? fault : 1;
+
+            TrainingState Transfer(TrainingState from)
+            {
+                var to = from == first ? second : first;
+                foreach (var (target, source) in to.Weights.Concat(to.Moments).Zip(from.Weights.Concat(from.Moments)))
+                {
+                    target.Tensors.CopyFrom(source.Tensors);
+                }
+
+                to.SetProgress(from.Updates, from.History);
+                return to;
+            }
+
+            static void Repeat(int times, Action action)
+            {
+                for (var i = 0; i < times; i++)
+                {
+                    action();
+                }
+            }
+        });
+
     [Fact]
     public void A_picture_shows_ten_of_many_conditions()
     {

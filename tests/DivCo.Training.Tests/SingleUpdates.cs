@@ -1,5 +1,6 @@
 using DivCo.Training.Steps;
 using DivCo.Training.Tasks;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;
 
@@ -11,6 +12,10 @@ internal static class SingleUpdates
         runner.Run(update, exchange => exchange.Run(number));
 
     public static void Commit(this TrainingState state, UpdateSum sum) => state.Commit(state.Apply(state.Next, sum));
+
+    /// <summary>Reads the whole loss and its terms from the device.</summary>
+    public static IReadOnlyDictionary<string, double> Read(this UpdateLosses losses) =>
+        losses.Decode(ComputeDevice.Read<double>(losses.Values));
 
     /// <summary>Computes and applies the updates of the step that the task has begun.</summary>
     public static void RunStep(this UpdateRunner runner, TrainingState state)

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Steps;
@@ -22,8 +23,10 @@ public sealed class TrainingLoopTests
         );
         Assert.Equal(
             ["loss_adv", "loss_contra", "loss_d", "loss_g", "samples_per_s"],
-            folder.Reports[0].Metrics.Keys.Order(StringComparer.Ordinal)
+            folder.Reports[0].Metrics.Keys.Where(name => !MetricNames.IsDiagnostic(name)).Order(StringComparer.Ordinal)
         );
+        Assert.Equal(2e-4, folder.Reports[0].Metrics["lr/G"]);
+        Assert.InRange(folder.Reports[1].Metrics["max_step/grad_norm/D"], 3, 4);
         var metrics = folder.Written[^1].Metrics;
         Assert.InRange(metrics["diversity"], 1e-6, 2);
         Assert.Equal(folder.Reports[^1].Metrics["loss_g"], metrics["loss_g"]);

@@ -25,7 +25,7 @@ internal sealed class StepGraph : IDisposable
         try
         {
             Begin();
-            step(new StepHooks(Interrupt, losses => _parts.Add(hooks => hooks.Applied(losses))));
+            step(new StepHooks(Interrupt, numbers => _parts.Add(hooks => hooks.Applied(numbers))));
             open.End();
         }
         catch

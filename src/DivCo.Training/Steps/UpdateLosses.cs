@@ -1,11 +1,10 @@
 using DivCo.Training.Tasks;
-using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Steps;
 
 /// <summary>The losses of one update. They stay on the device until they are read.</summary>
-internal sealed record UpdateLosses
+internal sealed class UpdateLosses
 {
     private readonly string _whole;
     private readonly (string Name, double Weight, string Loss)[] _terms;
@@ -42,16 +41,18 @@ internal sealed record UpdateLosses
     }
 
     /// <summary>The value of each term, float64. The dispose scope in which the losses were created owns the tensor.</summary>
-    public Tensor Values { get; init; }
+    public Tensor Values { get; }
+
+    /// <summary>Number of <see cref="Values"/>.</summary>
+    public int Count => _terms.Length;
 
     /// <summary>True if the step had the contrastive term, which some steps omit.</summary>
     public bool HasContrast => _contrastShare > 0;
 
-    /// <summary>Reads the losses from the device. Waits until they are computed.</summary>
-    /// <returns>The whole loss and its terms, by metric name.</returns>
-    public IReadOnlyDictionary<string, double> Read()
+    /// <summary>Returns the whole loss and its terms, by metric name.</summary>
+    /// <param name="values">A copy of <see cref="Values"/>.</param>
+    public IReadOnlyDictionary<string, double> Decode(ReadOnlySpan<double> values)
     {
-        var values = ComputeDevice.Read<double>(Values);
         var losses = new Dictionary<string, double> { [_whole] = 0 };
         for (var i = 0; i < _terms.Length; i++)
         {

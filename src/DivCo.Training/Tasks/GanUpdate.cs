@@ -1,4 +1,5 @@
 using DivCo.Collectives.Shards;
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -15,6 +16,9 @@ internal abstract class GanUpdate
 {
     /// <summary>Name of the metric that reports the total loss.</summary>
     public abstract string LossName { get; }
+
+    /// <summary>The name by which users know the update, such as d. Updates of one name train the same tensors.</summary>
+    public string Name => LossName[MetricNames.LossPrefix.Length..];
 
     /// <summary>
     /// The tensors that the update trains, in the order of the gradient buffer. If several updates of a step train the same tensors, they also share

@@ -19,37 +19,48 @@ internal sealed class Adam : IDisposable
     private readonly FlatTensors _first;
     private readonly FlatTensors _second;
 
+    /// <summary>A copy of <see cref="Count"/> in float32, which the kernel needs. Counting in float32 would stop at 2^24.</summary>
+    private readonly Tensor _roundedCount;
+
     public Adam(OptimizerConfig config, FlatTensors parameters)
     {
         _config = config;
         _parameters = parameters;
         _first = new FlatTensors(parameters.Layout, parameters.Device);
         _second = new FlatTensors(parameters.Layout, parameters.Device);
+        Count = parameters.Device.Zeros([], float64).DetachFromDisposeScope();
+        _roundedCount = parameters.Device.Zeros([]).DetachFromDisposeScope();
     }
 
-    /// <summary>Creates the argument <c>numbers</c> of <see cref="Step"/>, in host memory.</summary>
-    public static Tensor CreateNumbers(ComputeDevice device, ReadOnlySpan<double> values)
+    /// <summary>Number of applied updates, a float64 scalar. It's on the device, because the host learns only later which updates were skipped.</summary>
+    public Tensor Count { get; }
+
+    /// <summary>Creates learning rates for <see cref="Step"/>, in host memory.</summary>
+    public static Tensor CreateRates(ComputeDevice device, ReadOnlySpan<double> values)
     {
-        var numbers = new HostTensor<double>(values.Length);
-        values.CopyTo(numbers.Values);
+        var rates = new HostTensor<double>(values.Length);
+        values.CopyTo(rates.Values);
 
         // On GPUs, libtorch expects float32. On CPUs, it accepts any type, and float64 avoids rounding the learning rate.
-        return device.Device.type == DeviceType.CUDA ? numbers.Tensor.to(float32) : numbers.Tensor;
+        return device.Device.type == DeviceType.CUDA ? rates.Tensor.to(float32) : rates.Tensor;
     }
 
-    /// <summary>Updates the parameters of several optimizers with the same settings, with one kernel on a GPU.</summary>
+    /// <summary>Updates the parameters of several optimizers with the same settings, with one fused kernel on a GPU.</summary>
     /// <param name="gradients">For each optimizer, a value for each element of its parameters. The method doesn't change them.</param>
-    /// <param name="numbers">
-    /// The learning rate and then, for each optimizer, the number of this update, counted from 1. The numbers are on the device, so that every step
-    /// runs the same kernels.
-    /// </param>
+    /// <param name="rate">The learning rate. It's a scalar on the device, so that every step runs the same kernels.</param>
+    /// <param name="verdict">If the update is skipped, neither the parameters nor the moments nor the counts change.</param>
     /// <exception cref="ExternalException">libtorch can't compute the update.</exception>
-    public static void Step(IReadOnlyList<Adam> optimizers, Tensor[] gradients, Tensor numbers)
+    public static void Step(IReadOnlyList<Adam> optimizers, Tensor[] gradients, Tensor rate, UpdateVerdict verdict)
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var config = optimizers[0]._config;
-        var counts = numbers.unbind();
+        foreach (var adam in optimizers)
+        {
+            adam.Count.add_(verdict.IsApplied, Layers.One);
+            adam._roundedCount.copy_(adam.Count);
+        }
+
         try
         {
             LibTorch.Call(
@@ -60,8 +71,8 @@ internal sealed class Adam : IDisposable
                 LibTorch.List([.. optimizers.Select(adam => adam._first.Buffer)]),
                 LibTorch.List([.. optimizers.Select(adam => adam._second.Buffer)]),
                 LibTorch.List(), // maximum second moments, used only by AMSGrad
-                LibTorch.List(counts.AsSpan(1)),
-                LibTorch.Argument(counts[0]),
+                LibTorch.List([.. optimizers.Select(adam => adam._roundedCount)]),
+                LibTorch.Argument(rate),
                 LibTorch.Number(config.Beta1),
                 LibTorch.Number(config.Beta2),
                 LibTorch.Number(config.WeightDecay),
@@ -69,7 +80,7 @@ internal sealed class Adam : IDisposable
                 0, // amsgrad
                 0, // maximize
                 0, // grad_scale
-                0 // found_inf
+                LibTorch.Optional(verdict.FoundInf)
             );
         }
         catch (ExternalException)
@@ -86,8 +97,17 @@ internal sealed class Adam : IDisposable
     public IEnumerable<(FlatTensors Tensors, string Suffix)> Moments =>
         [(_first, FirstSuffix), (_second, SecondSuffix)];
 
+    /// <summary>Sets <see cref="Count"/>, after the moments were overwritten.</summary>
+    public void SetCount(long count)
+    {
+        using var value = count.ToScalar();
+        Count.fill_(value);
+    }
+
     public void Dispose()
     {
+        Count.Dispose();
+        _roundedCount.Dispose();
         _first.Dispose();
         _second.Dispose();
     }

@@ -1,5 +1,6 @@
 using TorchSharp;
 using static TorchSharp.torch;
+using TensorPrimitives = System.Numerics.Tensors.TensorPrimitives;
 
 namespace DivCo.Training.Torch;
 
@@ -59,6 +60,26 @@ internal sealed class FlatTensors : IDisposable
             using var scope = NewDisposeScope();
             Buffer.narrow(0, offset + start, length).copy_(Device.From(values.Slice(start, length), length));
         }
+    }
+
+    /// <summary>Returns the names of the tensors that have a NaN or an infinity. It reads them in pieces, so it needs none of a GPU's memory.</summary>
+    public IReadOnlyList<string> ListNonFinite()
+    {
+        var piece = new float[Math.Min(Layout.Length, Pieces.Length)];
+        if (IsFinite(0, Layout.Length))
+        {
+            return [];
+        }
+
+        var placed = Layout.Tensors.Zip(Layout.Offsets);
+        return [.. placed.Where(one => !IsFinite(one.Second, one.First.Length)).Select(one => one.First.Name)];
+
+        bool IsFinite(int offset, int elements) => Pieces.Of(elements).All(part =>
+            {
+                var values = piece.AsSpan(0, part.Length);
+                Read(offset + part.Start, values);
+                return TensorPrimitives.IsFiniteAll<float>(values);
+            });
     }
 
     /// <summary>Sets all elements to zero.</summary>

@@ -32,6 +32,9 @@ internal static unsafe class LibTorch
         nint,
         nint*,
         int>)Symbol("aoti_torch_new_tensor_handle");
+    private static readonly delegate* unmanaged<nuint, ulong*> _new = (delegate* unmanaged<nuint, ulong*>)Symbol(
+        "_Znwm"
+    );
     private static readonly ulong _version = ((delegate* unmanaged<ulong>)Symbol("aoti_torch_abi_version"))();
 
     /// <exception cref="PlatformNotSupportedException">This libtorch doesn't export the symbol.</exception>
@@ -46,8 +49,8 @@ internal static unsafe class LibTorch
     /// <param name="name">A name like <c>aten::_fused_adam_</c>, with a zero byte at the end.</param>
     /// <param name="overload">The name of the overload, with a zero byte at the end.</param>
     /// <param name="arguments">
-    /// All arguments in the operator's schema, created with <see cref="Argument"/>, <see cref="List"/> or <see cref="Number"/>. 0 stands for false or
-    /// for an omitted optional argument. The call takes ownership of the arguments.
+    /// All arguments in the operator's schema, created with <see cref="Argument"/>, <see cref="Optional"/>, <see cref="List"/> or <see cref="Number"/>.
+    /// 0 stands for false or for an omitted optional argument. The call takes ownership of the arguments.
     /// </param>
     /// <exception cref="ExternalException">The operator failed. libtorch has written the reason to stderr.</exception>
     public static void Call(ReadOnlySpan<byte> name, ReadOnlySpan<byte> overload, params ReadOnlySpan<ulong> arguments)
@@ -83,6 +86,14 @@ internal static unsafe class LibTorch
         nint handle;
         Check(_newHandle(tensor.Handle, &handle), "a tensor's handle");
         return (ulong)handle;
+    }
+
+    /// <summary>Converts a tensor to an optional argument for <see cref="Call"/>. libtorch frees its memory with C++'s <c>delete</c>.</summary>
+    public static ulong Optional(Tensor tensor)
+    {
+        var value = _new(sizeof(ulong));
+        *value = Argument(tensor);
+        return (ulong)value;
     }
 
     /// <summary>Converts a floating-point number to an argument for <see cref="Call"/>.</summary>

@@ -11,36 +11,82 @@ namespace DivCo.Training.Torch;
 /// </summary>
 /// <param name="sources">The weights, which continue to be trained.</param>
 /// <param name="decay">The share of the average that is kept in each step, or 0 for no average. In the first steps, a smaller share is kept.</param>
-internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double decay) : IDisposable
+internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double decay, ComputeDevice device) : IDisposable
 {
+    private static readonly Scalar _zero = 0.ToScalar();
+
     private readonly OrderedDictionary<FlatTensors, FlatTensors> _averages = new(
         sources.Where(_ => decay > 0).Select(source => KeyValuePair.Create(source, CopyOf(source)))
     );
 
+    private readonly Tensor _moves = device.Zeros([]).DetachFromDisposeScope();
+
     public IReadOnlyList<FlatTensors> Tensors => _averages.Values;
+
+    /// <summary>A float32 scalar: 1 if the average won't move after the current step, and otherwise 0.</summary>
+    public Tensor Hold { get; } = device.Zeros([]).DetachFromDisposeScope();
 
     /// <summary>Returns the running average of the given weights. Null if no average is kept for them.</summary>
     public FlatTensors? Find(FlatTensors source) => _averages.GetValueOrDefault(source);
 
-    /// <summary>Adds the current weights to the average after a step.</summary>
+    /// <summary>Keeps the average from moving in this step, if an update of its weights is skipped. A CUDA graph can contain it.</summary>
+    public void HoldIfSkipped(UpdateVerdict verdict)
+    {
+        if (_averages.Count > 0)
+        {
+            Hold.masked_fill_(verdict.IsSkipped, Layers.One);
+        }
+    }
+
+    /// <summary>Sets <see cref="Hold"/>, after the state was overwritten.</summary>
+    public void SetHold(bool isHeld) => Hold.fill_(isHeld ? Layers.One : _zero);
+
+    /// <summary>Adds the current weights to the average after a step, unless it's held. It neither waits for a GPU nor allocates its memory.</summary>
     /// <param name="step">Number of completed steps, including this one.</param>
     public void Add(int step)
     {
-        using var _ = no_grad();
-        foreach (var (source, average) in _averages)
+        if (_averages.Count == 0)
         {
-            var kept = OptimizerConfig.LimitDecay(decay, step);
-            using var old = kept.ToScalar();
-            using var share = (1 - kept).ToScalar();
-            average.Buffer.mul_(old).add_(source.Buffer, share);
+            return;
         }
+
+        using var _ = no_grad();
+        var kept = OptimizerConfig.LimitDecay(decay, step);
+        using var old = kept.ToScalar();
+        using var share = (1 - kept).ToScalar();
+        if (!device.IsCpu)
+        {
+            AddWithoutReading(old, share);
+        }
+        else if (ComputeDevice.Read<float>(Hold)[0] == 0)
+        {
+            foreach (var (source, average) in _averages)
+            {
+                average.Buffer.mul_(old).add_(source.Buffer, share);
+            }
+        }
+
+        SetHold(false);
     }
 
     public void Dispose()
     {
+        Hold.Dispose();
+        _moves.Dispose();
         foreach (var tensors in Tensors)
         {
             tensors.Dispose();
+        }
+    }
+
+    /// <summary>Multiplies a held average by 1, and adds 0 times the weights.</summary>
+    private void AddWithoutReading(Scalar old, Scalar share)
+    {
+        _moves.copy_(Hold).logical_not_();
+        var factor = Hold.clamp_min_(old);
+        foreach (var (source, average) in _averages)
+        {
+            average.Buffer.mul_(factor).addcmul_(_moves, source.Buffer, share);
         }
     }
 

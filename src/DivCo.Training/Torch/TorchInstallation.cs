@@ -250,7 +250,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// <summary>
     /// Returns the functions of libtorch that TorchSharp's library calls for trainings, evaluations and exports. We recorded them with
     /// <c>LD_DEBUG=bindings</c> while trainings, evaluations and exports ran on a CPU.
-    /// <c>pin_memory</c> was added by hand, because only GPUs need it.
+    /// Those that only GPUs need, such as <c>pin_memory</c>, were added by hand.
     /// </summary>
     internal static IEnumerable<string> RequiredFunctions()
     {

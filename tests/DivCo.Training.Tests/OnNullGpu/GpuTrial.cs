@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Steps;
@@ -128,14 +129,14 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
                 .. folder.Written.Select(checkpoint => checkpoint.Manifest.StateSha256),
                 .. from report in folder.Reports
                 from metric in report.Metrics
-                where !ReportedMetrics.IsAuxiliary(metric.Key)
+                where metric.Key != MetricNames.SamplesPerS
                 select $"step {report.Step}: {metric.Key} {metric.Value:R}",
             ],
             [.. tested]
         );
     }
 
-    /// <param name="Results">The hashes of the checkpoints, and the losses of all steps.</param>
+    /// <param name="Results">The hashes of the checkpoints, and the losses, norms and skips of all steps.</param>
     /// <param name="Tested">The results of all ranks' tests of graphs: null for each graph that is used.</param>
     internal sealed record Trained(string[] Results, string?[] Tested);
 }

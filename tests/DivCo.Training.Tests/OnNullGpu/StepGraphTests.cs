@@ -230,7 +230,7 @@ public sealed class StepGraphTests : NullGpuTest
 
         private sealed class Linear(LateSlope task, bool isFrozen) : GanUpdate
         {
-            public override string LossName => "loss";
+            public override string LossName => "loss_w";
 
             public override IReadOnlyList<FlatTensors> Trained => task.State;
 
@@ -246,7 +246,7 @@ public sealed class StepGraphTests : NullGpuTest
                 return new ShardOutput(isFrozen ? weight * frozen : weight * input, null, []);
             }
 
-            public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new("loss", 1, statistics[0])];
+            public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new(LossName, 1, statistics[0])];
 
             private static double Slope(int step) => step < Steps / 2 ? 1 : -1;
         }

@@ -52,7 +52,7 @@ public sealed class AdamTests
                     / (Math.Sqrt(v[i] / (1 - Math.Pow(0.999, update))) + 1e-8);
             }
 
-            Adam.Step([adam], [gradient], Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, update]));
+            Step(adam, gradient, config.LearningRate);
         }
 
         for (var i = 0; i < p.Length; i++)
@@ -79,8 +79,14 @@ public sealed class AdamTests
         using var adam = new Adam(config, parameters);
         using var gradient = zeros(parameters.Layout.Length, float32);
         TensorMemory.Floats(gradient)[..3].Fill(1);
-        Adam.Step([adam], [gradient], Adam.CreateNumbers(ComputeDevice.Cpu, [config.LearningRate, 1]));
+        Step(adam, gradient, config.LearningRate);
         Assert.All(parameters.Values[3..].ToArray(), value => Assert.Equal(0, value));
         Assert.Equal(-1e-2f, parameters.Values[0], 1e-6f);
+    }
+
+    private static void Step(Adam adam, Tensor gradient, double rate)
+    {
+        using var scope = NewDisposeScope();
+        Adam.Step([adam], [gradient], Adam.CreateRates(ComputeDevice.Cpu, [rate])[0], UpdateVerdict.Create(zeros(1)));
     }
 }

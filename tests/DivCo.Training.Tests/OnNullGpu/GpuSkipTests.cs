@@ -1,0 +1,70 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Steps;
+
+namespace DivCo.Training.Tests.OnNullGpu;
+
+/// <summary>GPUs skip updates without the host, which learns of that later.</summary>
+public sealed class GpuSkipTests : NullGpuTest
+{
+    private static readonly OutlierImages _images = new(isInAttribute: true);
+
+    [Fact]
+    public void A_replayed_step_whose_updates_are_skipped_changes_no_bit_and_the_average_goes_on()
+    {
+        using var folder = new TrainingFolder { Data = _images, DeviceOf = Gpu };
+        folder.Run(OutlierImages.Config, workers: 1);
+        SkippedUpdateTests.AssertOnlyBadStepsChangeNothing(folder);
+
+        var step = Enumerable.Range(OutlierImages.BadSteps[0], 3).First(step => !OutlierImages.BadSteps.Contains(step));
+        var kept = (1.0 + step) / (10.0 + step);
+        var expected = Read(step - 1, TrainingSnapshot.AverageSuffix).Zip(Read(step, ""), (old, value) => (kept * old) + ((1 - kept) * value));
+        Assert.All(expected.Zip(Read(step, TrainingSnapshot.AverageSuffix)), pair => Assert.Equal(pair.First, pair.Second, 1e-7));
+
+        float[] Read(int step, string suffix) =>
+            folder
+                .Checkpoints.Load(folder.Written[step - 1].Name, TrainingFolder.TrialHash)
+                .Weights.Single(tensor => tensor.Name == "generator.layer2.weight" + suffix)
+                .Values.ToArray();
+    }
+
+    [Fact]
+    public async Task Skips_leave_the_same_checkpoints_and_curves_with_and_without_graphs_on_any_GPUs()
+    {
+        var trial = new GpuTrial(OutlierImages.Config with { ReportEvery = 3, CheckpointEvery = 6 }, _images);
+        var expected = await (trial with { UsesGraphs = _ => false }).Train(Gpu, 1);
+        Assert.Contains("step 6: skipped_updates 4", expected.Results);
+
+        var mixed = await (trial with { UsesGraphs = rank => rank != 1 }).Train(Gpu, 3);
+        Assert.Equal(new string?[2], mixed.Tested);
+        Assert.Equal(expected.Results, mixed.Results);
+    }
+
+    /// <summary>The steps after the first reading go once around the ring of unread numbers.</summary>
+    [Fact]
+    public void A_GPU_skips_without_waiting_and_forgets_no_update() => _ = Ranks.Run(1, communicator =>
+        {
+            const int first = 6;
+            var config = OutlierImages.Config with { Steps = first + 99, DataShards = 1 };
+            using var replica = new BuiltInReplica(config.With(Terms.None), _images, Gpu(0));
+            using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+            RunTo(first);
+            Assert.Equal(OutlierImages.BadSteps, replica.History.Skips.Recent.Select(skip => skip.Step).Distinct());
+
+            var before = Counters(0);
+            Assert.Equal(0, (RunTo(config.Steps) - before).Waits);
+            Assert.Equal(4, replica.KnownSkips.Total);
+            Assert.Equal(2 * config.Steps / 3, replica.History.Skips.Total);
+            Assert.Equal(2 * config.Steps / 3, replica.History.Summaries["loss_d"].Count);
+            return 0;
+
+            NullGpuCounters RunTo(int end)
+            {
+                while (replica.Step < end)
+                {
+                    steps.Run(() => false, TestContext.Current.CancellationToken);
+                }
+
+                return Counters(0);
+            }
+        });
+}
