@@ -2,6 +2,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Explanations;
 using DivCo.Training.Export;
 using DivCo.Training.History;
 using DivCo.Training.Tasks;
@@ -90,6 +91,17 @@ public sealed class BuiltInReplica : Replica
     }
 
     internal override IReadOnlyList<string> ListNonFinite() => State.ListNonFinite();
+
+    /// <remarks>If a step reads several rows for one position, their names are joined with a plus sign.</remarks>
+    internal override IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
+        [
+            .. from position in Enumerable.Range(0, Config.BatchSize)
+            let rows = _state.Task.ListRows(step - 1, position)
+            select string.Join(" + ", rows.Select(row => Dataset.NameRow(row.Stream, row.Index))),
+        ];
+
+    internal override Finding Examine(SkippedUpdate skip, Deadline deadline) =>
+        BuiltInExperiments.Examine(State, skip, deadline);
 
     internal override ICheckpointContent Copy()
     {

@@ -27,7 +27,8 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
     private readonly int _pool = CudaGraph.CreatePool();
     private bool _hasFailed;
 
-    private IEnumerable<Tensor> Buffers => state.Weights.Concat(state.Moments).Select(group => group.Tensors.Buffer).Concat(state.Counters);
+    private IEnumerable<Tensor> Buffers =>
+        state.Weights.Concat(state.Moments).Select(group => group.Tensors.Buffer).Concat(state.Counters);
 
     /// <summary>Returns the graph for the state's next step. Call it before the task begins this step.</summary>
     /// <returns>Null if the step must run without a graph.</returns>

@@ -68,7 +68,8 @@ internal sealed class TrainingState : IDisposable
         _optimizers.Values.SelectMany(optimizer => optimizer.Moments);
 
     /// <summary>The other tensors that a step changes. Checkpoints and transfers leave them out, because they follow from the skips.</summary>
-    public IEnumerable<Tensor> Counters => _optimizers.Values.Select(optimizer => optimizer.Count).Append(_average.Hold);
+    public IEnumerable<Tensor> Counters =>
+        _optimizers.Values.Select(optimizer => optimizer.Count).Append(_average.Hold);
 
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
@@ -223,7 +224,11 @@ internal sealed class TrainingState : IDisposable
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
     public IReadOnlyList<string> ListNonFinite() =>
-        [.. Weights.Concat(Moments).SelectMany(group => group.Tensors.ListNonFinite().Select(name => name + group.Suffix))];
+        [
+            .. Weights
+                .Concat(Moments)
+                .SelectMany(group => group.Tensors.ListNonFinite().Select(name => name + group.Suffix)),
+        ];
 
     public void Dispose()
     {
@@ -244,7 +249,7 @@ internal sealed class TrainingState : IDisposable
     }
 
     /// <summary>Returns the running statistics of a network after an update. <see cref="StateUpdate"/> determines how they change.</summary>
-    private static Tensor ComputeStatistics(FlatTensors tensors, Tensor mean)
+    public static Tensor ComputeStatistics(FlatTensors tensors, Tensor mean)
     {
         var layout = tensors.Layout;
         if (layout.Tensors.All(tensor => tensor.Update == StateUpdate.MovingAverage))
@@ -275,7 +280,7 @@ internal sealed class TrainingState : IDisposable
     private Change Prepare(int index, UpdateSum sum)
     {
         var update = Task.Updates[index];
-        var parts = sum.Gradient.split([.. update.Trained.Select(tensors => (long)tensors.Layout.Length)]);
+        var parts = sum.SplitGradient(update);
         var running = update.RunningStatistics.Select(statistics => statistics.Tensors).ToList();
         var changed = running.Zip(sum.NormStatistics, ComputeStatistics).ToList();
 
@@ -329,7 +334,12 @@ internal sealed class TrainingState : IDisposable
 
     /// <summary>Returns the learning rate of each group of each update in a step, in host memory.</summary>
     private Tensor[] CreateRates(int step) =>
-        [Adam.CreateRates(Task.Device, [.. _groups.SelectMany(groups => groups).Select(group => group.Key.GetRate(step))])];
+        [
+            Adam.CreateRates(
+                Task.Device,
+                [.. _groups.SelectMany(groups => groups).Select(group => group.Key.GetRate(step))]
+            ),
+        ];
 
     /// <summary>Returns the number of updates that have changed some tensors so far.</summary>
     private long CountApplied(FlatTensors tensors, SkipHistory skips)

@@ -25,6 +25,8 @@ public sealed class DivergenceTests
                 .Message;
         });
         Assert.All(messages, message => Assert.Mentions(message, "update g", "steps 1 to 10", "optimizer.lr"));
+        TestContext.Current.TestOutputHelper!.WriteLine(messages[0]);
+        Assert.Mentions(messages[0], "of the layer discriminator.layer", "No row", "optimizer.lr");
 
         // The last numbers are reported, but no checkpoint is written that could replace a good one.
         Assert.Equal([6, 12], folder.Reports.Select(report => report.Step));
@@ -46,7 +48,9 @@ public sealed class DivergenceTests
         Spoil(replica, name, suffix);
 
         Assert.Equal([name + suffix], replica.ListNonFinite());
-        Ranks.Run(1, alone => Assert.Throws<DivergedException>(() => TrainingLoop.SaveAlone(folder.Rank(replica, alone))));
+        Ranks.Run(1, alone =>
+            Assert.Throws<DivergedException>(() => TrainingLoop.SaveAlone(folder.Rank(replica, alone)))
+        );
         Assert.Empty(folder.Checkpoints.ListNames());
     }
 

@@ -22,14 +22,18 @@ internal sealed class OutlierImages(bool isInAttribute, float outlier = 1e30f)
         };
 
     /// <summary>The steps of that trial that have the bad row, counted from 1.</summary>
-    public static int[] BadSteps =>
-        [.. Enumerable.Range(1, Config.Steps).Where(step => FindPosition(step) >= 0)];
+    public static int[] BadSteps => [.. Enumerable.Range(1, Config.Steps).Where(step => FindPosition(step) >= 0)];
 
     public override int Count => 18;
 
     public override IReadOnlyList<string> ClassNames => ["size"];
 
-    public override IReadOnlyList<float[]> Vectors { get; } = [[0], [1], [isInAttribute ? outlier : 2]];
+    public override IReadOnlyList<float[]> Vectors { get; } =
+    [
+        [0],
+        [1],
+        [isInAttribute ? outlier : 2],
+    ];
 
     public override int Label(int index) => index == BadRow ? 2 : index % 2;
 

@@ -51,7 +51,9 @@ internal sealed class OverlappingUpdates : GanTask
             using var one = TorchSharp.ScalarExtensionMethods.ToScalar(1);
             foreach (var (tensors, name, slope) in new[] { (task.A, "a", 2.0), (task.B, "b", -3.0) })
             {
-                using var factor = TorchSharp.ScalarExtensionMethods.ToScalar(slope * task.Factor(task.Inputs.Step, update));
+                using var factor = TorchSharp.ScalarExtensionMethods.ToScalar(
+                    slope * task.Factor(task.Inputs.Step, update)
+                );
                 sum = sum.add(
                     (trained.Contains(tensors) ? tensors.Leaves : tensors.Constants)[name].to(float64) * factor,
                     one

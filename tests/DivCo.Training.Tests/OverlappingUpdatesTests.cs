@@ -61,7 +61,8 @@ public sealed class OverlappingUpdatesTests
         _ = Ranks.Run(1, communicator =>
         {
             const string trial = """
-                {"steps": 4, "optimizer": {"lr": 0.01, "beta1": 0.5, "epsilon": 0.5, "weight_decay": 2, "average": 0.1}}
+                {"steps": 4, "shards": {"data": 1},
+                 "optimizer": {"lr": 0.01, "beta1": 0.5, "epsilon": 0.5, "weight_decay": 2, "average": 0.1}}
                 """;
             var spec = SweepDefaults.Apply(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(trial) });
             var config = TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);

@@ -1,4 +1,5 @@
 using DivCo.Training.Checkpoints;
+using DivCo.Training.History;
 using DivCo.Training.Steps;
 
 namespace DivCo.Training.Tests;
@@ -14,7 +15,9 @@ public sealed class SkippedUpdateTests
 
         AssertOnlyBadStepsChangeNothing(folder);
         Assert.Equal(4, folder.Written[^1].Metrics["skipped_updates"]);
-        Assert.All(folder.Reports.SelectMany(report => report.Metrics), metric => Assert.True(double.IsFinite(metric.Value), metric.Key));
+        Assert.All(folder.Reports.SelectMany(report => report.Metrics), metric =>
+            Assert.True(double.IsFinite(metric.Value), metric.Key)
+        );
     }
 
     [Fact]
@@ -52,7 +55,7 @@ public sealed class SkippedUpdateTests
             }
 
             var skip = Assert.Single(replica.KnownSkips.Recent);
-            Assert.Equal((replica.Step, "d", History.UpdateOutcome.BadBuffers), (skip.Step, skip.Update, skip.Outcome));
+            Assert.Equal((replica.Step, "d", UpdateOutcome.BadBuffers), (skip.Step, skip.Update, skip.Outcome));
             return 0;
         });
 

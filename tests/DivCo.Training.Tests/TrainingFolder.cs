@@ -34,6 +34,8 @@ internal sealed class TrainingFolder : IDisposable
 
     public List<StepReport> Reports { get; } = [];
 
+    public List<SkipReport> Skips { get; } = [];
+
     public List<WrittenCheckpoint> Written { get; } = [];
 
     public Dataset Data { get; init; } = TestTrials.Modes;
@@ -99,6 +101,7 @@ internal sealed class TrainingFolder : IDisposable
             SamplesFolder = Samples,
             TrialHash = TrialHash,
             Report = Reports.Add,
+            Skipped = Skips.Add,
             CheckpointWritten = Keep,
             StopRequested = () => false,
         };

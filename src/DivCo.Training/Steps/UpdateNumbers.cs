@@ -29,7 +29,10 @@ internal sealed record UpdateNumbers(GanUpdate Update, UpdateLosses Losses, Tens
             .Trained.Zip(squares)
             .GroupBy(part => task.GetNetwork(part.First), part => part.Second)
             .ToDictionary(network => network.Key, network => Math.Sqrt(network.Sum()));
-        var rates = norms.Keys.ToDictionary(network => network, network => task.Config.GetOptimizer(network).GetRate(step));
+        var rates = norms.Keys.ToDictionary(
+            network => network,
+            network => task.Config.GetOptimizer(network).GetRate(step)
+        );
         return new(step + 1, Update.Name, outcome, Losses.Decode(values), norms, rates);
     }
 }

@@ -20,6 +20,7 @@ internal abstract class GanTask : IDisposable
     private readonly Dictionary<FlatTensors, string> _networks = [];
     private readonly List<IDisposable> _owned = [];
     private readonly Dictionary<(int? Shard, object Name), IDisposable> _cached = [];
+    private volatile IReadOnlyList<int>? _sources;
 
     /// <param name="device">Device that holds all tensors of the task.</param>
     /// <param name="type">The type of all tensors. Null for float32. Use float64 only to check arithmetic: updates need float32.</param>
@@ -121,6 +122,22 @@ internal abstract class GanTask : IDisposable
         Discard(_ => true);
         Inputs.Begin(step);
     }
+
+    /// <summary>Lets all steps read the rows of given steps from now on. That is for experiments, on a task that doesn't train.</summary>
+    /// <param name="sources">For each position in the whole batch, the number of steps before the one whose rows it gets.</param>
+    public void ReplaceRows(IReadOnlyList<int> sources)
+    {
+        Discard(_ => true);
+        Inputs.Clear();
+        _sources = sources;
+    }
+
+    /// <summary>Returns the step whose rows a step reads at a position. It's the step itself, except after <see cref="ReplaceRows"/>.</summary>
+    /// <param name="position">If a step reads two rows for each condition, the second ones follow the first ones.</param>
+    public int FindSource(int step, int position) => _sources?[position % Config.BatchSize] ?? step;
+
+    /// <summary>Returns all rows that a step reads for one position in the whole batch, as for <see cref="Dataset.NameRow"/>.</summary>
+    public virtual IEnumerable<(int Stream, int Index)> ListRows(int step, int position) => [];
 
     /// <summary>
     /// Returns a number that is the same for steps that launch the same kernels with the same arguments, so that they can share a CUDA graph.

@@ -81,9 +81,9 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         return inputs;
     }
 
-    public void Dispose()
+    /// <summary>Like <see cref="Forget"/>, but also discards the inputs that are already prepared.</summary>
+    public void Clear()
     {
-        _ahead.CompleteAdding();
         foreach (var input in _inputs.Values)
         {
             input.Dispose(); // Threads skip disposed inputs that are still in the queue.
@@ -91,6 +91,12 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
 
         _inputs.Clear();
         Forget();
+    }
+
+    public void Dispose()
+    {
+        _ahead.CompleteAdding();
+        Clear();
         if (Array.TrueForAll(_threads, thread => thread.Join(_timeout)))
         {
             _ahead.Dispose();

@@ -74,12 +74,15 @@ internal sealed class FlatTensors : IDisposable
         var placed = Layout.Tensors.Zip(Layout.Offsets);
         return [.. placed.Where(one => !IsFinite(one.Second, one.First.Length)).Select(one => one.First.Name)];
 
-        bool IsFinite(int offset, int elements) => Pieces.Of(elements).All(part =>
-            {
-                var values = piece.AsSpan(0, part.Length);
-                Read(offset + part.Start, values);
-                return TensorPrimitives.IsFiniteAll<float>(values);
-            });
+        bool IsFinite(int offset, int elements) =>
+            Pieces
+                .Of(elements)
+                .All(part =>
+                {
+                    var values = piece.AsSpan(0, part.Length);
+                    Read(offset + part.Start, values);
+                    return TensorPrimitives.IsFiniteAll<float>(values);
+                });
     }
 
     /// <summary>Sets all elements to zero.</summary>

@@ -76,12 +76,15 @@ internal static class Layers
         int stride = 1,
         int padding = 1
     ) =>
-        functional.conv2d(
-            x,
-            parameters[$"{layer}.weight"],
-            parameters[$"{layer}.bias"],
-            [stride, stride],
-            [padding, padding]
+        LayerWatch.Note(
+            layer,
+            functional.conv2d(
+                x,
+                parameters[$"{layer}.weight"],
+                parameters[$"{layer}.bias"],
+                [stride, stride],
+                [padding, padding]
+            )
         );
 
     /// <summary>Applies a convolution to an image that is padded with its reflection.</summary>
@@ -136,13 +139,16 @@ internal static class Layers
         int kernel = 4,
         ImageSize size = default
     ) =>
-        functional.conv_transpose2d(
-            x,
-            parameters[$"{layer}.weight"],
-            parameters[$"{layer}.bias"],
-            [2, 2],
-            [1, 1],
-            kernel == 3 ? [1, 1] : [size.Height % 2, size.Width % 2]
+        LayerWatch.Note(
+            layer,
+            functional.conv_transpose2d(
+                x,
+                parameters[$"{layer}.weight"],
+                parameters[$"{layer}.bias"],
+                [2, 2],
+                [1, 1],
+                kernel == 3 ? [1, 1] : [size.Height % 2, size.Width % 2]
+            )
         );
 
     /// <summary>
@@ -156,26 +162,17 @@ internal static class Layers
         string layer,
         Tensor x,
         ImageSize size
-    ) =>
-        functional.conv_transpose2d(
-            x,
-            functional.avg_pool2d(
-                parameters[$"{layer}.weight"],
-                [2, 2],
-                [1, 1],
-                [1, 1],
-                false,
-                true,
-                divisor_override: 2
-            ),
-            parameters.GetValueOrDefault($"{layer}.bias"),
-            [2, 2],
-            [1, 1],
-            [size.Height % 2, size.Width % 2]
-        );
+    )
+    {
+        var weight = parameters[$"{layer}.weight"];
+        var sums = functional.avg_pool2d(weight, [2, 2], [1, 1], [1, 1], false, true, divisor_override: 2);
+        var bias = parameters.GetValueOrDefault($"{layer}.bias");
+        var result = functional.conv_transpose2d(x, sums, bias, [2, 2], [1, 1], [size.Height % 2, size.Width % 2]);
+        return LayerWatch.Note(layer, result);
+    }
 
     public static Tensor Linear(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x) =>
-        functional.linear(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"]);
+        LayerWatch.Note(layer, functional.linear(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"]));
 
     /// <summary>
     /// Applies instance norm without parameters. Each channel of each image gets mean 0 and biased variance 1, in training and in evaluation.
@@ -208,7 +205,7 @@ internal static class Layers
     /// <summary>Normalises each image by the mean and biased variance of all its channels, then applies a scale and a bias per channel.</summary>
     public static Tensor LayerNorm(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x)
     {
-        var normalised = functional.layer_norm(x, x.shape[1..], null, null, Epsilon);
+        var normalised = LayerWatch.Note(layer, functional.layer_norm(x, x.shape[1..], null, null, Epsilon));
         return Add(
             normalised * parameters[$"{layer}.weight"].view(1, -1, 1, 1),
             parameters[$"{layer}.bias"].view(1, -1, 1, 1)

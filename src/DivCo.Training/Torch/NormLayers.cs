@@ -36,7 +36,10 @@ internal sealed class NormLayers(Norm norm, FlatTensors? statistics, bool traini
         norm switch
         {
             Norm.None => x,
-            Norm.Instance => Instance(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"]),
+            Norm.Instance => LayerWatch.Note(
+                layer,
+                Instance(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"])
+            ),
             Norm.Batch => Batch(layer, parameters, x),
             _ => throw new ArgumentOutOfRangeException(nameof(x), norm, "not a norm"),
         };
@@ -92,15 +95,12 @@ internal sealed class NormLayers(Norm norm, FlatTensors? statistics, bool traini
         Tensor x,
         Tensor mean,
         Tensor variance
-    ) =>
-        functional.batch_norm(
-            x,
-            mean,
-            variance,
-            parameters[$"{layer}.weight"],
-            parameters[$"{layer}.bias"],
-            training,
-            momentum: 1,
-            Epsilon
-        );
+    )
+    {
+        var weight = parameters[$"{layer}.weight"];
+        var bias = parameters[$"{layer}.bias"];
+        var normalised = functional.batch_norm(x, mean, variance, weight, bias, training, momentum: 1, Epsilon);
+        LayerWatch.Note(layer, variance, "variance");
+        return LayerWatch.Note(layer, normalised);
+    }
 }

@@ -11,7 +11,8 @@ namespace DivCo.Training.Torch;
 /// </summary>
 /// <param name="sources">The weights, which continue to be trained.</param>
 /// <param name="decay">The share of the average that is kept in each step, or 0 for no average. In the first steps, a smaller share is kept.</param>
-internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double decay, ComputeDevice device) : IDisposable
+internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double decay, ComputeDevice device)
+    : IDisposable
 {
     private static readonly Scalar _zero = 0.ToScalar();
 

@@ -14,11 +14,15 @@ public sealed class GpuSkipTests : NullGpuTest
         using var folder = new TrainingFolder { Data = _images, DeviceOf = Gpu };
         folder.Run(OutlierImages.Config, workers: 1);
         SkippedUpdateTests.AssertOnlyBadStepsChangeNothing(folder);
+        Assert.Equal([$"row {OutlierImages.BadRow}"], folder.Skips[0].BadRows);
 
         var step = Enumerable.Range(OutlierImages.BadSteps[0], 3).First(step => !OutlierImages.BadSteps.Contains(step));
         var kept = (1.0 + step) / (10.0 + step);
-        var expected = Read(step - 1, TrainingSnapshot.AverageSuffix).Zip(Read(step, ""), (old, value) => (kept * old) + ((1 - kept) * value));
-        Assert.All(expected.Zip(Read(step, TrainingSnapshot.AverageSuffix)), pair => Assert.Equal(pair.First, pair.Second, 1e-7));
+        var expected = Read(step - 1, TrainingSnapshot.AverageSuffix)
+            .Zip(Read(step, ""), (old, value) => (kept * old) + ((1 - kept) * value));
+        Assert.All(expected.Zip(Read(step, TrainingSnapshot.AverageSuffix)), pair =>
+            Assert.Equal(pair.First, pair.Second, 1e-7)
+        );
 
         float[] Read(int step, string suffix) =>
             folder
@@ -39,7 +43,7 @@ public sealed class GpuSkipTests : NullGpuTest
         Assert.Equal(expected.Results, mixed.Results);
     }
 
-    /// <summary>The steps after the first reading go once around the ring of unread numbers.</summary>
+    /// <summary>The steps after the first reading go past the end of the ring of unread numbers.</summary>
     [Fact]
     public void A_GPU_skips_without_waiting_and_forgets_no_update() => _ = Ranks.Run(1, communicator =>
         {

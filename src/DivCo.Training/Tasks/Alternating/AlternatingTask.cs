@@ -50,6 +50,11 @@ internal sealed class AlternatingTask : GanTask
     /// </summary>
     public override Action? Preparation(int shard) => () => TensorsOfLast(shard).Generate();
 
+    public override IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
+        Enumerable
+            .Range(0, Config.DiscriminatorUpdates)
+            .Select(batch => (0, _sampler.Batch(Time(step, batch))[position]));
+
     protected override Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,
         int condition,
@@ -68,14 +73,15 @@ internal sealed class AlternatingTask : GanTask
     private ShardTensors TensorsOf(int shard, int batch) => Cache(shard, batch, () =>
         {
             using var scope = NewDisposeScope();
-            var inputs = Inputs.GetOrCreate((shard, batch), step => Fill(step, Time(step, batch), shard));
+            var inputs = Inputs.GetOrCreate((shard, batch), step => Fill(step, batch, shard));
             return new ShardTensors(this, _networks, shard, batch, inputs);
         });
 
     /// <summary>Creates the inputs of a shard for one batch.</summary>
     /// <returns>The inputs of <see cref="ShardTensors"/>, in host memory.</returns>
-    private Tensor[] Fill(int step, int time, int shard)
+    private Tensor[] Fill(int step, int batch, int shard)
     {
+        var time = Time(step, batch);
         var samples = Latents.Samples;
         var first = Latents.FirstOf(shard);
         var latents = Latents.Draw(Latents.RowsAt(step, shard), time, shard);
@@ -87,9 +93,10 @@ internal sealed class AlternatingTask : GanTask
         var length = given.Length / samples;
         for (var i = 0; i < samples; i++)
         {
+            var source = Time(FindSource(step, first + i), batch);
             _dataset.CopySample(
-                indices[i],
-                _augmentations.Draw(time, first + i),
+                source == time ? indices[i] : _sampler.Batch(source)[first + i],
+                _augmentations.Draw(source, first + i),
                 given.Slice(i * length, length),
                 reals.Slice(i * _dataset.ImageLength, _dataset.ImageLength)
             );

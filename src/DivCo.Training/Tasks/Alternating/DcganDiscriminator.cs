@@ -70,7 +70,7 @@ internal sealed class DcganDiscriminator : IDiscriminator
         return new DiscriminatorOutput(trunk, select =>
         {
             var selected = select(trunk);
-            var logits = Logits(parameters, statistics, selected);
+            var logits = LayerWatch.Note(Layer(_channels.Length), Logits(parameters, statistics, selected));
             if (Projects)
             {
                 var vectors = select(labels).mm(parameters[$"{ClassVectors}.weight"]);
@@ -94,6 +94,7 @@ internal sealed class DcganDiscriminator : IDiscriminator
         var x = Projects
             ? functional.conv2d(images, weight, bias, [2, 2], [1, 1])
             : ConvolveWithPlanes(weight, bias, images, labels);
+        LayerWatch.Note(Layer(1), x);
         foreach (var layer in Layers.Skip(1))
         {
             x = functional.conv2d(
@@ -103,6 +104,7 @@ internal sealed class DcganDiscriminator : IDiscriminator
                 [2, 2],
                 [1, 1]
             );
+            LayerWatch.Note(Layer(layer), x);
             x = norms.Apply($"{Layer(layer)}.norm", parameters, x);
         }
 

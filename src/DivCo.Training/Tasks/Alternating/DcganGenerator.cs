@@ -64,7 +64,10 @@ internal sealed class DcganGenerator : IGenerator
             var size = _model.ImageSize.Halve(_channels.Length - 1 - layer);
             x = layer switch
             {
-                1 => functional.conv_transpose2d(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"]),
+                1 => LayerWatch.Note(
+                    name,
+                    functional.conv_transpose2d(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"])
+                ),
                 _ when Resizes => Torch.Layers.ResizeAndConvolve(parameters, name, x, size),
                 _ => Torch.Layers.ConvolveTransposed(parameters, name, x, size: size),
             };

@@ -69,6 +69,10 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
         return new ShardImages(inputs, targets, rows, codes, parts[0], parts[1]);
     }
 
+    /// <inheritdoc cref="GanTask.ListRows"/>
+    public IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
+        _sampler.Batch(step).ToArray().Chunk(task.Config.BatchSize).Select(half => (0, half[position]));
+
     private static ShardedSampler CreateSampler(TrainingConfig config, ImagePairs pairs)
     {
         var step = config.Model.Architecture == NetworkArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
@@ -101,9 +105,10 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
         var targets = new HostTensor<float>([Samples, .. pairs.ImageSize.Shape(pairs.Channels)]);
         for (var i = 0; i < Samples; i++)
         {
+            var source = task.FindSource(step, first + i);
             pairs.CopyPair(
-                _sampler.Batch(step)[first + i],
-                _augmentations.Draw(step, first + i),
+                _sampler.Batch(source)[first + i],
+                _augmentations.Draw(source, first + i),
                 inputs.Values.Slice(i * pairs.InputLength, pairs.InputLength),
                 targets.Values.Slice(i * pairs.ImageLength, pairs.ImageLength)
             );

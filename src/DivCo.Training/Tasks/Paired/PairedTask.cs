@@ -14,6 +14,7 @@ namespace DivCo.Training.Tasks.Paired;
 internal sealed class PairedTask : GanTask
 {
     private readonly PairedNetworks _networks;
+    private readonly ShardBatch _batch;
 
     /// <exception cref="TrainingConfigException">The data set has fewer pairs than a step needs.</exception>
     public PairedTask(TrainingConfig config, ImagePairs pairs, ComputeDevice device)
@@ -27,13 +28,17 @@ internal sealed class PairedTask : GanTask
         );
         NameNetwork(TrainedNetworks.Encoder, _networks.EncoderParameters);
         Generating = [_networks.GeneratorParameters];
-        Updates = [new PairedUpdate(this, _networks, new ShardBatch(this, _networks, pairs))];
+        _batch = new ShardBatch(this, _networks, pairs);
+        Updates = [new PairedUpdate(this, _networks, _batch)];
     }
 
     public override (int Least, int Multiple)? InputSides => _networks.Generator.InputSides;
 
     public override Tensor? EncodeStyle(int condition, Tensor image) =>
         _networks.Encoder?.Forward(_networks.EncoderParameters!.Constants, image).Mean;
+
+    public override IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
+        _batch.ListRows(step, position);
 
     protected override Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,

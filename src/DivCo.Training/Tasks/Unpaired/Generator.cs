@@ -52,13 +52,10 @@ internal sealed class Generator
             x = Layers.LayerNorm(parameters, $"{Name(domain)}.layer{layer}.norm", x).relu();
         }
 
-        return nn
-            .functional.conv_transpose2d(
-                Layers.AppendLatents(x, latents),
-                parameters[$"{Name(domain)}.layer3.weight"],
-                parameters[$"{Name(domain)}.layer3.bias"]
-            )
-            .tanh();
+        var last = $"{Name(domain)}.layer3";
+        x = Layers.AppendLatents(x, latents);
+        x = nn.functional.conv_transpose2d(x, parameters[$"{last}.weight"], parameters[$"{last}.bias"]);
+        return LayerWatch.Note(last, x).tanh();
     }
 
     private static string Name(Domain domain) => domain == Domain.A ? $"{Prefix}.a" : $"{Prefix}.b";

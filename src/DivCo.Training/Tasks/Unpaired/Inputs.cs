@@ -70,13 +70,18 @@ internal sealed class DomainBatches(TrainingConfig config, ImageDomains dataset)
     private readonly DomainSampler _sampler = new(config.Seed, dataset.CountA, dataset.CountB, 2 * config.BatchSize);
     private readonly AugmentationStream _augmentations = new(config.Seed);
 
+    /// <inheritdoc cref="DomainSampler.Index"/>
+    public int Index(Domain domain, int batch, int position) => _sampler.Index(domain, batch, position);
+
     /// <summary>Returns consecutive images of a batch, [count, C, H, W], in host memory.</summary>
-    public Tensor Read(Domain domain, int batch, int first, int count)
+    /// <param name="findBatch">Returns the number of the batch for a position.</param>
+    public Tensor Read(Domain domain, Func<int, int> findBatch, int first, int count)
     {
         var images = new HostTensor<float>([count, .. dataset.ImageSize.Shape(dataset.Channels)]);
         for (var i = 0; i < count; i++)
         {
-            var index = _sampler.Index(domain, batch, first + i);
+            var batch = findBatch(first + i);
+            var index = Index(domain, batch, first + i);
             var augmentation = _augmentations.Draw(batch, first + i, (int)domain);
             var image = images.Values.Slice(i * dataset.ImageLength, dataset.ImageLength);
             if (domain == Domain.A)
@@ -142,6 +147,13 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
     private int Last => _batches - 1;
 
     public int SliceOf(int shard) => task.Grid.SliceOf(shard);
+
+    /// <inheritdoc cref="GanTask.ListRows"/>
+    public IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
+        from number in Enumerable.Range(0, _batches)
+        from half in Enumerable.Range(0, number == Last ? 2 : 1)
+        from domain in Enum.GetValues<Domain>()
+        select ((int)domain, _images.Index(domain, Batch(step, number), position + (half * task.Config.BatchSize)));
 
     /// <summary>Returns a shard's real or generated images as the discriminators see them.</summary>
     public Tensor Augment(int shard, Tensor images, bool real) => task.DrawAugmentation(shard, real).Apply(images);
@@ -212,8 +224,15 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
     /// <summary>Returns the index that selects a call's noise in the random stream.</summary>
     private static int Index(Domain domain, int call) => (2 * call) + (int)domain;
 
+    private int Batch(int step, int number) => checked((step * _batches) + number);
+
     private Tensor Images(Domain domain, int number, int slice, int first) =>
         task.DrawInput(("images", domain, number, slice, first), step =>
-            _images.Read(domain, checked((step * _batches) + number), first + (slice * Samples), Samples)
+            _images.Read(
+                domain,
+                position => Batch(task.FindSource(step, position), number),
+                first + (slice * Samples),
+                Samples
+            )
         );
 }

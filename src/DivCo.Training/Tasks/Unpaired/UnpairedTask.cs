@@ -71,6 +71,9 @@ internal sealed class UnpairedTask : GanTask
             ? AttributeEncoder.Forward(encoder.Constants, Translation.TargetOf(_domains, condition), image).Mean
             : null;
 
+    public override IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
+        _inputs.ListRows(step, position);
+
     protected override Tensor CallGenerator(
         IReadOnlyList<FlatTensors> state,
         int condition,
