@@ -12,11 +12,12 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     private const int Warmup = 4,
         Counted = 8;
 
-    /// <summary>Each launch but one uploads an input, or changes the running average. The limits for kernels are a tenth above today's numbers.</summary>
+    /// <summary>Each launch but one uploads an input, keeps an update's numbers, or changes the running average.
+    /// The limits for kernels are a tenth above today's numbers.</summary>
     [Theory]
-    [InlineData("classes", 7, 300)]
-    [InlineData("two optimizers", 7, 325)]
-    [InlineData("paired", 10, 760)]
+    [InlineData("classes", 13, 330)]
+    [InlineData("two optimizers", 13, 355)]
+    [InlineData("paired", 15, 785)]
     public async Task One_GPU_needs_few_launches_and_hardly_waits(string name, int launches, int kernels)
     {
         var (counted, _) = Assert.Single(await Count(GpuTrial.Create(name), 1));
@@ -30,7 +31,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     [Fact]
     [Trait("speed", "long")]
     public Task One_GPU_needs_few_launches_for_unpaired_images() =>
-        One_GPU_needs_few_launches_and_hardly_waits("unpaired", launches: 19, kernels: 6300);
+        One_GPU_needs_few_launches_and_hardly_waits("unpaired", launches: 28, kernels: 6400);
 
     [Fact]
     public async Task Eight_GPUs_copy_at_the_same_time_and_no_more_than_a_ring()
@@ -41,7 +42,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
             // In each of the two updates, the statistics and the gradient each take two hops.
             Assert.InRange(rank.Counted.Chain, 1, 8 * Counted);
             Assert.InRange(rank.Counted.PeerBytes, 1, 1.01 * 2 * 7 / 8 * rank.GradientBytes * Counted);
-            Assert.InRange(rank.Counted.Launches, 1, 85 * Counted);
+            Assert.InRange(rank.Counted.Launches, 1, 91 * Counted);
             Assert.Equal(Counted / 4, rank.Counted.Waits);
             Assert.Equal(0, rank.Counted.DownPageable + rank.Counted.DownPinned);
         });
