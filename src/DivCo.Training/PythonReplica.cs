@@ -3,6 +3,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Explanations;
 using DivCo.Training.Export;
 using DivCo.Training.History;
 using DivCo.Training.PythonSteps;
@@ -116,6 +117,61 @@ public sealed class PythonReplica : Replica
 
     internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
 
+    internal override IReadOnlyList<string> NameRows(int step, Deadline deadline)
+    {
+        if (Dataset is not null)
+        {
+            return base.NameRows(step, deadline);
+        }
+
+        using var loan = Python.Borrow(deadline.Abort);
+        int[] steps = [.. Enumerable.Repeat(step - 1, Config.BatchSize / Config.DataShards)];
+        var request = new
+        {
+            Batches = Enumerable.Range(0, Config.DataShards).Select(shard => _state.Batches.Mix(shard, steps)).ToList(),
+            Seconds = deadline.Left.TotalSeconds,
+        };
+        var names = Python.Child.Call<List<string>>("name_rows", request);
+        return [.. names.Take(Config.BatchSize).Select(ChildFinding.Clean)];
+    }
+
+    internal override Finding Examine(SkippedUpdate skip, Deadline deadline)
+    {
+        using var loan = Python.Borrow(deadline.Abort);
+        return new PythonStepExperiments(_state, skip, deadline).Run();
+    }
+
+    /// <remarks>The child keeps tracing its optimizers afterwards, so the replica must be discarded.</remarks>
+    internal override Finding? WatchStep(Action runStep)
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        Python.Child.Call("watch_state", new { });
+        runStep();
+        var watched = Python.Child.Call<WatchedState>("read_watched_state", new { });
+        var cause = watched.IsAfter ? FaultCause.After : FaultCause.Optimizer;
+        return watched.Fault is { } fault
+            ? new Finding(Step, ChildFinding.Clean(watched.Update), cause) { Fault = fault.ToFault() }
+            : null;
+    }
+
+    internal override IReadOnlyDictionary<string, double> ListRates()
+    {
+        Dictionary<string, double> rates = [];
+        foreach (var (network, optimizer) in _state.Schedule.Optimizers)
+        {
+            if (!_state.Definition.OwnOptimizers.Contains(network))
+            {
+                rates[$"optimizers.{network}.lr"] = optimizer.LearningRate;
+                continue;
+            }
+
+            var place = $"the learning rate of {network} in create_optimizers";
+            rates[place] = _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN);
+        }
+
+        return rates;
+    }
+
     internal override ICheckpointContent Copy()
     {
         var (files, outline) = _state.Copy();
@@ -226,6 +282,10 @@ public sealed class PythonReplica : Replica
             ? $"each update sees the whole batch of {rows}"
             : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
     }
+
+    /// <param name="Fault">Null while the state is finite.</param>
+    /// <param name="IsAfter">True if a method that follows the update has spoiled the state.</param>
+    private sealed record WatchedState(ChildFinding? Fault, string Update, bool IsAfter);
 
     private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
     {

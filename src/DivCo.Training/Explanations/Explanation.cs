@@ -139,10 +139,10 @@ internal static class Explanation
         };
 
     private static string DescribeRates(TrialFacts trial) =>
-        string.Join(
-            " or ",
-            trial.Rates.Select(rate => string.Create(CultureInfo.InvariantCulture, $"{rate.Key} (now {rate.Value:g3})"))
-        );
+        string.Join(" or ", trial.Rates.Select(rate => DescribeRate(rate.Key, rate.Value)));
+
+    private static string DescribeRate(string place, double rate) =>
+        double.IsNaN(rate) ? place : string.Create(CultureInfo.InvariantCulture, $"{place} (now {rate:g3})");
 
     /// <summary>Returns nothing if a fork would save few steps, because the weights may be ruined from the first one.</summary>
     private static string DescribeFork(int step, TrialFacts trial) =>

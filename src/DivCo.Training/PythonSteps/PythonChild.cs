@@ -114,7 +114,8 @@ internal sealed class PythonChild : IDisposable
     /// </summary>
     public bool TryForgetShortage()
     {
-        var isIntact = _failure is { Fault: ChildFault.Shortage } && _lastKind is "compute" or "audit" or "prove";
+        var isIntact =
+            _failure is { Fault: ChildFault.Shortage } && _lastKind is "compute" or "audit" or "prove" or "examine";
         _failure = isIntact ? null : _failure;
         return isIntact;
     }

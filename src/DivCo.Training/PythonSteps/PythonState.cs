@@ -104,6 +104,9 @@ internal sealed class PythonState : IDisposable
     /// <inheritdoc cref="Replica.KnownSkips"/>
     public SkipHistory KnownSkips => _history.Skips;
 
+    /// <summary>The latest norms and rates that are known without waiting for the child, by metric name.</summary>
+    public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
+
     /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
     public StateFiles Files => _files ?? Save();
 
@@ -230,7 +233,12 @@ internal sealed class PythonState : IDisposable
     /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
     /// <param name="step">The checkpoint's step.</param>
     /// <param name="taken">The rows to take of each tensor, or null to take all of it.</param>
-    public void StartFrom(StateFiles source, int step, IReadOnlyDictionary<string, ClassRows?> taken, TrainingHistory history)
+    public void StartFrom(
+        StateFiles source,
+        int step,
+        IReadOnlyDictionary<string, ClassRows?> taken,
+        TrainingHistory history
+    )
     {
         SetProgress((long)step * PythonStepFields.MaxUpdates, history);
         using var loan = Python.Borrow(CancellationToken.None);
@@ -342,7 +350,9 @@ internal sealed class PythonState : IDisposable
         }
 
         var history = _history.Add([
-            .. _pending.Zip(records, (pending, record) => record.ToRecord(pending.Step, pending.Update, pending.Shards)),
+            .. _pending.Zip(records, (pending, record) =>
+                record.ToRecord(pending.Step, pending.Update, pending.Shards)
+            ),
         ]);
         PythonStepLosses.CheckCount(history.Losses.Count);
         _history = history;

@@ -27,6 +27,10 @@ internal abstract class PythonStepBatches : IDisposable
     /// <summary>Prepares the batches that follow a step. Returns those that the child's loaders should read.</summary>
     public abstract IReadOnlyList<object> Prefetch(int step, IReadOnlyList<int> shards);
 
+    /// <summary>Returns a shard's batch in which each row comes from the same position in a step of its own. It's valid until the next call.</summary>
+    /// <param name="steps">For each row of the shard, the number of steps that were complete before it was drawn.</param>
+    public abstract object Mix(int shard, IReadOnlyList<int> steps);
+
     public virtual void Dispose() => File.Dispose();
 
     /// <summary>Rows of a folder or a pack. The file has room for each shard in two steps, and a background thread fills the next one.</summary>
@@ -65,10 +69,36 @@ internal abstract class PythonStepBatches : IDisposable
             return [];
         }
 
+        public override object Mix(int shard, IReadOnlyList<int> steps)
+        {
+            // Only the reader's thread may read. This job must not fail, because a later step would get its exception.
+            var mixing = new Task<object>(() => Write(place: 2 * _config.DataShards, ReadMixed(shard, steps)));
+            _reader.Enqueue(() => mixing.RunSynchronously(TaskScheduler.Default));
+            return mixing.GetAwaiter().GetResult();
+        }
+
         public override void Dispose()
         {
             _reader.Dispose();
             base.Dispose();
+        }
+
+        private byte[][] ReadMixed(int shard, IReadOnlyList<int> steps)
+        {
+            byte[][] mixed = [.. _fields.Select(field => new byte[steps.Count * field.Bytes])];
+            foreach (var rows in steps.Index().GroupBy(row => row.Item, row => row.Index))
+            {
+                foreach (var (source, target) in _read(rows.Key, shard).Zip(mixed))
+                {
+                    var bytes = target.Length / steps.Count;
+                    foreach (var row in rows)
+                    {
+                        Array.Copy(source, row * bytes, target, row * bytes, bytes);
+                    }
+                }
+            }
+
+            return mixed;
         }
 
         private Task<object> Request(int step, int shard)
@@ -148,6 +178,14 @@ internal abstract class PythonStepBatches : IDisposable
             var depth = 1 + (2 * _loaders / Math.Max(1, shards.Count));
             var later = Enumerable.Range(step + 1, Math.Min(depth, _config.Steps - step - 1));
             return [.. later.SelectMany(_ => shards, Get)];
+        }
+
+        public override object Mix(int shard, IReadOnlyList<int> steps)
+        {
+            var indices = steps.Distinct().ToDictionary(step => step, step => _sampler.Batch(step).ToArray());
+            var positions = Enumerable.Range(shard * steps.Count, steps.Count);
+            var rows = steps.Zip(positions, (step, at) => new[] { indices[step][at], _sampler.NumberDraw(step, at) });
+            return new { Rows = rows.ToList() };
         }
 
         private static double[] ReadWeights(PythonChild child, int count)

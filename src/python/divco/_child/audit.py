@@ -68,6 +68,25 @@ class Auditor:
             now.restore()
             self._training.step.prepare(None)
 
+    @contextlib.contextmanager
+    def experiment(self) -> Iterator[None]:
+        """Undoes and mutes a block that computes updates, but applies none. Only an inexact step needs a copy."""
+        if self._training.is_exact:
+            weights = self._training.step.trained.values()
+            versions = [weight._version for weight in weights]
+            try:
+                with self.preserve_objects(), contextlib.redirect_stdout(_Muted()):
+                    yield
+            finally:
+                if versions != [weight._version for weight in weights]:
+                    raise LostStateError("an update wrote to a weight while a skip was examined")
+            return
+        with self._undoing() as undo:
+            try:
+                yield
+            finally:
+                undo()
+
     def rehearse(self, plan: Plan, observe: Callable[[str, Outcome], None] = lambda *_: None) -> dict[str, str]:
         """Returns checksums of the rows, of each update's gradients, and of the state after the step."""
         with self._undoing() as undo:

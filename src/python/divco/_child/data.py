@@ -1,5 +1,6 @@
 """The rows of a step that brings its own Dataset. The server chooses them, and loaders read them."""
 
+import contextlib
 import dataclasses
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -14,6 +15,7 @@ from . import objects, tensors
 from .errors import MissingError, StepError, explain_lack, format_names, format_traceback
 from .gpu import Device
 from .loaders import Loaders
+from .row_names import find_batch_names, find_listed_name
 from .seeds import Generators
 
 _FIXED_ROWS = 8
@@ -52,6 +54,7 @@ class Rows:
         self.weights = None if self._data.weights is None else _check_weights(self._data.weights, self.count)
         self._generators = Generators({"data": self._data})
         self.loaders = Loaders(self._read, loaders)
+        self._may_have_names = True
 
     def fingerprint(self, is_exact: bool) -> str:
         """Returns a checksum of the numbers of rows, their weights, and a few fixed rows.
@@ -67,6 +70,19 @@ class Rows:
                 raise self._refuse_state(later)
         weights = "" if self.weights is None else tensors.checksum(self.weights)
         return tensors.combine([f"{self.count} {self.held_out_count} {weights}", *found])
+
+    def name(self, request: Request, may_read: bool) -> list[str]:
+        """Returns a name for each row of a batch, such as "row 29 (cat/7.png)", or only "row 29"."""
+        indexes = [index for index, _ in request.rows]
+        names = [None] * len(indexes)
+        with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
+            names = [find_listed_name(self._data.train, index) for index in indexes]
+            if not any(names) and may_read and self._may_have_names:
+                found = find_batch_names(self.loaders.get(request, _HOST), len(indexes))
+                self.loaders.forget(request)
+                self._may_have_names = found is not None
+                names = found or names
+        return [f"row {index} ({name})" if name else f"row {index}" for index, name in zip(indexes, names)]
 
     def _read_in_new_process(self, requests: list[Request]) -> list[str]:
         loaders = Loaders(self._read, 1)

@@ -20,11 +20,13 @@ from . import bundle, objects, tensors
 from .audit import Auditor, Plan
 from .buffers import BufferChanges
 from .data import Request, Rows
-from .errors import MissingError, StepError, explain_lack, format_traceback, summarize
+from .errors import LostStateError, MissingError, StepError, explain_lack, format_traceback, summarize
+from .examination import StateWatch, examine_shard
 from .gpu import Device
 from .losses import Losses
 from .modules import Module
 from .optimizers import Optimizers
+from .origins import TimeLimitError
 from .sampling import Checkpoint, Session, copy_buffers, describe_images, read_rows
 from .seeds import Generators
 from .state import State, StoredFile
@@ -51,6 +53,7 @@ class Worker:
         self._records: list[Record] = []
         self._files: tuple[dict[str, Tensor], ...] = ()
         self._data_seconds = 0.0
+        self._watch: StateWatch | None = None
 
     def open(
         self,
@@ -190,9 +193,14 @@ class Worker:
         computed = self._computed
         if shares:
             self.training.slots.upload(self._places[computed.update].layout.length)
-        record = self.training.apply(computed, self.step.shards, set(unreached), rates)
-        if decays is not None:
-            self.optimizers.end_step(computed.step, decays)
+
+        def change_state() -> Record:
+            record = self.training.apply(computed, self.step.shards, set(unreached), rates)
+            if decays is not None:
+                self.optimizers.end_step(computed.step, decays)
+            return record
+
+        record = self._watch.run(computed.update, change_state) if self._watch else change_state()
         self.device.check()
         if self.device.is_gpu:
             self._records.append(record)
@@ -203,6 +211,36 @@ class Worker:
         records = tensors.read_numbers(self._records)
         self._records = []
         return records
+
+    def name_rows(self, *, batches: list[Json], seconds: float) -> list[str]:
+        """Returns the names of the rows in batches of the own Dataset. Reads rows only while there is time."""
+        end = time.monotonic() + seconds
+        requests = map(self._to_request, batches)
+        return [name for request in requests for name in self.rows.name(request, may_read=time.monotonic() < end)]
+
+    def examine(self, *, step: int, update: str, shard: int, batch: Json, seconds: float | None) -> Json:
+        """Returns the "fault" of `examine_shard`, or the "obstacle" that has ended it. The state stays the same."""
+        with self._checking_device():
+            try:
+                rows = self.read_batch(batch)
+                fault = examine_shard(self.training, self.state, self.auditor, step, update, shard, rows, seconds)
+            except TimeLimitError:
+                return {"fault": None, "obstacle": "it has reached its time limit"}
+            except LostStateError:
+                raise
+            except (Exception, SystemExit) as error:
+                return {"fault": None, "obstacle": f"computing the update again has raised {summarize(error)}"}
+            finally:
+                if "rows" in batch:
+                    self.rows.loaders.forget(self._to_request(batch))
+        return {"fault": fault, "obstacle": None}
+
+    def watch_state(self) -> None:
+        """Makes `apply` look for the operator that spoils the state, from now on."""
+        self._watch = self._watch or StateWatch(self.training, self.state)
+
+    def read_watched_state(self) -> Json:
+        return self._watch.found
 
     def audit(self, *, updates: list[Json], decays: Json | None, batch: Json) -> dict[str, str]:
         """Raises StepError if a new child would compute other bits from this state. Returns the state's proof."""

@@ -1,0 +1,23 @@
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Runs the classes of tests/python/test_nan.py.</summary>
+public sealed class PythonNanTests
+{
+    [Fact]
+    [Trait("speed", "slow")]
+    public Task A_blank_image_is_named_by_step_line_and_file() => Run("BlankFile");
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("BadRows")]
+    [InlineData("HalfPrecision")]
+    [InlineData("NoBadRow")]
+    public Task A_planted_fault_explains_itself(string tests) => Run(tests);
+
+    private static async Task Run(string tests)
+    {
+        Python.Require("pandas");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_nan.py", tests);
+    }
+}
