@@ -87,7 +87,7 @@ class NoBadRow(NanTest):
         [explanation] = root.skips().explanation
         self.assert_says(explanation, "Step 12 ", "backward", cases.find_line(cases.RootInLastStep), "is 11")
         self.assert_says(rate.reason, "Step 2 ", cases.find_line(cases.HighRate), "(now 1e+25)")
-        self.assert_says(own_rate.reason, "In step 1,", "create_optimizers (now 1e+38)")
+        self.assert_says(own_rate.reason, "In step 1,", "overflowed", "create_optimizers (now 1e+38)")
         self.assert_says(teacher.reason, "In step 7,", "teacher.weight", cases.find_line(cases.SpoiledTeacher))
         for text in (explanation, teacher.reason):
             self.assertNotIn("lower", text)

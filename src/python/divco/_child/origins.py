@@ -184,7 +184,7 @@ class Tracer(TorchDispatchMode):
                 continue
             origin = _inherit(level, inputs)
             if origin is None:
-                is_mask = level < _NAN and _asks_for_mask([arguments, keywords], inputs)
+                is_mask = level < _NAN and _asks_for_mask([arguments, keywords], level, inputs)
                 kind, event = _describe(name, tensor, level, largest, inputs, has_zero)
                 if is_mask:
                     kind, event = "undefined", f"was given {_describe_level(level, largest)}"
@@ -299,9 +299,10 @@ def _inherit(level: int, inputs: list[_Input]) -> Origin | None:
     return next((one.origin for one in known if level <= one.level), None)
 
 
-def _asks_for_mask(arguments: object, inputs: list[_Input]) -> bool:
-    """Returns True if an operator is given a huge number, or a constant that has one."""
-    has_number = any(isinstance(leaf, float) and abs(leaf) >= 1e38 for leaf in tree_leaves(arguments))
+def _asks_for_mask(arguments: object, level: int, inputs: list[_Input]) -> bool:
+    """Returns True if an operator only passes on an infinity or finfo.min, from an argument or from a constant."""
+    least = 1e38 if level == _HUGE else math.inf
+    has_number = any(isinstance(leaf, float) and abs(leaf) >= least for leaf in tree_leaves(arguments))
     return has_number or any(one.origin is None and one.level == _MINUS_INFINITY for one in inputs)
 
 
