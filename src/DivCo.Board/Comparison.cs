@@ -26,9 +26,15 @@ internal static class Comparison
                 .Select(async id => new
                 {
                     trial = id,
-                    points = CompressedJson
-                        .Downsample(await cluster.GetHistory(id), MaxReports)
-                        .Select(report => new { step = report.Step, metrics = CompressedJson.Round(report.Metrics) }),
+                    points = ChartPoints
+                        .Thin(await cluster.GetHistory(id), MaxReports)
+                        .Select(report => new
+                        {
+                            step = report.Step,
+                            metrics = CompressedJson.Round(
+                                report.Metrics.Where(metric => !MetricNames.IsSummary(metric.Key))
+                            ),
+                        }),
                 })
         );
         return CompressedJson.Send(call, histories);

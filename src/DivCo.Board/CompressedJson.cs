@@ -1,5 +1,6 @@
 using System.IO.Compression;
 using System.Text.Json;
+using DivCo.Protocol;
 
 namespace DivCo.Board;
 
@@ -29,10 +30,14 @@ internal static class CompressedJson
     public static double? Round(double? value) =>
         value is { } number && double.IsFinite(number) ? double.Parse(number.ToString("G5")) : null;
 
+    /// <summary>Rounds the finite metrics, and leaves out the others. Steps and counts stay exact.</summary>
     public static Dictionary<string, double> Round(IEnumerable<KeyValuePair<string, double>> metrics) =>
         metrics
             .Where(metric => double.IsFinite(metric.Value))
-            .ToDictionary(metric => metric.Key, metric => Round(metric.Value)!.Value);
+            .ToDictionary(
+                metric => metric.Key,
+                metric => IsCount(metric.Key) ? metric.Value : Round(metric.Value)!.Value
+            );
 
     /// <summary>
     /// Reduces the points of a chart to evenly spaced ones and the last one, because a trial can have more reports than a chart has pixels.
@@ -51,4 +56,7 @@ internal static class CompressedJson
         var every = (last + places - 1) / places;
         return [.. items.Where((_, i) => i % every == 0 || i == last)];
     }
+
+    private static bool IsCount(string metric) =>
+        metric == MetricNames.SkippedUpdates || metric.StartsWith(MetricNames.MaxStepPrefix, StringComparison.Ordinal);
 }

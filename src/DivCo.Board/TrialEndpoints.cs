@@ -61,6 +61,7 @@ internal static class TrialEndpoints
             parts =
             [
                 await Live.RenderPart<TrialEvents>(call, "events", new { Trial = now }),
+                await Live.RenderPart<TrialSkips>(call, "skips", new { Trial = now }),
                 await Live.RenderPart<TrialCheckpoints>(
                     call,
                     "checkpoints",
@@ -130,12 +131,13 @@ internal static class TrialEndpoints
     private static object History(IReadOnlyList<MetricsReport> reports, Trial trial) =>
         new
         {
-            points = CompressedJson
-                .Downsample(reports, MaxReports)
+            points = ChartPoints
+                .Thin(reports, MaxReports)
                 .Select(report => new { step = report.Step, metrics = CompressedJson.Round(report.Metrics) }),
             events = trial
                 .Events.Where(one => one.Kind != "checkpoint")
                 .Select(one => new { step = one.Step, workers = one.Workers }),
+            skips = trial.Skips.Select(skip => skip.Step).Distinct(),
         };
 
     private static async Task<IReadOnlyList<int>> Steps(Api cluster, string trial) =>

@@ -206,6 +206,16 @@ public static class MetricNames
     public static bool IsDiagnostic(string metric) =>
         Array.Exists(_diagnosticPrefixes, prefix => metric.StartsWith(prefix, StringComparison.Ordinal));
 
+    /// <summary>Returns true if a metric is a mean, a maximum or its step since the last report.</summary>
+    public static bool IsSummary(string metric) =>
+        metric.StartsWith(MeanPrefix, StringComparison.Ordinal)
+        || metric.StartsWith(MaxPrefix, StringComparison.Ordinal)
+        || metric.StartsWith(MaxStepPrefix, StringComparison.Ordinal);
+
+    /// <summary>Returns true if the training itself may report a metric of this name, so that no metric of a user can have it.</summary>
+    public static bool IsReserved(string metric) =>
+        metric.StartsWith(LossPrefix, StringComparison.Ordinal) || metric == SkippedUpdates || IsDiagnostic(metric);
+
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);
 

@@ -135,31 +135,38 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         }
 
         var finish = run.Replica.UseSampler(checkpoint, _judge.Example, MakeSamples, _leaving.Token);
-        var (png, metrics) = finish();
+        var (png, sets) = finish();
+        var badRows = sets.SelectMany(set => set.BadRows).ToDictionary();
         return Write(() =>
         {
             WritePicture(PicturePath(checkpoint), png);
-            return CheckpointFolder.AddSampleMetrics(checkpoint, metrics, test?.PixelsSha256, run.Checkpoints.Claim);
+            return CheckpointFolder.AddSampleMetrics(
+                checkpoint,
+                MetricSet.Merge(sets),
+                test?.PixelsSha256,
+                run.Checkpoints.Claim,
+                badRows
+            );
         });
     }
 
     /// <summary>Returns a function that finishes the picture and the metrics without the sampler, so that a Python step can train meanwhile.</summary>
-    private Func<(byte[] Png, Dictionary<string, double> Metrics)> MakeSamples(Sampler sampler)
+    private Func<(byte[] Png, IReadOnlyList<MetricSet> Sets)> MakeSamples(Sampler sampler)
     {
         var config = run.Replica.Config;
         var draw = _judge!.PreparePicture(sampler, config);
         var judge = _judge.PrepareMetrics(sampler, seed: 0);
-        Dictionary<string, double> own = [];
+        List<MetricSet> own = [];
         if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
         {
             _ownMetrics ??= new(config.Metrics, sampler.Host);
-            own = _judge.MeasureOwn(sampler, _ownMetrics);
+            own.Add(_judge.MeasureOwn(sampler, _ownMetrics));
         }
 
         return () =>
         {
             var (png, diversity) = draw();
-            return (png, own.Concat(MetricSet.Merge(judge())).Concat(diversity).ToDictionary());
+            return (png, [.. own, .. judge(), diversity]);
         };
     }
 

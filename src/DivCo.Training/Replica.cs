@@ -185,7 +185,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     internal void AddReport(StepReport report)
     {
-        RecentReports = [.. RecentReports.TakeLast(MaxReports - 1), report];
+        RecentReports = [.. RecentReports.TakeLast(StateTrailer.CountFitting(report, MaxReports) - 1), report];
         History = History.AfterReport();
     }
 

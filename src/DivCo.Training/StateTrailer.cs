@@ -13,11 +13,7 @@ namespace DivCo.Training;
 /// <param name="IsInexact">
 /// True if the trial was ever resumed from a checkpoint of another release or hardware class that computes slightly different weights.
 /// </param>
-internal sealed record StateTrailer(
-    TrainingHistory History,
-    IReadOnlyList<StepReport> Reports,
-    bool IsInexact = false
-)
+internal sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepReport> Reports, bool IsInexact = false)
 {
     /// <summary>Size of the encoding without the JSON text.</summary>
     public const int MinBytes = SHA256.HashSizeInBytes;
@@ -29,6 +25,14 @@ internal sealed record StateTrailer(
     {
         NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
     };
+
+    /// <summary>Returns how many reports like this one surely fit, from 1 to <paramref name="most"/>. A step can have hundreds of metrics with long names.</summary>
+    public static int CountFitting(StepReport report, int most)
+    {
+        // JSON needs up to six bytes for a character, and 32 for a number with its punctuation.
+        var bytes = 32 + report.Metrics.Keys.Sum(name => (6 * name.Length) + 32);
+        return Math.Clamp(MaxBytes / 4 / bytes, 1, most);
+    }
 
     public byte[] Encode()
     {
@@ -52,7 +56,7 @@ internal sealed record StateTrailer(
             return
                 JsonSerializer.Deserialize<StateTrailer>(json, _options)
                     is { History: not null, Reports: not null } trailer
-                 ? trailer
+                ? trailer
                 : throw new InvalidDataException("The losses sent with the state are missing.");
         }
         catch (JsonException e)

@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using DivCo.Protocol;
 
 namespace DivCo.Training;
 
@@ -23,6 +25,7 @@ internal sealed class StepTelemetry : IDisposable
     private readonly KeyValuePair<string, object?> _role;
     private readonly int _first;
     private long _began;
+    private long _skips;
     private StepTimes _before;
     private Activity? _span;
 
@@ -38,6 +41,7 @@ internal sealed class StepTelemetry : IDisposable
         _hiddenExchange = hiddenExchange;
         _checkpointWait = checkpointWait;
         _first = run.Replica.Step;
+        _skips = run.Replica.History.Skips.Total;
         var communicator = run.Communicator;
         _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
         _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");
@@ -97,14 +101,33 @@ internal sealed class StepTelemetry : IDisposable
         }
     }
 
-    /// <summary>Records the losses that rank 0 reports.</summary>
+    /// <summary>Records the losses, gradient norms, learning rates and skips that rank 0 reports.</summary>
     public void Report(StepReport report)
     {
-        foreach (var (name, value) in report.Metrics)
+        Record(TrainingTelemetry.GradientNorm, MetricNames.MaxPrefix + MetricNames.NormPrefix);
+        Record(TrainingTelemetry.LearningRate, MetricNames.RatePrefix);
+        foreach (var (name, value) in report.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)))
         {
-            if (!ReportedMetrics.IsAuxiliary(name))
+            TrainingTelemetry.Loss.Record(value, _device, new KeyValuePair<string, object?>("divco.loss", name));
+        }
+
+        // Adding 0 creates the series, so that the first skip shows as an increase.
+        var skips = (long)report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
+        TrainingTelemetry.Skips.Add(Math.Max(0, skips - _skips), _device);
+        _skips = skips;
+
+        void Record(Gauge<double> gauge, string prefix)
+        {
+            foreach (var (name, value) in report.Metrics)
             {
-                TrainingTelemetry.Loss.Record(value, _device, new KeyValuePair<string, object?>("divco.loss", name));
+                if (name.StartsWith(prefix, StringComparison.Ordinal))
+                {
+                    gauge.Record(
+                        value,
+                        _device,
+                        new KeyValuePair<string, object?>("divco.network", name[prefix.Length..])
+                    );
+                }
             }
         }
     }

@@ -68,6 +68,24 @@ public static class TrainingTelemetry
         "The latest losses reported by rank 0"
     );
 
+    internal static readonly Gauge<double> GradientNorm = _meter.CreateGauge<double>(
+        "divco.training.gradient.norm",
+        "1",
+        "The largest gradient norm of each network between the last two reports of rank 0, before clipping"
+    );
+
+    internal static readonly Gauge<double> LearningRate = _meter.CreateGauge<double>(
+        "divco.training.learning_rate",
+        "1",
+        "The latest learning rate of each network, reported by rank 0"
+    );
+
+    internal static readonly Counter<long> Skips = _meter.CreateCounter<long>(
+        "divco.training.skips",
+        "{update}",
+        "Updates that were skipped because of a NaN or an infinity, counted by rank 0"
+    );
+
     internal static readonly UpDownCounter<long> Running = _meter.CreateUpDownCounter<long>(
         "divco.training.running",
         "{run}",

@@ -65,6 +65,30 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
+    public async Task A_trial_that_diverged_shows_its_skips_and_offers_no_resume()
+    {
+        var sweep = FakeSweep.Create("diverged", 1, running: 0);
+        var trial = sweep.Status.Trials[0];
+        trial.State = State.Failed;
+        trial.Diverged = true;
+        trial.Skips.Add(
+            new TrialSkip
+            {
+                Step = 118,
+                Update = "g",
+                BadRows = { "<take-137>.wav" },
+                Explanation = "It began in line 29.",
+            }
+        );
+        Cluster.Add(sweep);
+        await using var page = await Open("sweeps/diverged/0");
+
+        Assert.Mentions(await page.Page.Locator("#skips").InnerTextAsync(), "118", "<take-137>.wav", "line 29");
+        await Assertions.Expect(page.Page.GetByRole(AriaRole.Button, new() { Name = "Resume" })).ToHaveCountAsync(0);
+        Assert.Empty(await page.Faults());
+    }
+
+    [Fact]
     public async Task A_sweep_of_one_trial_has_no_charts_that_compare_trials()
     {
         await using var page = await Open("sweeps/first");

@@ -334,6 +334,18 @@ public sealed class MalformedFileTests : IDisposable
     }
 
     [Fact]
+    public Task Skipped_updates()
+    {
+        var valid =
+            """{"step":118,"update":"g","rows":["a.wav","b.wav"],"bad_rows":["b.wav"],"explanation":"It began"}"""u8.ToArray();
+        return Mutate("results/s/trials/0/skips.jsonl", FileMutations.OfJsonFile(valid, 50), path =>
+        {
+            Assert.All(SkipFile.Read(path), skip => Assert.NotEmpty(SkipText.Describe(skip)));
+            return null;
+        });
+    }
+
+    [Fact]
     public Task Places_of_images()
     {
         var valid = """[{"name": "/photos", "given": "/photos", "from_sweep": "../../photos"}]"""u8.ToArray();

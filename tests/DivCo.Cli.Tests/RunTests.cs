@@ -77,6 +77,28 @@ public sealed class RunTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_sweep_that_diverged_is_not_resumed_and_offers_no_command_that_would_fail_again()
+    {
+        _cluster.Change(sweep =>
+        {
+            sweep.Status.Counts = new TrialCounts
+            {
+                Total = 1,
+                Failed = 1,
+                Diverged = 1,
+            };
+            sweep.Status.Trials[0].Diverged = true;
+            return FakeSweep.With(sweep, State.Failed, 100);
+        });
+        var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "again");
+
+        Assert.Equal(1, call.Code);
+        Assert.DoesNotContain("resume again", _cluster.Calls);
+        Assert.Mentions(call.LastLine, "diverge", " why ");
+        Assert.DoesNotContain("--id again", call.Out, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Sweeps_that_earlier_runs_left_unfinished_are_stopped_first()
     {
         _cluster.Listed =

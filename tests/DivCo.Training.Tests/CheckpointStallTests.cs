@@ -119,8 +119,8 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         using var replica = folder.Replica(config, expected[0].Name);
         var judge = new Judge(new(replica.Dataset), heldOut: null, TestContext.Current.CancellationToken);
         var sampler = new BuiltInSampler(replica.State.Task, replica.State.Generating);
-        var (png, metrics) = judge.PreparePicture(sampler, config)();
-        Assert.Equal(metrics["diversity"], folder.Written[0].Metrics["diversity"]);
+        var (png, diversity) = judge.PreparePicture(sampler, config)();
+        Assert.Equal(diversity.Metrics["diversity"], folder.Written[0].Metrics["diversity"]);
         Assert.Equal(png, pictures[0]);
 
         List<byte[]> Pictures() => [.. Directory.GetFiles(folder.Samples).Order().Select(File.ReadAllBytes)];

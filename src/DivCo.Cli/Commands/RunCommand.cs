@@ -206,7 +206,14 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
 
             var code = Finish(sweep!, folder);
-            if (sweep!.Status.State != State.Succeeded)
+            if (sweep!.Status.HasDiverged())
+            {
+                var diverged = sweep.Status.Trials.Last(one => one.Diverged).Id;
+                terminal.WriteInfo(
+                    $"the same settings and data would diverge again; for the skipped updates and their rows: {Quote(Display.Program)} why {diverged} --results {Quote(Display.FormatPath(folder.Path))}"
+                );
+            }
+            else if (sweep.Status.State != State.Succeeded)
             {
                 var hasStarted = sweep.Status.Trials.Any(trial => trial.Checkpoint is not null);
                 terminal.WriteInfo(

@@ -53,7 +53,8 @@ internal static class SweepCommands
                 terminal.WriteRemark(explanation);
             }
 
-            if (arguments.GetValue(Arguments.IdFromContent) && sweep.Status.State is State.Stopped or State.Failed)
+            var canContinue = sweep.Status.State is State.Stopped or State.Failed && !sweep.Status.HasDiverged();
+            if (arguments.GetValue(Arguments.IdFromContent) && canContinue)
             {
                 sweep = await connection.Sweeps.ResumeAsync(new ResumeRequest { Id = id }, connection.Deadline);
             }

@@ -13,6 +13,8 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class WhyCommand
 {
+    private const int MostSkips = 10;
+
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         using var connection = NearestServer.Connect(arguments, cancel);
@@ -43,6 +45,7 @@ internal static class WhyCommand
         [
             Display.FormatState(trial.Id, trial.State, trial.Reason),
             .. facts.Where(fact => fact.Text.Length > 0).Select(fact => $"  {fact.Name, -11} {fact.Text}"),
+            .. ListSkips(trial),
             .. Explain(trial.TimeSpent),
             .. trial.Events.Select(one =>
                 $"  {one.At?.ToDateTimeOffset():yyyy-MM-dd HH:mm:ss}  step {one.Step, -8}{one.Kind, -15}{one.Text}"
@@ -50,11 +53,37 @@ internal static class WhyCommand
         ];
     }
 
+    /// <summary>Lists the first skipped updates. Leaves out an explanation that the trial's reason already has.</summary>
+    private static IEnumerable<string> ListSkips(Trial trial)
+    {
+        var count = SkipText.Count(trial);
+        if (count == 0)
+        {
+            yield break;
+        }
+
+        var shown = trial.Skips.Take(MostSkips).ToList();
+        var others = trial.Skips.Count > shown.Count ? $"; --output json lists the first {trial.Skips.Count}" : "";
+        yield return $"  {"skips", -11} {CountText.Format(count, "update")} with a NaN or an infinity{others}";
+        foreach (var skip in shown)
+        {
+            var isKnown = trial.Reason.Contains(skip.Explanation, StringComparison.Ordinal);
+            var text = isKnown ? SkipText.Summarize(skip) : SkipText.Describe(skip);
+            yield return $"    {text.ReplaceLineEndings("\n    ")}";
+        }
+    }
+
     private static IEnumerable<string> Explain(Sweep sweep) =>
         [
             Display.FormatState(sweep),
             .. Explain(sweep.Status.TimeSpent),
             .. sweep.Status.Trials.Where(one => one.Waiting.Length > 0).Select(one => $"  {one.Id}: {one.Waiting}"),
+            .. sweep
+                .Status.Trials.Where(one => one.Diverged)
+                .Select(one => $"  {one.Id}: {States.Headline(one.Reason)}"),
+            .. sweep
+                .Status.Trials.Where(one => one.FirstSkip != "" && !one.Diverged)
+                .Select(one => $"  {one.Id} {States.Headline(one.FirstSkip)}"),
         ];
 
     private static IEnumerable<string> Explain(TimeSpent? time) =>

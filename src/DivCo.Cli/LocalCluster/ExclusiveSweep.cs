@@ -99,6 +99,14 @@ internal sealed class ExclusiveSweep(
             sweep = await WaitForEndAsync(cancel);
         }
 
+        if (sweep.Status.HasDiverged())
+        {
+            terminal.WriteInfo(
+                $"{id} has diverged before, and isn't trained again; change its settings, its code or its data"
+            );
+            return;
+        }
+
         var ended = sweep.Status.State is State.Stopped or State.Failed;
         if (ended || (inexact && !sweep.HasEnded()))
         {

@@ -13,6 +13,7 @@ internal static class SweepProgress
     {
         Sweep? last = null;
         HashSet<string> warnings = [""];
+        var skips = new SkipWarnings();
         if (!terminal.IsInteractive)
         {
             await foreach (var sweep in revisions)
@@ -47,6 +48,11 @@ internal static class SweepProgress
         void Remember(Sweep sweep)
         {
             last = sweep;
+            foreach (var warning in skips.Take(sweep))
+            {
+                terminal.Write(new Message(MessageKind.Warning, warning));
+            }
+
             if (warnings.Add(sweep.Status.Warning))
             {
                 terminal.Write(new Message(MessageKind.Warning, sweep.Status.Warning));

@@ -26,6 +26,7 @@ internal static class SweepTables
             new("trial", 0, trial => Index(trial)),
             new("state", 1, StateOf),
             new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
+            .. CreateSkipColumns(sweep),
             new("left", 3, trial => Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec))),
             new(MetricNames.Heading(best), 4, trial => CreateValueCell(trial, best, sweep)),
             new("parameters", 6, trial => Display.FormatParameters(trial), IsText: true),
@@ -183,6 +184,7 @@ internal static class SweepTables
             new("trial", 0, trial => trial.Id),
             new("state", 1, StateOf),
             new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
+            .. CreateSkipColumns(sweep),
             new(MetricNames.Heading(compared), 3, trial => CreateValueCell(trial, compared, sweep)),
             new("", 4, trial => new Cell(DescribeStanding(trial, sweep), Color.Green)),
             new("parameters", 5, trial => Display.FormatParameters(trial), IsText: true),
@@ -223,7 +225,7 @@ internal static class SweepTables
     /// <param name="isNormal">True to leave out the reason for the state. For a successful trial, it's always left out.</param>
     private static string Remark(Trial trial, bool isNormal = false)
     {
-        // A trial that failed because a loss became NaN counts as collapsed, too.
+        // A trial that has diverged counts as collapsed, too.
         var collapse = trial is { State: not State.Failed, Collapse: { } found }
             ? CollapseText.Describe(found.Step, found.Reason)
             : "";
@@ -307,9 +309,17 @@ internal static class SweepTables
                 : [.. losses, .. terms, MetricNames.Diversity];
         }
 
-        var shown = reported.Where(name => name != MetricNames.SamplesPerS && !MetricNames.IsError(name));
+        var shown = reported.Where(name =>
+            name is not (MetricNames.SamplesPerS or MetricNames.SkippedUpdates) && !MetricNames.IsError(name)
+        );
         return [.. shown.OrderBy(name => name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal))];
     }
+
+    /// <summary>Returns the column with the number of skipped updates, or none if no trial has skipped any.</summary>
+    private static Column<Trial>[] CreateSkipColumns(Sweep sweep) =>
+        sweep.Status.Trials.Any(trial => SkipText.Count(trial) > 0)
+            ? [new("skips", 4, trial => $"{SkipText.Count(trial)}")]
+            : [];
 
     private static Column<Trial> CreateColumn(string metric, int rank) =>
         new(metric == MetricNames.SamplesPerS ? "samples/s" : metric, rank, trial => FormatMetric(trial, metric));

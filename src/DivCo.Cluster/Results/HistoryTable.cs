@@ -14,9 +14,10 @@ internal static class HistoryTable
     private const int RowsOfGroup = 50_000;
 
     /// <summary>Reads the trials' metrics in a sweep's folder, and writes the table into the same folder.</summary>
-    public static async Task Write(SweepFolder folder, Sweep sweep)
+    /// <param name="reported">Names of the metrics in the reports. The trials of <paramref name="sweep"/> lack the diagnostic ones.</param>
+    public static async Task Write(SweepFolder folder, Sweep sweep, IEnumerable<string> reported)
     {
-        var names = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
+        var names = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys).Concat(reported));
         DataField[] fields =
         [
             new DataField<int>("trial"),

@@ -89,6 +89,15 @@ internal sealed class MlflowClient(HttpClient http)
         return new MlflowRun(id, (string?)run["info"]?["artifact_uri"] ?? "");
     }
 
+    /// <summary>Returns a metric's name within MLflow's rules. It would refuse all metrics of a request because of one name.</summary>
+    private static string ToKey(string metric)
+    {
+        const int MaxLength = 250;
+        return string.Concat(metric.Take(MaxLength).Select(letter => IsAllowed(letter) ? letter : '_'));
+
+        static bool IsAllowed(char letter) => char.IsLetterOrDigit(letter) || letter is '_' or '-' or '.' or ' ' or '/';
+    }
+
     /// <summary>Sends a trial's new metrics and its state. Omits NaN and infinity: MLflow refuses a NaN that is sent a second time.</summary>
     public async Task Send(MlflowRun run, Trial trial, IReadOnlyList<MetricsLine> lines)
     {
@@ -96,7 +105,7 @@ internal sealed class MlflowClient(HttpClient http)
             line.Metrics.Where(metric => double.IsFinite(metric.Value))
                 .Select(metric => new
                 {
-                    key = metric.Key,
+                    key = ToKey(metric.Key),
                     value = metric.Value,
                     timestamp = (line.At ?? DateTimeOffset.UnixEpoch).ToUnixTimeMilliseconds(),
                     step = line.Step,

@@ -176,7 +176,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 Sweeps = { await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain)) },
                 Warnings = { _layout.DescribeMisnamedSweeps() },
             },
-            GetTrialRequest trial => WithNewestCheckpoint(Find(trial.Id)),
+            GetTrialRequest trial => GetFiles(trial.Id).AddSkips(WithNewestCheckpoint(Find(trial.Id))),
             ListTrialsRequest trials => Page(trials),
             ListCheckpointsRequest checkpoints => new ListCheckpointsResponse
             {

@@ -31,6 +31,7 @@ internal sealed class SweepFiles(
     private static readonly TimeSpan _lastWrite = TimeSpan.FromSeconds(20);
 
     private readonly Dictionary<int, TrialExport> _histories = [];
+    private readonly HashSet<string> _metricNames = [];
     private Task _writing = Task.CompletedTask;
     private TimeSpan _pause;
     private long? _wrote;
@@ -148,7 +149,9 @@ internal sealed class SweepFiles(
                 .Max();
             if (hasEnded || ended != _ended)
             {
-                await Claim.WriteAsync(folder.Root, pinned => HistoryTable.Write(new SweepFolder(pinned), sweep));
+                await Claim.WriteAsync(folder.Root, pinned =>
+                    HistoryTable.Write(new SweepFolder(pinned), sweep, _metricNames)
+                );
                 _ended = ended;
             }
 
@@ -236,7 +239,8 @@ internal sealed class SweepFiles(
             var events = folder.GetEvents(index);
             folder.CheckLinks(events);
             folder.GetTrial(index).CheckLinks();
-            _histories.Add(index, history = new TrialExport(sweep.Spec, folder.GetTrial(index), events));
+            history = new TrialExport(sweep.Spec, folder.GetTrial(index), events) { MetricNames = _metricNames };
+            _histories.Add(index, history);
         }
 
         return history;

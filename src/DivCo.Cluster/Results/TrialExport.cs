@@ -26,6 +26,9 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     private MlflowRun? _run;
     private uint? _firstEpoch;
 
+    /// <summary>The set that gets the name of each exported metric. The trials of a sweep share it.</summary>
+    public HashSet<string> MetricNames { get; init; } = [];
+
     /// <summary>Values of the sweep's metric by step.</summary>
     public IReadOnlyDictionary<int, double> Values => _values;
 
@@ -51,6 +54,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
         await foreach (var line in _reader.Read(CancellationToken.None))
         {
             _scalars.Add(line.Step, line.At, line.Metrics);
+            MetricNames.UnionWith(line.Metrics.Keys);
             if (line.Metrics.TryGetValue(spec.Metric.Name, out var value) && double.IsFinite(value))
             {
                 _values[line.Step] = value;

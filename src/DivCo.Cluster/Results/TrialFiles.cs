@@ -45,6 +45,9 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
             });
     }
 
+    /// <summary>Returns the trial with the skipped updates in its folder.</summary>
+    public Trial AddSkips(Trial trial) => trial.FirstSkip == "" ? trial : new Trial(trial) { Skips = { ReadSkips() } };
+
     /// <summary>Returns the lines of the trial's log that were written since the last call.</summary>
     public async IAsyncEnumerable<LogLine> ReadLog()
     {
@@ -92,5 +95,18 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
                 Data = ByteString.CopyFrom(Thumbnail.Create(png)),
             }
             : new() { File = sample.Name, Data = ByteString.CopyFrom(png) };
+    }
+
+    private IReadOnlyList<TrialSkip> ReadSkips()
+    {
+        try
+        {
+            folders.CheckLinks();
+            return SkipFile.Read(folders.Skips);
+        }
+        catch (OutsideFolderException)
+        {
+            return []; // the trial's reason names the link
+        }
     }
 }

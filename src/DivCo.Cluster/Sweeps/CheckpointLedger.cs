@@ -38,6 +38,15 @@ internal static class CheckpointLedger
             .Concat(taken.Where(entry => entry.AwaitsMetrics(trial)))
             .Select(entry => entry.Name)
             .ToHashSet();
+
+        // Checkpoints whose value isn't finite must not replace the last one that had a value.
+        var valued = taken.FindAll(entry => GetMetricValue(entry, spec) is not null);
+        var hasLostValue = taken.Exists(entry => !double.IsFinite(entry.Metrics.GetValueOrDefault(spec.Metric.Name)));
+        if (hasLostValue && valued.Count > 0 && !valued.Exists(entry => kept.Contains(entry.Name)))
+        {
+            kept.Add(valued[^1].Name);
+        }
+
         return (
             [.. taken.Where(entry => kept.Contains(entry.Name))],
             [.. all.Values.Where(entry => !kept.Contains(entry.Name))]

@@ -34,9 +34,8 @@ public sealed record TrialRecord
 
     public int Step { get; init; }
 
-    /// <summary>True if the trial failed because a loss became NaN or infinite. A retry would fail at the same step.</summary>
-    internal bool HasDiverged =>
-        Phase == TrialPhase.Failed && CollapseMetrics.FindNotFinite(Report.Metrics) is not null;
+    /// <summary>True if the trial failed because it skipped too many updates, or its state wasn't finite. A retry would fail at the same step.</summary>
+    internal bool HasDiverged => Phase == TrialPhase.Failed && Report.HasDiverged;
 
     /// <summary>True if the trial has failed or collapsed, so that its values don't count.</summary>
     internal bool IsLost => Phase == TrialPhase.Failed || Collapse.Found is not null;

@@ -27,6 +27,9 @@ public sealed record CheckpointEntry(
     /// <summary>Message that names the metrics that the evaluation couldn't compute, and the reasons. Null if it computed all of them.</summary>
     public string? LeftOut { get; init; }
 
+    /// <summary>Message that names the metrics that aren't finite, and their first bad rows. Null if there are none.</summary>
+    public string? BadRows { get; init; }
+
     /// <summary>
     /// True if this checkpoint has metrics but no files. The metrics come from an earlier trial with the same weights, whose
     /// checkpoint was already deleted. Sweeps use such metrics to compare trials, but no trial can resume from this checkpoint.
@@ -109,6 +112,9 @@ public sealed record CheckpointEntry(
         )
         {
             HasMetrics = written.HasSampleMetrics,
+            BadRows = written.Samples?.BadRows is { Count: > 0 } rows
+                ? $"has a checkpoint whose {BadRowText.Describe(rows)}"
+                : null,
             HardwareClass = written.Manifest.HardwareClass,
             Arithmetic = written.Manifest.Arithmetic ?? 1,
             IsInexact = written.Manifest.Inexact == true,

@@ -77,6 +77,11 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time, Sw
                 File.Copy(folders.Metrics, aside.Metrics, overwrite: true);
             }
 
+            if (File.Exists(folders.Skips))
+            {
+                File.Copy(folders.Skips, aside.Skips, overwrite: true);
+            }
+
             if (Directory.Exists(folders.Samples) && !Directory.Exists(aside.Samples))
             {
                 Directory.Move(folders.Samples, aside.Samples);

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
+using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Trials;
 
@@ -17,6 +18,9 @@ public interface ITrialReports : ILeaseHolder
     /// Records a checkpoint that rank 0 has written. Ignores a checkpoint of an earlier quorum. Returns null or a reason, like <see cref="Report"/>.
     /// </summary>
     Task<Obstacle?> Propose(uint epoch, CheckpointEntry checkpoint);
+
+    /// <summary>Records skipped updates. A call can be repeated. Returns null or a reason, like <see cref="Report"/>.</summary>
+    Task<Obstacle?> ReportSkips(uint epoch, TrialSkip[] skips);
 
     /// <summary>Records which tensors a worker has taken from the trial's source, so that users see it.</summary>
     Task ReportStart(string taken);

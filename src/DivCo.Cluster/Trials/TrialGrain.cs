@@ -3,6 +3,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Training.Rules;
 using TrialEvent = DivCo.Protocol.V1.TrialEvent;
+using TrialSkip = DivCo.Protocol.V1.TrialSkip;
 
 namespace DivCo.Cluster.Trials;
 
@@ -114,6 +115,11 @@ internal sealed class TrialGrain(
 
         return await AcceptProof() ?? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses), log);
     }
+
+    public async Task<Obstacle?> ReportSkips(uint epoch, TrialSkip[] skips) =>
+        TrialLifecycle.AcceptsReports(State, epoch)
+            ? await Obstacle.TryWrite(() => _metrics.AddSkips(skips), log)
+            : null;
 
     public async Task<Obstacle?> Propose(uint epoch, CheckpointEntry checkpoint)
     {
@@ -276,6 +282,7 @@ internal sealed class TrialGrain(
             if (view.Reused is { } reused)
             {
                 await _metrics.StartWith(reused.Reports);
+                await _metrics.AddSkips(reused.Skips);
             }
 
             await Write(decision.State);

@@ -297,6 +297,11 @@ internal static class TrialLifecycle
         var member =
             quorum.State.Members.Count > 0 ? view.FindReport(quorum.State.Members[0], quorum.State.Epoch)?.Phase : null;
         var next = ApplyQuorum(state, quorum, member);
+        if (next.Phase == TrialPhase.Failed && state.Quorum.Members.Any(HasDiverged))
+        {
+            next = next with { HasDiverged = true };
+        }
+
         if (
             next is { Phase: TrialPhase.Running, Order.Stop: true, Quorum.Phase: QuorumPhase.Halting }
             && view.Now - next.Quorum.Since > timeouts.Halt + timeouts.Silence
@@ -320,6 +325,8 @@ internal static class TrialLifecycle
             Obstacle = quorum.Obstacle,
             IsWaiting = quorum.IsShort || quorum.Reading is not null,
         };
+
+        bool HasDiverged(Device worker) => view.FindReport(worker, state.Quorum.Epoch)?.HasDiverged == true;
     }
 
     public static TrialState AssignLease(TrialState state, Lease lease) =>

@@ -41,6 +41,12 @@ public sealed record TrialReport(
 
     public TrialConflict Conflict { get; init; }
 
+    /// <inheritdoc cref="TrialState.HasDiverged"/>
+    public bool HasDiverged { get; init; }
+
+    /// <inheritdoc cref="TrialMetrics.FirstSkip"/>
+    public string? FirstSkip { get; init; }
+
     /// <summary>
     /// The steps that the trial didn't train in this run, because it reused the results of an earlier trial. Null if there are none.
     /// </summary>
@@ -80,6 +86,8 @@ public sealed record TrialReport(
             Waiting = status.Waiting,
             HasProblem = status.HasProblem,
             Conflict = status.Conflict,
+            HasDiverged = state.HasDiverged,
+            FirstSkip = metrics.FirstSkip,
             Reused = state.Reused,
             Remark = state.Remark,
             Advice = state.Order is { } order

@@ -14,6 +14,9 @@ public sealed record TrialState
     /// <summary>Why the trial is in this phase, as shown to users.</summary>
     public string Reason { get; init; } = "";
 
+    /// <summary>True if this run has failed, because the training has diverged.</summary>
+    public bool HasDiverged { get; init; }
+
     public Lease? Lease { get; init; }
 
     /// <summary>The workers that train the trial, and the training state from which they started.</summary>

@@ -135,7 +135,7 @@ public static partial class Deletion
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
               | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?
               | trials (/\d+ (/replaced-e\d+)? (
-                    /metrics\.jsonl
+                    /(metrics|skips)\.jsonl
                   | /deleted
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png)?

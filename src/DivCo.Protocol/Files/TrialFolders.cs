@@ -17,6 +17,9 @@ public readonly record struct TrialFolders(string Root)
 
     public string Metrics => Path.Combine(Root, "metrics.jsonl");
 
+    /// <summary>File of the updates that the trial has skipped. It exists only if there were any.</summary>
+    public string Skips => Path.Combine(Root, "skips.jsonl");
+
     /// <summary>File that exists if a user has deleted the trial or its checkpoints.</summary>
     public string DeletedMark => Path.Combine(Root, "deleted");
 

@@ -37,6 +37,10 @@ public sealed record CheckpointEvaluation(
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
+    /// <summary>For each metric that isn't finite, the name of the first row that caused this. Null if there are none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyDictionary<string, string>? BadRows { get; init; }
+
     internal byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Reads the results for a checkpoint. Null if there are none, or if the file is damaged or belongs to another checkpoint.</summary>

@@ -118,7 +118,8 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         WrittenCheckpoint checkpoint,
         IReadOnlyDictionary<string, double> metrics,
         string? testSha256 = null,
-        SweepClaim? claim = null
+        SweepClaim? claim = null,
+        IReadOnlyDictionary<string, string>? badRows = null
     )
     {
         var samples = new CheckpointEvaluation(
@@ -126,7 +127,10 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             metrics,
             new Dictionary<string, string>(),
             testSha256
-        );
+        )
+        {
+            BadRows = badRows is { Count: > 0 } ? badRows : null,
+        };
         WriteBeside(checkpoint, CheckpointEvaluation.SamplesFileName, samples, claim);
         return checkpoint with { Samples = samples };
     }
@@ -221,7 +225,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     {
         WrittenCheckpoint shared = Publish(found.Manifest.Step, own.Epoch, LinkFiles);
         shared = found.Samples is { } samples
-            ? AddSampleMetrics(shared, samples.Metrics, samples.TestSha256, claim)
+            ? AddSampleMetrics(shared, samples.Metrics, samples.TestSha256, claim, samples.BadRows)
             : shared;
         return found.Evaluation is { } figures
             ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256, claim)

@@ -57,7 +57,8 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             comparison is { Classes: null, Fit: not FitKind.Label } && comparison.Rows == (heldOut ?? training);
         Dictionary<int, Measures> measured = [];
         Direction[] directions = [.. comparison.Names.Select(Generate)];
-        return (() => Compare(comparison, directions), measured);
+        var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
+        return (() => Compare(comparison, directions).Blame(badRow), measured);
 
         Direction Generate(string name, int direction)
         {
@@ -158,6 +159,17 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             ),
             _ => null,
         };
+    }
+
+    /// <summary>Names the first row whose sample or real image isn't finite. Null if there is none.</summary>
+    private string? FindBadRow(Comparison comparison, Direction direction)
+    {
+        var rows = direction.Samples.Select(sample => direction.Sources.Rows[sample.Source]);
+        var first = rows.Zip(direction.Generated)
+            .Concat(direction.Real.Rows.Zip(direction.Real.Images))
+            .Where(image => !Array.TrueForAll(image.Second.Thumbnail, float.IsFinite))
+            .Min(image => (int?)image.First);
+        return first is { } row ? comparison.Rows.Describe(row, comparison.Rows != training) : null;
     }
 
     private MetricSet Compare(Comparison comparison, Direction[] directions)

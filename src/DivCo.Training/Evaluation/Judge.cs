@@ -55,12 +55,15 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             (judge, shared) = _distance.Prepare(sampler, seed, rows.Length);
         }
 
-        var others = rows.Except(shared.Keys).Take(rows.Length - shared.Count);
+        var others = rows.Except(shared.Keys).Take(rows.Length - shared.Count).ToList();
         var request = new SampleRequest(seed, SampleRequest.MeasuredAlone) { Names = [], Measured = rows.Length };
         var alone = sampler.Sample(others.Select(row => new Draw(_rows.Get(row), row, Number: 0)), request);
-        var means = Average(shared.Values.Concat(alone.Select(sample => sample.Measures)));
+        var byRow = shared.Concat(alone.Zip(others, (sample, row) => KeyValuePair.Create(row, sample.Measures)));
+        var values = byRow.SelectMany(row => row.Value, (row, value) => new RowValue(row.Key, value.Key, value.Value));
         var against = CountText.Format(rows.Length, heldOut is null ? "training row" : "test row");
-        MetricSet[] measured = means.Count > 0 ? [new("measure", against, means)] : [];
+        var means = Average("measure", against, [.. values]);
+        SampleProbe.CheckNames(samples: [], [.. means.Metrics.Keys]);
+        MetricSet[] measured = means.Metrics.Count > 0 ? [means] : [];
         return () => judge is null ? measured : [.. measured, judge()];
     }
 
@@ -78,10 +81,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     }
 
     /// <summary>Makes the samples of a few rows, with the trial's seed. They give the picture as PNG, and the diversity of generated images.</summary>
-    internal Func<(byte[] Png, Dictionary<string, double> Metrics)> PreparePicture(
-        Sampler sampler,
-        TrainingConfig config
-    )
+    internal Func<(byte[] Png, MetricSet Diversity)> PreparePicture(Sampler sampler, TrainingConfig config)
     {
         var probe = sampler.Probe;
         var comparison = probe.HasImage ? new Comparison(probe, _rows) : null;
@@ -106,20 +106,25 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             images.AddRange(names.Select(name => ((row, name), Shrink(comparison!, sample, name))));
         }
 
-        return () => (picture.EncodePng(), MeasureDiversity([.. images.GroupBy(one => one.Group, one => one.Values)]));
+        var badRow = images
+            .Where(image => !Array.TrueForAll(image.Values, float.IsFinite))
+            .Min(image => (int?)shown[image.Group.Row]);
+        var badName = badRow is { } index ? _rows.Describe(index, heldOut is not null) : null;
+        return () =>
+        {
+            var diversity = MeasureDiversity([.. images.GroupBy(one => one.Group, one => one.Values)]);
+            return (picture.EncodePng(), new MetricSet("pixels", "each other", diversity).Blame(badName));
+        };
     }
 
     /// <summary>Returns the mean of each of a trial's own metrics. All trials and checkpoints compute them from the same rows and latents.</summary>
     /// <param name="sampler">A sampler that generates an image of the data.</param>
-    internal Dictionary<string, double> MeasureOwn(Sampler sampler, OwnMetrics metrics)
+    internal MetricSet MeasureOwn(Sampler sampler, OwnMetrics metrics)
     {
         var comparison = new Comparison(sampler.Probe, _rows);
-        var values = comparison.Names.SelectMany(Measure).SelectMany(batch => batch);
-        return values
-            .GroupBy(metric => metric.Key, metric => metric.Value)
-            .ToDictionary(metric => metric.Key, metric => metric.SelectMany(rows => rows).Average());
+        return Average("own metrics", "their rows", [.. comparison.Names.SelectMany(Measure)]);
 
-        IEnumerable<Dictionary<string, double[]>> Measure(string name, int direction)
+        IEnumerable<RowValue> Measure(string name, int direction)
         {
             var count = _rows.CountDifferent(comparison.GetSource(name));
             var rows = RealImages.Choose(count, OwnMetrics.Samples / comparison.Names.Count, seed: 0);
@@ -128,10 +133,16 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             {
                 Names = [name, BuiltInSampler.Latents],
             };
-            return draws
+            var batches = draws
                 .Zip(sampler.Sample(draws, request), (draw, sample) => ListInputs(comparison, name, draw, sample))
                 .Chunk(_rows.Dataset is null ? 1 : comparison.CountBatch(MostOwnMetricRows))
                 .Select(batch => metrics.Measure([.. batch[0].Select((_, input) => Stack(batch, input))], abort));
+            return batches
+                .SelectMany(batch => batch)
+                .GroupBy(metric => metric.Key, metric => metric.Value)
+                .SelectMany(metric =>
+                    rows.Zip(metric.SelectMany(values => values), (row, value) => new RowValue(row, metric.Key, value))
+                );
         }
     }
 
@@ -167,14 +178,20 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         return new(field.Name, [rows.Length, .. field.Shape], values);
     }
 
-    /// <summary>Returns the mean of each result of <c>measure</c>, over the rows that have it.</summary>
-    private static Dictionary<string, double> Average(IEnumerable<IReadOnlyDictionary<string, double>> rows)
+    /// <summary>Returns the mean of each metric, over the rows that have it.</summary>
+    private MetricSet Average(string net, string against, List<RowValue> values)
     {
-        var means = rows.SelectMany(row => row)
-            .GroupBy(measure => measure.Key, measure => measure.Value)
-            .ToDictionary(values => values.Key, values => values.Average());
-        SampleProbe.CheckNames(samples: [], means.Keys);
-        return means;
+        var means = values
+            .GroupBy(one => one.Metric)
+            .ToDictionary(metric => metric.Key, metric => metric.Average(one => one.Value));
+        var badRows = values
+            .Where(one => !double.IsFinite(one.Value))
+            .GroupBy(one => one.Metric)
+            .ToDictionary(
+                metric => metric.Key,
+                metric => _rows.Describe(metric.Min(one => one.Row), heldOut is not null)
+            );
+        return new(net, against, means) { BadRows = badRows };
     }
 
     private static float[] Shrink(Comparison comparison, SampleResult sample, string name)
@@ -204,4 +221,6 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             [MetricNames.SampleVariance] = Diversity.LeastVariance(images, rows.Count, draws),
         };
     }
+
+    private readonly record struct RowValue(int Row, string Metric, double Value);
 }

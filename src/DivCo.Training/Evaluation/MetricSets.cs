@@ -268,6 +268,22 @@ public sealed record MetricSet(string Net, string Against, IReadOnlyDictionary<s
     /// <summary>The metrics that belong here but can't be measured, each with what it needs.</summary>
     public IReadOnlyDictionary<string, string> LeftOut { get; init; } = new Dictionary<string, string>();
 
+    /// <summary>For each metric that isn't finite, the name of the first row that caused this, if that is known.</summary>
+    public IReadOnlyDictionary<string, string> BadRows { get; init; } = new Dictionary<string, string>();
+
+    /// <summary>Returns the set with one row as the cause of all metrics that aren't finite.</summary>
+    /// <param name="row">Null if all rows were finite.</param>
+    internal MetricSet Blame(string? row)
+    {
+        if (row is null)
+        {
+            return this;
+        }
+
+        var broken = Metrics.Where(metric => !double.IsFinite(metric.Value));
+        return this with { BadRows = broken.ToDictionary(metric => metric.Key, _ => row) };
+    }
+
     /// <summary>Returns all metrics by name. For two domains, they are the means of both directions.</summary>
     internal static IReadOnlyDictionary<string, double> Merge(IEnumerable<MetricSet> sets) =>
         new SortedDictionary<string, double>(

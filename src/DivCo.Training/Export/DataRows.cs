@@ -76,6 +76,19 @@ public sealed class DataRows
         return ChooseByClass(Math.Clamp(classes, UsuallyShown, GanTask.LargestPicture), GanTask.LargestPicture);
     }
 
+    /// <summary>Names a row for a message, such as "cats/7.png in the held-out data".</summary>
+    internal string Describe(int index, bool isHeldOut)
+    {
+        var name = Dataset switch
+        {
+            null => $"row {index}",
+            ImageDomains domains =>
+                $"{domains.NameRow(0, index % domains.CountA)} + {domains.NameRow(1, index % domains.CountB)}",
+            _ => Dataset.NameRow(0, index),
+        };
+        return $"{name} in the {(isHeldOut ? "held-out" : "training")} data";
+    }
+
     /// <summary>Returns the tensors of rows.</summary>
     /// <param name="names">The tensors to return, as far as the rows have them.</param>
     /// <exception cref="DatasetException">A row of a folder or a pack is damaged.</exception>

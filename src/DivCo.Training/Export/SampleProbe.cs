@@ -88,11 +88,9 @@ public sealed record SampleProbe(
             {
                 yield return $"'{Violation.Shorten(name)}' can't name a metric; use 1 to {PythonStepFields.MaxNameLength} printable characters";
             }
-            else if (
-                name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || KnownMetrics.All.Contains(name)
-            )
+            else if (MetricNames.IsReserved(name) || KnownMetrics.All.Contains(name))
             {
-                yield return $"its metric {name} has the name of a loss or of a built-in metric; rename it";
+                yield return $"its metric {name} has the name of a built-in metric, or begins like one, as with loss_, lr/ or mean/; rename it";
             }
         }
     }

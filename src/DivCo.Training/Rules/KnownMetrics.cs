@@ -60,6 +60,7 @@ public static class KnownMetrics
             LossL1 => "distance between images and their targets",
             LossCycle => "distance between images and their translations there and back",
             LossKl => "divergence of encoded latents from the normal distribution",
+            SkippedUpdates => "number of updates that the trial has skipped because of a NaN or an infinity",
             SamplesPerS => "conditions that a trial trains on per second",
             ImageDistance =>
                 $"the sum of {RealismGap} (do the images look real?) and {FitGap} (do they fit their class or input?)",
@@ -75,7 +76,8 @@ public static class KnownMetrics
             Frechet => "feature distance between generated and real images (FID): quality and variety in one number",
             Kernel => "feature distance between generated and real images (KID), reliable with few images",
             DifferentBins => "number of bins, out of at most 100, that generated and real images fill differently",
-            Protocol.MetricNames.Divergence => "Jensen-Shannon divergence between generated and real images over the bins of ndb",
+            Protocol.MetricNames.Divergence =>
+                "Jensen-Shannon divergence between generated and real images over the bins of ndb",
             Precision => "share of generated images that look real",
             Recall => "share of real images that the generator can reproduce",
             Density => "closeness of generated to real images; about 1 for real images",

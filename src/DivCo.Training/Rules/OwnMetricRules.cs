@@ -42,7 +42,9 @@ internal static class OwnMetricRules
                 return "is not a valid name; use 1 to 32 of a-z, 0-9 and _, beginning with a letter, but not with loss_";
             }
 
-            return KnownMetrics.All.Contains(name) ? "is a built-in metric; choose another name" : null;
+            return KnownMetrics.All.Contains(name) || MetricNames.IsReserved(name)
+                ? "is a built-in metric; choose another name"
+                : null;
         }
     }
 

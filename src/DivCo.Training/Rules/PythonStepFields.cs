@@ -70,9 +70,7 @@ public static class PythonStepFields
 
     /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
     public static bool IsMeasured(SweepSpec spec, string metric) =>
-        HasStep(spec)
-        && !metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal)
-        && !KnownMetrics.All.Contains(metric);
+        HasStep(spec) && !MetricNames.IsReserved(metric) && !KnownMetrics.All.Contains(metric);
 
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);

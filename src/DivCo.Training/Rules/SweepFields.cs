@@ -108,7 +108,7 @@ public static class SweepFields
         new(
             "limits.max_failed",
             new FieldRule.Range(0, SweepLimits.MaxTrials),
-            "Number of failed trials that the sweep tolerates; one more ends it. Trials whose losses became NaN don't count."
+            "Number of failed trials that the sweep tolerates; one more ends it. Trials that have diverged don't count."
         )
         {
             Default = 3,

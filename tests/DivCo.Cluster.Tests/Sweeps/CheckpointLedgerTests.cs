@@ -12,6 +12,27 @@ public sealed class CheckpointLedgerTests
     };
 
     [Fact]
+    public void Checkpoints_without_a_finite_value_never_replace_the_last_one_that_has_one()
+    {
+        var onlyLast = new TrialSpec
+        {
+            Checkpoint = new() { KeepLast = 1, KeepBest = 0 },
+        };
+        IReadOnlyList<CheckpointEntry> ledger = [];
+
+        Assert.Equal([10], Add(10, 1));
+        Assert.Equal([10, 20], Add(20, double.NaN));
+        Assert.Equal([10, 30], Add(30, double.NegativeInfinity));
+        Assert.Equal([40], Add(40, 2));
+
+        IEnumerable<int> Add(int step, double value)
+        {
+            ledger = CheckpointLedger.Update(ledger, [Specs.Checkpoint(step, value)], Specs.Random(), onlyLast).Ledger;
+            return ledger.Select(entry => entry.Step);
+        }
+    }
+
+    [Fact]
     public void A_proposal_taken_twice_is_one_entry()
     {
         var entry = Specs.Checkpoint(10, 1);

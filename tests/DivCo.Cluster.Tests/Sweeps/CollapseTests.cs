@@ -119,18 +119,37 @@ public sealed class CollapseTests
     }
 
     [Fact]
-    public void A_loss_that_is_no_number_is_found_at_once()
+    public void Values_that_are_not_finite_neither_show_nor_hide_a_collapse()
     {
-        Assert.Contains(
-            "loss_d became NaN or infinite",
-            Reason(Figures(10, 0.1, lossD: double.NaN)),
-            StringComparison.Ordinal
-        );
-        Assert.Contains(
-            "sample_variance became NaN or infinite",
-            Reason(Figures(10, double.NaN)),
-            StringComparison.Ordinal
-        );
+        var broken = Figures(50, double.PositiveInfinity, lossD: double.NaN, contrast: double.NaN);
+        Assert.Null(Taken(broken, Figures(100, 0.1), Figures(200, 0.1), Figures(300, 0.1)).Found);
+
+        var lostMargin = Enumerable.Range(2, 3).Select(i => Figures(100 * i, 0.1, contrast: 2.3978));
+        Assert.Mentions(Reason([broken, Figures(100, 0.1, contrast: 1.5), .. lostMargin]), "positives");
+    }
+
+    [Fact]
+    public void A_trial_that_fails_otherwise_after_a_NaN_loss_has_not_diverged()
+    {
+        var state = SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));
+        var crashed = Specs.Report(TrialPhase.Failed) with { Metrics = new() { ["loss_d"] = double.NaN } };
+        state = SweepPlan.ApplyReports(state, new Dictionary<int, TrialReport> { [0] = crashed });
+
+        Assert.Equal(1, SweepPlan.CountFailures(state));
+        Assert.Equal(TrialPhase.Queued, SweepControl.Resume(state, index: null).Trials[0].Phase);
+    }
+
+    [Theory]
+    [InlineData(SweepSpecRules.Minimize, double.NegativeInfinity)]
+    [InlineData(SweepSpecRules.Maximize, double.PositiveInfinity)]
+    public void Stopping_rules_never_take_an_infinite_value_for_the_best(string goal, double value)
+    {
+        var spec = Specs.Random();
+        spec.Metric.Goal = goal;
+        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
+        state = state.With([state.Trials[0] with { Values = [new StepValues(10, [value])] }]);
+
+        Assert.Equal(double.PositiveInfinity, TrialScores.BuildCurves(state).Trials[0].ScoreAt(10));
     }
 
     [Fact]
@@ -165,7 +184,7 @@ public sealed class CollapseTests
     }
 
     /// <summary>
-    /// If a trial's losses become NaN, the cause is its settings, not the devices. So the failure
+    /// If a trial diverges, the cause is its settings, not the devices. So the failure
     /// doesn't count toward the limit of failed trials. A retry would only end the same way.
     /// </summary>
     [Fact]
@@ -189,12 +208,7 @@ public sealed class CollapseTests
         Assert.Equal(TrialPhase.Queued, SweepControl.Resume(state, index: 2).Trials[2].Phase); // a user may still resume a single trial
     }
 
-    private static TrialReport Diverged() =>
-        Specs.Report(TrialPhase.Failed) with
-        {
-            Step = 10,
-            Metrics = new Dictionary<string, double> { ["loss_d"] = double.NaN, ["samples_per_s"] = 40 },
-        };
+    private static TrialReport Diverged() => Specs.Report(TrialPhase.Failed) with { Step = 10, HasDiverged = true };
 
     private static CoordinatorState Collapsed(string policy)
     {

@@ -305,6 +305,7 @@ public sealed class DecisionFileTests : IDisposable
         {
             Step = step,
             Metrics = latest.Values,
+            HasDiverged = diverges,
             StartedAt = trial.StartedAt ?? now,
             EndedAt = phase.HasEnded() ? now : null,
             Times = new TrialTimes

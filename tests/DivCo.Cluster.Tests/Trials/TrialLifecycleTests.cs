@@ -201,6 +201,35 @@ public sealed class TrialLifecycleTests
         Assert.Equal((TrialPhase.Failed, refused.Reason), (next.Phase, next.Reason));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Only_a_divergence_of_its_worker_makes_a_failed_trial_a_diverged_one(bool hasDiverged)
+    {
+        var worker = new QuorumParticipant("a/cpu0", "1") { Promised = 1, Phase = QuorumMemberPhase.Running };
+        worker = worker.AfterExit(hasDiverged ? QuorumExit.Diverged : QuorumExit.Refused, held: null, "why");
+        var reports = new Dictionary<string, ReceivedReport> { ["a/cpu0"] = new(worker.Report, default) };
+        var quorum = new QuorumView(
+            _lease.Devices,
+            new HashSet<string>(),
+            reports,
+            QuorumSource.Beginning,
+            false,
+            default
+        );
+        var state = Running();
+        state = state with
+        {
+            Quorum = state.Quorum with { Members = _lease.Devices },
+            Crashes = new() { Watched = _lease.Devices },
+        };
+
+        var next = TrialLifecycle.Next(state, new TrialView(_lease, "", quorum, default), QuorumTimeouts.Default).State;
+
+        Assert.Equal((TrialPhase.Failed, hasDiverged), (next.Phase, next.HasDiverged));
+        Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasDiverged);
+    }
+
     [Fact]
     public void Reused_results_of_a_Python_step_only_count_after_their_proof()
     {

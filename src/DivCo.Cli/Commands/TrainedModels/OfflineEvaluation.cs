@@ -65,6 +65,11 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         foreach (var set in sets)
         {
             WarnOfLeftOut(set.LeftOut);
+            if (set.BadRows.Count > 0)
+            {
+                terminal.WriteRemark($"warning: {BadRowText.Describe(set.BadRows)}");
+            }
+
             if (MetricNames.WarnOfCopies(set.Metrics) is { } warning)
             {
                 terminal.WriteRemark($"warning: the generator {warning}");

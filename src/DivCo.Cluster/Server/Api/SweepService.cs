@@ -118,8 +118,11 @@ internal sealed class SweepService(
             : await GetCoordinator(id).List(request) ?? throw ApiErrors.NotFound(id);
     }
 
-    public override Task<Trial> GetTrial(GetTrialRequest request, ServerCallContext context) =>
-        FindTrial(Parse(request.Id));
+    public override async Task<Trial> GetTrial(GetTrialRequest request, ServerCallContext context)
+    {
+        var id = Parse(request.Id);
+        return new TrialFiles(id, options.GetTrialFolders(id)).AddSkips(await FindTrial(id));
+    }
 
     public override Task History(
         HistoryRequest request,

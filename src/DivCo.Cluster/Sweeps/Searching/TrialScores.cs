@@ -83,9 +83,16 @@ internal static class TrialScores
     public static IReadOnlyList<Metric> MetricsOf(SweepSpec spec) =>
         spec.Metrics.Count > 0 ? spec.Metrics : [spec.Metric];
 
-    /// <summary>Returns the value with its sign changed if necessary, so that lower is better.</summary>
-    public static double ToScore(Metric metric, double value) =>
-        metric.Goal == SweepSpecRules.Maximize ? -value : value;
+    /// <summary>Returns the value with its sign changed if necessary, so that lower is better. An infinity becomes NaN, so that it's never the best.</summary>
+    public static double ToScore(Metric metric, double value)
+    {
+        if (!double.IsFinite(value))
+        {
+            return double.NaN;
+        }
+
+        return metric.Goal == SweepSpecRules.Maximize ? -value : value;
+    }
 
     /// <summary>
     /// Returns true if a user continued this trial from another trial's checkpoint. Its curve can't be compared with those of other trials.

@@ -11,8 +11,7 @@ namespace DivCo.Cluster.Sweeps;
 /// At 0, the discriminator recognizes every image as real or generated.
 /// </param>
 /// <param name="Margin">See <see cref="ContrastMargin.Of"/>. Null if the trial has no contrastive term.</param>
-/// <param name="NotFinite">Name of a metric that became NaN or infinite. Null if all are finite.</param>
-public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin, string? NotFinite)
+public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin)
 {
     /// <summary>
     /// The image distance of a generator that may begin with noise, as a Python step's diffusion model does. Its variance then falls while it
@@ -20,14 +19,15 @@ public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, 
     /// </summary>
     public double? Distance { get; init; }
 
+    /// <summary>Selects the metrics of a checkpoint. A value that isn't finite counts as missing, because one bad row can cause it.</summary>
     internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)
     {
-        var metrics = checkpoint.Metrics;
+        var metrics = checkpoint.Metrics.Where(metric => double.IsFinite(metric.Value)).ToDictionary();
         double? variance = metrics.TryGetValue(MetricNames.SampleVariance, out var found) ? found : null;
         if (trial.HasStep)
         {
             // A step's losses may have any meaning and scale, also those named loss_d and loss_contra.
-            return new CollapseMetrics(checkpoint.Step, variance, LossD: null, Margin: null, FindNotFinite(metrics))
+            return new CollapseMetrics(checkpoint.Step, variance, LossD: null, Margin: null)
             {
                 Distance = metrics.TryGetValue(MetricNames.ImageDistance, out var distance) ? distance : null,
             };
@@ -41,25 +41,6 @@ public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, 
             trial.HasNegatives && trial.Negatives > 0 && metrics.TryGetValue(MetricNames.LossContra, out var contrast)
                 ? ContrastMargin.Of(contrast, trial)
                 : null;
-        return new CollapseMetrics(
-            checkpoint.Step,
-            variance,
-            losses.Count == 0 ? null : losses.Max(),
-            margin,
-            FindNotFinite(metrics)
-        );
+        return new CollapseMetrics(checkpoint.Step, variance, losses.Count == 0 ? null : losses.Max(), margin);
     }
-
-    /// <summary>Returns the first loss or sample variance that isn't finite. Null if all are finite.</summary>
-    internal static string? FindNotFinite(IReadOnlyDictionary<string, double> metrics) =>
-        metrics
-            .Where(metric => !double.IsFinite(metric.Value) && IsMonitored(metric.Key))
-            .Select(metric => metric.Key)
-            .Order(StringComparer.Ordinal)
-            .FirstOrDefault();
-
-    // Only a loss or the sample variance shows a collapse. Other metrics may be NaN
-    // without harm, for example those of an evaluation that had nothing to compare.
-    private static bool IsMonitored(string metric) =>
-        metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) || metric == MetricNames.SampleVariance;
 }

@@ -55,11 +55,6 @@ internal static class CollapseRule
         var condition = task is Tasks.Paired or Tasks.Unpaired or Tasks.Tensors ? "input" : "class";
         var window = watch.Window;
         var last = watch.Window[^1];
-        if (last.NotFinite is { } broken)
-        {
-            return DescribeNotFinite(broken);
-        }
-
         if (window.Count < Checkpoints || window[0].Step < FirstSteps)
         {
             return null;
@@ -91,8 +86,6 @@ internal static class CollapseRule
 
         bool All(Func<CollapseMetrics, bool> holds) => window.All(holds);
     }
-
-    public static string DescribeNotFinite(string metric) => $"{metric} became NaN or infinite";
 
     private static string Show(double? value)
     {

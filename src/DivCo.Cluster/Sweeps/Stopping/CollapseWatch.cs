@@ -46,17 +46,14 @@ public sealed record CollapseWatch
         return watch;
     }
 
-    /// <summary>Adds a report of the trial. If the trial failed because a loss became NaN or infinite, this counts as a collapse.</summary>
-    internal CollapseWatch AddEnd(TrialReport report)
-    {
-        var broken = CollapseMetrics.FindNotFinite(report.Metrics);
-        return Found is not null || report.Phase != TrialPhase.Failed || broken is null
-            ? this
-            : this with
+    /// <summary>Adds a report of the trial. A divergence counts as a collapse, so that none of the trial's earlier values counts.</summary>
+    internal CollapseWatch AddEnd(TrialReport report) =>
+        Found is null && report.HasDiverged
+            ? this with
             {
-                Found = new CollapseFinding(report.Step, CollapseRule.DescribeNotFinite(broken)),
-            };
-    }
+                Found = new CollapseFinding(report.Step, "the training has diverged"),
+            }
+            : this;
 
     private CollapseWatch Add(CollapseMetrics metricValues, string task)
     {

@@ -30,6 +30,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
                 Stopped = Count(TrialPhase.Stopped),
                 Succeeded = Count(TrialPhase.Succeeded),
                 Failed = Count(TrialPhase.Failed),
+                Diverged = state.Trials.Count(trial => trial.HasDiverged),
                 Paused = state.Trials.Count(trial =>
                     trial is { Phase: TrialPhase.Paused } or { Phase: TrialPhase.Running, Report.Waiting: not "" }
                 ),
@@ -141,25 +142,17 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             StoppingReason = trial.StoppingReason,
             TrialHash = trial.Report.TrialHash ?? TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial)),
             Deleted = trial.IsDeleted,
-            Remark = trial.IsDeleted ? ResultsReader.DeletedRemark : trial.Report.Remark ?? "",
+            Diverged = trial.HasDiverged,
+            FirstSkip = trial.Report.FirstSkip ?? "",
             Reused = trial.Report.Reused is { } reused
                 ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }
                 : null,
             TimeSpent = TimeSpentView.Create([trial]),
         };
         view.Parameters.Add(trial.Parameters.Fields);
-        if (FindInexactness(state.Spec!, trial) is { } cause)
-        {
-            view.Inexact = true;
-            view.Remark += view.Remark.Length > 0 ? "; " : "";
-            view.Remark += $"is inexact: {cause}, so its weights can't be reproduced bit for bit";
-        }
-
-        if (MetricNames.WarnOfCopies(trial.Report.Metrics) is { } warning)
-        {
-            view.Remark += view.Remark.Length > 0 ? $"; {warning}" : warning;
-        }
-
+        var inexactness = FindInexactness(state.Spec!, trial);
+        view.Inexact = inexactness is not null;
+        view.Remark = string.Join("; ", ListRemarks(trial, inexactness).OfType<string>());
         if (trial.Repeats is { } repeated)
         {
             view.Repeats = repeated;
@@ -187,6 +180,29 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         return view;
+    }
+
+    /// <summary>Lists what users should know about a trial, whatever its state. Entries that don't apply are null.</summary>
+    private IEnumerable<string?> ListRemarks(TrialRecord trial, string? inexactness)
+    {
+        yield return trial.IsDeleted ? ResultsReader.DeletedRemark : trial.Report.Remark;
+        if (inexactness is not null)
+        {
+            yield return $"is inexact: {inexactness}, so its weights can't be reproduced bit for bit";
+        }
+
+        yield return MetricNames.WarnOfCopies(trial.Report.Metrics);
+        if (trial.Checkpoints is [.., var newest])
+        {
+            yield return newest.BadRows;
+        }
+
+        // Commands print a remark whenever it changes, so the count waits for the trial's end.
+        var skips = (long)trial.Report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
+        if (skips > 0 && trial.Phase.HasEnded() && !trial.HasDiverged)
+        {
+            yield return $"has skipped {CountText.Format(skips, "update")} because of a NaN or an infinity; 'divco why {new TrialId(id, trial.Index)}' names the rows";
+        }
     }
 
     private TrialFolders GetFolders(int trial) => options.GetTrialFolders(new TrialId(id, trial));

@@ -123,7 +123,10 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
                 ],
                 found.Start is null ? null : taken[^1],
                 reports
-            );
+            )
+            {
+                Skips = [.. SkipFile.Read(from.Skips).Where(skip => skip.Step <= found.Step)],
+            };
         }
         catch (Exception e) when (e is CheckpointException or IOException or UnauthorizedAccessException)
         {

@@ -1,3 +1,5 @@
+using DivCo.Protocol.V1;
+
 namespace DivCo.Cluster.Trials;
 
 /// <summary>Results of an earlier trial that were copied to the folder of the trial that reuses them.</summary>
@@ -11,6 +13,9 @@ internal sealed record ReusedResults(
     IReadOnlyList<MetricsLine> Reports
 )
 {
+    /// <summary>The updates that the earlier trial has skipped in the reused steps.</summary>
+    public IReadOnlyList<TrialSkip> Skips { get; init; } = [];
+
     public bool IsWhole => Found.IsWhole;
 
     public string Reason =>

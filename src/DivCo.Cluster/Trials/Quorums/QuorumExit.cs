@@ -21,8 +21,11 @@ internal enum QuorumExit
     /// </summary>
     Interrupted,
 
-    /// <summary>The spec doesn't fit the trial's data or networks, libtorch refuses an operator, or a loss is no longer finite.</summary>
+    /// <summary>The spec doesn't fit the trial's data or networks, or libtorch refuses an operator.</summary>
     Refused,
+
+    /// <summary>Like <see cref="Refused"/>, because the trial has skipped too many updates or its state isn't finite.</summary>
+    Diverged,
 
     /// <summary>Any other failure. The worker's state is discarded.</summary>
     Failed,

@@ -25,7 +25,14 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
 
     public string Reason { get; init; } = "idle";
 
-    public QuorumReport Report => new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason);
+    /// <summary>True if the thread last stopped because the training had diverged.</summary>
+    public bool HasDiverged { get; init; }
+
+    public QuorumReport Report =>
+        new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason)
+        {
+            HasDiverged = HasDiverged && Phase == QuorumMemberPhase.Refused,
+        };
 
     /// <summary>True if a thread is using the device, to train or to receive a state.</summary>
     public bool HasThread =>
@@ -99,7 +106,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         {
             (QuorumMemberPhase.Halting, _) => QuorumMemberPhase.Halted,
             (_, QuorumExit.Failed) => QuorumMemberPhase.Failed,
-            (_, QuorumExit.Refused) => QuorumMemberPhase.Refused,
+            (_, QuorumExit.Refused or QuorumExit.Diverged) => QuorumMemberPhase.Refused,
             (QuorumMemberPhase.Syncing, QuorumExit.Received) => Assignment!.StartsWithoutGo
                 ? QuorumMemberPhase.Running
                 : QuorumMemberPhase.Ready,
@@ -110,7 +117,8 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         return this with
         {
             Phase = phase,
-            Commit = exit is QuorumExit.Failed or QuorumExit.Refused ? null : held,
+            Commit = exit is QuorumExit.Failed or QuorumExit.Refused or QuorumExit.Diverged ? null : held,
+            HasDiverged = exit == QuorumExit.Diverged,
             LostPeer = phase == QuorumMemberPhase.PeerLost ? lostPeer : null,
             Reason = reason,
         };

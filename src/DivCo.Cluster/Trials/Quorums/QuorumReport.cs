@@ -46,6 +46,9 @@ public sealed record QuorumReport(
     /// <summary>Null until the worker has created a Python step, or has found that it lacks something.</summary>
     public WorkerFitness? Fitness { get; init; }
 
+    /// <summary>True if the worker refuses to train, because the training has diverged.</summary>
+    public bool HasDiverged { get; init; }
+
     /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates, which changes all the time.</summary>
     public bool IsNews(QuorumReport? before) => this != (before is null ? null : before with { Updates = Updates });
 }

@@ -24,7 +24,7 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
     /// Number of bytes that are read from the end of the file, enough for about ten thousand
     /// reports. A metric that none of them contains isn't shown until its next report.
     /// </summary>
-    private const int TailBytes = 4 << 20;
+    private const int TailBytes = 12 << 20;
 
     /// <summary>Bytes that only the line of a checkpoint contains. Searching for them is much faster than parsing every line.</summary>
     private static readonly byte[] _checkpointMark = [.. "\"kind\":\"checkpoint\""u8];

@@ -1,12 +1,15 @@
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>The metrics that a trial has reported, stored in metrics.jsonl. Also numbers the trial's changes, see <see cref="Revision"/>.</summary>
+/// <summary>The metrics that a trial has reported, stored in metrics.jsonl, and its skipped updates. Also numbers the trial's changes, see <see cref="Revision"/>.</summary>
 /// <param name="claim">The right to write into the sweep's folder. Null to write without a check.</param>
 internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, SweepClaim? claim)
 {
     private readonly MetricsFile _file = new(path, claim);
+    private readonly string _skipsPath = new TrialFolders(Path.GetDirectoryName(path)!).Skips;
+    private IReadOnlyList<TrialSkip> _skips = [];
     private LatestMetrics _latest = new();
     private uint _truncatedFor;
 
@@ -16,6 +19,9 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     public int Step => _latest.Step;
 
     public Dictionary<string, double> Latest => _latest.Values;
+
+    /// <summary>The first skipped update in words, with its explanation. Null if there is none.</summary>
+    public string? FirstSkip => _skips is [var first, ..] ? SkipText.Describe(first) : null;
 
     /// <inheritdoc cref="LatestMetrics.MeanContrast"/>
     public (int Step, double Loss) MeanContrast => _latest.MeanContrast;
@@ -33,6 +39,7 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
         var journal = new TrialMetrics(id, path, time, claim);
         journal.BumpRevision();
         journal._latest = await journal._file.ReadLatest();
+        journal._skips = await Task.Run(() => SkipFile.Read(journal._skipsPath));
         return journal;
     }
 
@@ -50,6 +57,9 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
             }
         }
     }
+
+    /// <summary>Adds skipped updates, except those that skips.jsonl already has.</summary>
+    public Task AddSkips(IEnumerable<TrialSkip> skips) => ReplaceSkips(SkipList.Merge(_skips, skips));
 
     /// <summary>Adds the metrics of a checkpoint, unless the file has them already, or the checkpoint still waits for them.</summary>
     public async Task Add(uint epoch, CheckpointEntry checkpoint)
@@ -92,6 +102,7 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
 
         await RequireClaim();
         await _file.TruncateAfter((int)(source.Commit.Updates / updatesPerStep));
+        await ReplaceSkips(SkipList.Truncate(_skips, source.Commit.Updates, updatesPerStep));
         _truncatedFor = now.Epoch;
         _checkpoints = null;
         _latest = await _file.ReadLatest();
@@ -111,6 +122,16 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
         }
     }
 
+    private async Task ReplaceSkips(IReadOnlyList<TrialSkip> skips)
+    {
+        if (!skips.SequenceEqual(_skips))
+        {
+            await Task.Run(() => SkipFile.Write(_skipsPath, skips, claim));
+            _skips = skips;
+            BumpRevision();
+        }
+    }
+
     private async Task Add(uint epoch, int step, LineKind kind, Dictionary<string, double> metrics)
     {
         var line = new MetricsLine($"{id}", step, epoch, kind, metrics) { At = time.GetUtcNow() };
@@ -123,6 +144,7 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
 /// <summary>
 /// The latest value of each metric. A checkpoint is reported when it's saved, which may be after
 /// reports of later steps. So a value is replaced only by one from the same step or a later one.
+/// Diagnostic metrics are left out: they only make sense as curves, and would flood every table and record.
 /// </summary>
 internal sealed class LatestMetrics
 {
@@ -155,7 +177,7 @@ internal sealed class LatestMetrics
         if (line.Kind == LineKind.Losses)
         {
             StepOfLosses = Math.Max(StepOfLosses, line.Step);
-            if (line.Metrics.TryGetValue(MetricNames.LossContra, out var loss))
+            if (line.Metrics.TryGetValue(MetricNames.LossContra, out var loss) && double.IsFinite(loss))
             {
                 _contrast = (_contrast.Sum + loss, _contrast.Count + 1);
             }
@@ -166,7 +188,7 @@ internal sealed class LatestMetrics
             _contrast = default;
         }
 
-        foreach (var (name, value) in line.Metrics)
+        foreach (var (name, value) in line.Metrics.Where(metric => !MetricNames.IsDiagnostic(metric.Key)))
         {
             if (!_metrics.TryGetValue(name, out var known) || line.Step >= known.Step)
             {

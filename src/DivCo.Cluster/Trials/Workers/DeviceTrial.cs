@@ -2,6 +2,7 @@ using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
@@ -27,6 +28,9 @@ internal abstract class DeviceTrial<TReplica>(
 {
     /// <summary>Time that the worker waits for the trial's grain to record a failure.</summary>
     private static readonly TimeSpan _reportDeadline = TimeSpan.FromSeconds(5);
+
+    /// <summary>The skips that this worker has reported. A lost peer ends its sender, which may not have delivered all of them.</summary>
+    private IReadOnlyList<TrialSkip> _skips = [];
 
     private readonly WorkerImages _images = new(ticket, options, log);
     private readonly TrialFolders _folders = options.GetTrialFolders(TrialId.Parse(ticket.TrialId));
@@ -104,7 +108,7 @@ internal abstract class DeviceTrial<TReplica>(
         source.Member is null ? Load(source, epoch, abort) : Receive(source, epoch, abort);
 
     /// <summary>
-    /// Trains the trial. If a loss of any rank becomes NaN or infinite, all ranks learn of it. Rank 0 reports
+    /// Trains the trial. If the training diverges, all ranks learn of it. Rank 0 reports
     /// the last losses and fails, which ends the trial. The other ranks wait until the trial cancels them.
     /// </summary>
     protected override (int Step, bool Stopped) Train(
@@ -115,9 +119,17 @@ internal abstract class DeviceTrial<TReplica>(
     )
     {
         reports.Resend(communicator.Rank == 0 ? Replica!.RecentReports : []);
+        _skips = SkipList.Truncate(_skips, Updates, Tasks.UpdatesPerStep(Ticket.Trial));
+        reports.EnqueueSkips(_skips);
         var run = CreateRun(communicator) with
         {
             Report = reports.EnqueueStep,
+            Skipped = report =>
+            {
+                var skip = SkipList.ToMessage(report);
+                _skips = SkipList.Merge(_skips, [skip]);
+                reports.EnqueueSkips(_skips.Where(skip.Equals));
+            },
             CheckpointWritten = reports.EnqueueCheckpoint,
             StopRequested = stopRequested,
         };
@@ -160,8 +172,9 @@ internal abstract class DeviceTrial<TReplica>(
         switch (failure)
         {
             case TrainingConfigException { InnerException: not (IOException or UnauthorizedAccessException) }:
-            case DivergedException:
                 return (QuorumExit.Refused, failure.Message);
+            case DivergedException:
+                return (QuorumExit.Diverged, failure.Message);
             case StoredFileException:
                 return (QuorumExit.Failed, failure.Message);
             case EvaluationException:

@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using DivCo.Cluster.Storage;
+using DivCo.Protocol.V1;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
 
@@ -23,6 +24,7 @@ internal sealed class ReportSender : IDisposable
 
     private readonly Channel<StepReport> _losses = Channel.CreateUnbounded<StepReport>();
     private readonly Channel<CheckpointEntry> _checkpoints = Channel.CreateUnbounded<CheckpointEntry>();
+    private readonly Channel<TrialSkip> _skips = Channel.CreateUnbounded<TrialSkip>();
     private readonly CancellationTokenSource _closed = new();
     private readonly ITrialReports _trial;
     private readonly string _trialId;
@@ -47,7 +49,7 @@ internal sealed class ReportSender : IDisposable
         _output = output;
         _time = time;
         _log = log;
-        _pump = Task.WhenAll(Task.Run(SendLosses), Task.Run(SendCheckpoints));
+        _pump = Task.WhenAll(Task.Run(SendLosses), Task.Run(SendCheckpoints), Task.Run(SendSkips));
     }
 
     /// <summary>Sends recent losses again, because the worker that had rank 0 before may have crashed before it sent all of them.</summary>
@@ -69,6 +71,14 @@ internal sealed class ReportSender : IDisposable
         }
 
         _losses.Writer.TryWrite(report);
+    }
+
+    public void EnqueueSkips(IEnumerable<TrialSkip> skips)
+    {
+        foreach (var skip in skips)
+        {
+            _skips.Writer.TryWrite(skip);
+        }
     }
 
     public void EnqueueCheckpoint(WrittenCheckpoint written) =>
@@ -94,6 +104,7 @@ internal sealed class ReportSender : IDisposable
     {
         _losses.Writer.TryComplete();
         _checkpoints.Writer.TryComplete();
+        _skips.Writer.TryComplete();
     }
 
     private async Task SendLosses()
@@ -108,6 +119,20 @@ internal sealed class ReportSender : IDisposable
 
             _output.Open(_losses);
             await Send(() => _trial.Report(_epoch, [.. reports]));
+        }
+    }
+
+    private async Task SendSkips()
+    {
+        while (await _skips.Reader.WaitToReadAsync())
+        {
+            List<TrialSkip> skips = [];
+            while (_skips.Reader.TryRead(out var skip))
+            {
+                skips.Add(skip);
+            }
+
+            await Send(() => _trial.ReportSkips(_epoch, [.. skips]));
         }
     }
 

@@ -442,7 +442,7 @@ internal sealed class TrainingSession : IDisposable
             .SetTag("divco.rank", assignment.Rank);
         var left = trial.Execute(action, assignment, () => _stopRequested, abort);
         span?.SetTag("divco.exit", ClusterTelemetry.ToSnakeCase(left.Exit));
-        if (left.Exit is QuorumExit.Failed or QuorumExit.Refused or QuorumExit.PeerLost or QuorumExit.Interrupted)
+        if (left.Exit is not (QuorumExit.Completed or QuorumExit.Stopped or QuorumExit.Received or QuorumExit.Halted))
         {
             span?.SetStatus(ActivityStatusCode.Error, left.Reason);
         }

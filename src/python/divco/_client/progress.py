@@ -110,11 +110,11 @@ def render_table(sweep: Json) -> str:
 
 
 def _choose_parts(sweep: Json) -> list[str]:
-    """Returns the parts of the default metric and the diversity, if trials have reported them."""
+    """Returns the parts of the default metric, the diversity and the skips, if trials have reported them."""
     reported = {name for trial in sweep["status"]["trials"] for name in trial["metrics"]} - {
         sweep["spec"]["metric"]["name"]
     }
-    return [name for name in ("realism_gap", "fit_gap", "diversity") if name in reported]
+    return [name for name in ("realism_gap", "fit_gap", "diversity", "skipped_updates") if name in reported]
 
 
 def _choose_losses(sweep: Json) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import math
 import os
 import pathlib
 import tempfile
@@ -116,7 +117,10 @@ class Sweep:
             }
             for trial in trials
         ]
-        return pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
+        table = pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
+        if any(trial.skipped_updates for trial in trials):
+            table["metrics.skipped_updates"] = [trial.skipped_updates for trial in trials]
+        return table
 
     def generate(self, folder: AnyPath | None = None, **options: Any) -> Picture:
         """Generates images with the best trial; see `Trial.generate`."""
@@ -201,9 +205,11 @@ class Trial:
         self.state: str = read_state(status)
         self.reason: str = status["reason"]
         self.inexact: bool = status.get("inexact", False)
+        self.diverged: bool = status.get("diverged", False)
+        self.skipped_updates: int = int(status["metrics"].get("skipped_updates") or 0)
         self.step: int = status["step"]
         self.rank: int | None = status.get("rank")
-        self.value: float | None = float(status["value"]) if "value" in status else None
+        self.value: float | None = None if status.get("value") is None else float(status["value"])
         self.parameters: dict[str, Any] = read_parameters(status)
         self.metrics: dict[str, float] = _read_metrics(status)
         self.weights_sha256: str | None = status.get("checkpoint", {}).get("weights_sha256")
@@ -212,7 +218,11 @@ class Trial:
         return f"<{self.id} {self.state} at step {self.step}, value {self.value}, {self.parameters}>"
 
     def history(self) -> DataFrame:
-        """Returns a row for each reported step, and a column for each loss and metric."""
+        """Returns a row for each reported step, and a column for each loss and metric.
+
+        Columns such as grad_norm/G, lr/G and max/loss_g show how the training went; see docs/metrics.md.
+        A value that isn't finite is NaN.
+        """
         import pandas
 
         reports: list[Json] = []
@@ -221,6 +231,18 @@ class Trial:
         for report in reports:
             steps.setdefault(report["step"], {}).update(_read_metrics(report))
         return pandas.DataFrame.from_dict(steps, orient="index").rename_axis("step").sort_index()
+
+    def skips(self) -> DataFrame:
+        """Returns a row for each update that the trial has skipped because of a NaN or an infinity.
+
+        The columns are step (counted from 1), update, rows (names of the step's rows), bad_rows (those that caused the
+        skip, if they are known) and explanation (empty unless the skip was examined).
+        A trial keeps its first 200 skips; `skipped_updates` counts all of them.
+        """
+        import pandas
+
+        skips = self._sweep._call("why", self.id)["skips"]
+        return pandas.DataFrame(skips, columns=["step", "update", "rows", "bad_rows", "explanation"])
 
     def picture(self) -> Picture:
         """Returns the sample images of the last checkpoint."""
@@ -316,4 +338,5 @@ def _fetch_picture(trial: Json, server: str | None) -> bytes:
 
 
 def _read_metrics(message: Json) -> dict[str, float]:
-    return {name: float(value) for name, value in sorted(message["metrics"].items())}  # JSON has NaN as a text
+    """Returns the metrics of a trial or a report. JSON has null for a value that isn't finite."""
+    return {name: math.nan if value is None else float(value) for name, value in sorted(message["metrics"].items())}

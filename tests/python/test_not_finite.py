@@ -1,0 +1,98 @@
+"""Tests what users see of skips, divergences and metrics that aren't finite, with the real program.
+
+PythonNotFiniteTests runs it; by hand: PYTHONPATH=src/python python tests/python/test_not_finite.py
+"""
+
+import io
+import math
+import os
+import tempfile
+import unittest
+import unittest.mock
+
+import divco
+import torch
+from torch import nn
+
+SILENT = 5
+SETTINGS = {"steps": 24, "batch_size": 2, "report_every": 6, "checkpoint": {"every": 12}, "devices": "cpu:1"}
+
+
+def make_clips():
+    """Returns 16 clips, of which one is silent. So each epoch of 8 steps has one bad step."""
+    clips = torch.randn(16, 1, 8, generator=torch.Generator().manual_seed(0))
+    clips[SILENT] = 0
+    return [{"clean": clip, "noisy": clip + 0.1, "file": f"take-{number}.wav"} for number, clip in enumerate(clips)]
+
+
+def compare(made, clean):
+    return (made - clean).square().sum((1, 2)) / clean.square().sum((1, 2))
+
+
+class Denoiser(nn.Module):
+    def __init__(self, gain=1.0):
+        super().__init__()
+        self.gain = gain
+        self.G = nn.Conv1d(1, 1, 3, padding=1)
+
+    @divco.update("G")
+    def g(self, batch):
+        return compare(self.gain * self.G(batch["noisy"]), batch["clean"]).mean()
+
+    def sample(self, batch):
+        return {"clean": self.G(batch["noisy"])}
+
+    def measure(self, batch, samples):
+        return {"error": compare(samples["clean"], batch["clean"])}
+
+
+class NotFinite(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(folder.name)
+        os.environ["DIVCO_CACHE"] = f"{folder.name}/cache"
+        os.environ["DIVCO_STEPS"] = f"{folder.name}/steps"
+        self.printed = io.StringIO()
+        redirection = unittest.mock.patch("sys.stderr", self.printed)
+        redirection.start()
+        self.addCleanup(redirection.stop)
+        torch.manual_seed(0)
+
+    def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self):
+        parameters = {"arguments.gain": [1.0, 1e30]}
+        sweep = divco.run(
+            make_clips(), step=Denoiser, goal="loss_g", parameters=parameters, method="grid", **SETTINGS
+        )
+
+        table = sweep.trials()
+        self.assertEqual(list(table["state"]), ["succeeded", "failed"])
+        self.assertEqual(table["metrics.skipped_updates"][0], 3)
+        self.assertTrue(math.isnan(table["metrics.error"][0]))
+        self.assertFalse([name for name in table if "/" in name])
+        self.assertTrue(sweep[1].diverged)
+
+        trial = sweep.best
+        skips = trial.skips()
+        self.assertEqual([(step - 1) // 8 for step in skips["step"]], [0, 1, 2])
+        self.assertLessEqual({"grad_norm/G", "lr/G", "max/loss_g"}, set(trial.history()))
+
+        printed = self.printed.getvalue()
+        self.assertEqual(printed.count(f"warning: {trial.id} skipped"), 1)
+        self.assertIn("has skipped 3 updates", printed)
+        self.assertIn("error isn't finite, first for row 5", printed)
+
+    def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self):
+        with self.assertRaises(RuntimeError) as raised:
+            divco.run(make_clips(), step=Denoiser(gain=1e30), goal="loss_g", **SETTINGS)
+
+        (folder,) = (name for name in os.listdir("results") if not name.startswith("."))
+        reason = divco.Sweep(f"results/{folder}")[0].reason
+        self.assertGreater(len(reason.splitlines()), 1)
+        self.assertIn(reason, str(raised.exception))
+        self.assertNotIn("repeat the same call", self.printed.getvalue())
+
+
+if __name__ == "__main__":
+    unittest.main()
