@@ -83,6 +83,9 @@ public sealed class TrialConverter() : MessageConverter<Trial>(Trial.Parser);
 public sealed class TrialEventConverter() : MessageConverter<TrialEvent>(TrialEvent.Parser);
 
 [RegisterConverter]
+public sealed class TrialSkipConverter() : MessageConverter<TrialSkip>(TrialSkip.Parser);
+
+[RegisterConverter]
 public sealed class ListTrialsRequestConverter() : MessageConverter<ListTrialsRequest>(ListTrialsRequest.Parser);
 
 [RegisterConverter]
