@@ -76,8 +76,8 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
             {
                 Step = 118,
                 Update = "g",
-                BadRows = { "<take-137>.wav" },
-                Explanation = "It began in line 29.",
+                
+                Explanation = "Step 118 skipped the update g, because of <take-137>.wav.\nIt began in line 29.",
             }
         );
         Cluster.Add(sweep);

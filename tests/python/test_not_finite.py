@@ -79,7 +79,7 @@ class NotFinite(unittest.TestCase):
         self.assertLessEqual({"grad_norm/G", "lr/G", "max/loss_g"}, set(trial.history()))
 
         printed = self.printed.getvalue()
-        self.assertEqual(printed.count(f"warning: {trial.id} skipped"), 1)
+        self.assertEqual(printed.count(f"warning: {trial.id}: Step"), 1)
         self.assertIn("has skipped 3 updates", printed)
         self.assertIn("error isn't finite, first for row 5", printed)
 

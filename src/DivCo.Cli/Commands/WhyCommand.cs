@@ -67,8 +67,7 @@ internal static class WhyCommand
         yield return $"  {"skips", -11} {CountText.Format(count, "update")} with a NaN or an infinity{others}";
         foreach (var skip in shown)
         {
-            var isKnown = trial.Reason.Contains(skip.Explanation, StringComparison.Ordinal);
-            var text = isKnown ? SkipText.Summarize(skip) : SkipText.Describe(skip);
+            var text = SkipText.Describe(skip, trial.Reason);
             yield return $"    {text.ReplaceLineEndings("\n    ")}";
         }
     }
@@ -83,7 +82,7 @@ internal static class WhyCommand
                 .Select(one => $"  {one.Id}: {States.Headline(one.Reason)}"),
             .. sweep
                 .Status.Trials.Where(one => one.FirstSkip != "" && !one.Diverged)
-                .Select(one => $"  {one.Id} {States.Headline(one.FirstSkip)}"),
+                .Select(one => $"  {one.Id}: {States.Headline(one.FirstSkip)}"),
         ];
 
     private static IEnumerable<string> Explain(TimeSpent? time) =>

@@ -22,7 +22,7 @@ internal sealed class SkipWarnings
 
             if (_seen.Count <= MostTrials)
             {
-                warnings.Add($"{trial.Id} {trial.FirstSkip}");
+                warnings.Add($"{trial.Id}: {trial.FirstSkip}");
             }
             else if (_seen.Count == MostTrials + 1)
             {

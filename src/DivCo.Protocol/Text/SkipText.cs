@@ -7,25 +7,13 @@ public static class SkipText
 {
     private const int MostNamedRows = 8;
 
-    /// <summary>Describes a skip in one line, such as "skipped the update g in step 118, because of take-137.wav".</summary>
-    public static string Summarize(TrialSkip skip)
+    /// <summary>Returns the explanation of a skip, with all lines but the first indented. Without one, returns a sentence with the step and its rows.</summary>
+    /// <param name="shown">A text that the user sees anyway, such as the trial's reason. An explanation that it has isn't repeated.</param>
+    public static string Describe(TrialSkip skip, string shown = "")
     {
-        var rows = skip switch
-        {
-            { BadRows.Count: > 0 } => $", because of {CountText.List(skip.BadRows, MostNamedRows)}",
-            { Rows.Count: > 0 } => $", whose rows are {CountText.List(skip.Rows, MostNamedRows)}",
-            _ => "",
-        };
-        return HiddenCharacters.Reveal(
-            $"skipped the update {skip.Update} in step {skip.Step}{rows}".Replace('\n', ' ')
-        );
-    }
-
-    /// <summary>Returns the line of <see cref="Summarize"/>, and below it the explanation, if there is one.</summary>
-    public static string Describe(TrialSkip skip)
-    {
-        var explanation = HiddenCharacters.Reveal(skip.Explanation).Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        return string.Join("\n  ", [Summarize(skip), .. explanation]);
+        var lines = skip.Explanation.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        var isNew = lines.Length > 0 && !shown.Contains(lines[0], StringComparison.Ordinal);
+        return HiddenCharacters.Reveal(isNew ? string.Join("\n  ", lines) : Summarize(skip));
     }
 
     /// <summary>Returns how many updates a trial has skipped. A skip is listed before the next report counts it.</summary>
@@ -33,5 +21,16 @@ public static class SkipText
     {
         var reported = (long)trial.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
         return Math.Max(reported, trial.Skips.Count);
+    }
+
+    private static string Summarize(TrialSkip skip)
+    {
+        var rows = skip switch
+        {
+            { BadRows.Count: > 0 } => $", because of {CountText.List(skip.BadRows, MostNamedRows)}",
+            { Rows.Count: > 0 } => $". Its rows are {CountText.List(skip.Rows, MostNamedRows)}",
+            _ => "",
+        };
+        return $"Step {skip.Step} skipped the update {skip.Update}{rows}.".Replace('\n', ' ');
     }
 }

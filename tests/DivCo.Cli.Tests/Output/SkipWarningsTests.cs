@@ -13,7 +13,7 @@ public sealed class SkipWarningsTests
 
         foreach (var trial in sweep.Status.Trials)
         {
-            trial.FirstSkip = "skipped the update g in step 118";
+            trial.FirstSkip = "Step 118 skipped the update g.";
         }
 
         var lines = warnings.Take(sweep);

@@ -21,7 +21,7 @@ public sealed class SkipTests : IDisposable
         await second.AddSkips([Skip(3), Skip(7, "a late cause"), Skip(9)]);
 
         Assert.Equal([Skip(3), Skip(7, "a late cause"), Skip(9, "the cause")], SkipFile.Read(Folders.Skips));
-        Assert.Mentions(second.FirstSkip, "g", "step 3", "take-3.wav");
+        Assert.Mentions(second.FirstSkip, "3", "g", "take-3.wav");
     }
 
     /// <summary>With two updates in each step, 13 updates end in the middle of step 7. Its first update isn't repeated.</summary>
