@@ -340,8 +340,9 @@ public sealed class MalformedFileTests : IDisposable
             """{"step":118,"update":"g","rows":["a.wav","b.wav"],"bad_rows":["b.wav"],"explanation":"It began"}"""u8.ToArray();
         return Mutate("results/s/trials/0/skips.jsonl", FileMutations.OfJsonFile(valid, 50), path =>
         {
-            Assert.All(SkipFile.Read(path), skip => Assert.NotEmpty(SkipText.Describe(skip)));
-            return null;
+            var skips = SkipFile.Read(path);
+Assert.All(skips, skip => Assert.NotEmpty(SkipText.Describe(skip)));
+return skips.Count == 0 ? $"{path} has no valid line" : null;
         });
     }
 
