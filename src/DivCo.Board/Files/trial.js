@@ -12,7 +12,7 @@ let plots = [], plotted = '', pointed = null;
 function groups() {
   const names = new Set(points.flatMap(point => Object.keys(point.metrics))), all = [...names].sort();
   const starting = prefix => all.filter(name => name.startsWith(prefix)), alone = name => [name];
-  const first = [[metric], ['loss_d', 'loss_g']];
+  const first = [[metric], ['loss_d', 'loss_g'].filter(name => name !== metric)];
   const last = [...starting('grad_norm/').map(alone), ...chunks(starting('lr/')), ...chunks(starting('scale/')), ['samples_per_s']];
   const taken = [...first.flat(), ...last.flat(), 'skipped_updates'];
   const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step)\//.test(name));
