@@ -76,7 +76,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
             {
                 Step = 118,
                 Update = "g",
-                
+
                 Explanation = "Step 118 skipped the update g, because of <take-137>.wav.\nIt began in line 29.",
             }
         );

@@ -341,8 +341,8 @@ public sealed class MalformedFileTests : IDisposable
         return Mutate("results/s/trials/0/skips.jsonl", FileMutations.OfJsonFile(valid, 50), path =>
         {
             var skips = SkipFile.Read(path);
-Assert.All(skips, skip => Assert.NotEmpty(SkipText.Describe(skip)));
-return skips.Count == 0 ? $"{path} has no valid line" : null;
+            Assert.All(skips, skip => Assert.NotEmpty(SkipText.Describe(skip)));
+            return skips.Count == 0 ? $"{path} has no valid line" : null;
         });
     }
 

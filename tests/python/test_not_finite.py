@@ -62,9 +62,7 @@ class NotFinite(unittest.TestCase):
 
     def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self):
         parameters = {"arguments.gain": [1.0, 1e30]}
-        sweep = divco.run(
-            make_clips(), step=Denoiser, goal="loss_g", parameters=parameters, method="grid", **SETTINGS
-        )
+        sweep = divco.run(make_clips(), step=Denoiser, goal="loss_g", parameters=parameters, method="grid", **SETTINGS)
 
         table = sweep.trials()
         self.assertEqual(list(table["state"]), ["succeeded", "failed"])

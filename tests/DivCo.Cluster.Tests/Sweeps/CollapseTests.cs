@@ -146,7 +146,7 @@ public sealed class CollapseTests
     {
         var spec = Specs.Random();
         spec.Metric.Goal = goal;
-spec.EarlyTerminate = new() { Type = "asha", Eta = 3 };
+        spec.EarlyTerminate = new() { Type = "asha", Eta = 3 };
         var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
         state = state.With([state.Trials[0] with { Values = [new StepValues(10, [value])] }]);
 
