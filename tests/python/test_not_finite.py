@@ -74,12 +74,13 @@ class NotFinite(unittest.TestCase):
         trial = sweep.best
         skips = trial.skips()
         self.assertEqual([(step - 1) // 8 for step in skips["step"]], [0, 1, 2])
+        self.assertEqual(list(skips["bad_rows"]), [["row 5 (take-5.wav)"]] * 3)
         self.assertLessEqual({"grad_norm/G", "lr/G", "max/loss_g"}, set(trial.history()))
 
         printed = self.printed.getvalue()
         self.assertEqual(printed.count(f"warning: {trial.id}: Step"), 1)
         self.assertIn("has skipped 3 updates", printed)
-        self.assertIn("error isn't finite, first for row 5", printed)
+        self.assertIn("error isn't finite, first for row 5 (take-5.wav)", printed)
 
     def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self):
         with self.assertRaises(RuntimeError) as raised:

@@ -17,8 +17,11 @@ public sealed class DataRows
 
     private const int RowsPerRead = 32;
 
+    private const int MaxNameLength = 200;
+
     private readonly Reader _read;
     private readonly bool _isHeldOut;
+    private readonly Func<int, string>? _askName;
     private List<(int Index, int Class)>? _classes;
 
     /// <summary>Creates the rows of a folder or a pack.</summary>
@@ -30,8 +33,9 @@ public sealed class DataRows
         _read = (indexes, names) => [.. indexes.Select(index => ReadRow(source, index, names))];
     }
 
-    private DataRows(int count, bool isHeldOut, Reader read)
+    private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName)
     {
+        _askName = askName;
         Count = count;
         _isHeldOut = isHeldOut;
         _read = read;
@@ -51,7 +55,15 @@ public sealed class DataRows
     {
         var rows = getStep().Definition.Rows;
         var count = areHeldOut ? rows?.HeldOut : rows?.Count;
-        return count > 0 ? new(count.Value, areHeldOut, Read) : null;
+        return count > 0 ? new(count.Value, areHeldOut, Read, AskName) : null;
+
+        string AskName(int index)
+        {
+            var step = getStep();
+            using var loan = step.Borrow(cancel);
+            var name = step.Child.Call<string>("name_row", new { Index = index, IsHeldOut = areHeldOut });
+            return name[..Math.Min(name.Length, MaxNameLength)];
+        }
 
         List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names)
         {
@@ -81,7 +93,7 @@ public sealed class DataRows
     {
         var name = Dataset switch
         {
-            null => $"row {index}",
+            null => _askName!(index),
             ImageDomains domains =>
                 $"{domains.NameRow(0, index % domains.CountA)} + {domains.NameRow(1, index % domains.CountB)}",
             _ => Dataset.NameRow(0, index),

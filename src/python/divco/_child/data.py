@@ -76,11 +76,12 @@ class Rows:
         indexes = [index for index, _ in request.rows]
         names = [None] * len(indexes)
         with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
-            names = [find_listed_name(self._data.train, index) for index in indexes]
+            dataset = self._data.held_out if request.is_held_out else self._data.train
+            names = [find_listed_name(dataset, index) for index in indexes]
             if not any(names) and may_read and self._may_have_names:
                 found = find_batch_names(self.loaders.get(request, _HOST), len(indexes))
                 self.loaders.forget(request)
-                self._may_have_names = found is not None
+                self._may_have_names = found is not None or request.is_held_out
                 names = found or names
         return [f"row {index} ({name})" if name else f"row {index}" for index, name in zip(indexes, names)]
 

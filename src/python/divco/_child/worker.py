@@ -218,6 +218,10 @@ class Worker:
         requests = map(self._to_request, batches)
         return [name for request in requests for name in self.rows.name(request, may_read=time.monotonic() < end)]
 
+    def name_row(self, *, index: int, is_held_out: bool) -> str:
+        """Returns the name of one row of the own Dataset, for a metric that isn't finite."""
+        return self.rows.name(Request(((index, 0),), is_held_out=is_held_out), may_read=True)[0]
+
     def examine(self, *, step: int, update: str, shard: int, batch: Json, seconds: float | None) -> Json:
         """Returns the "fault" of `examine_shard`, or the "obstacle" that has ended it. The state stays the same."""
         with self._checking_device():
