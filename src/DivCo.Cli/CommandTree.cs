@@ -51,6 +51,7 @@ internal static class CommandTree
                 Arguments.Fresh,
                 Arguments.Inexact,
                 RunCommand.Extend,
+                Arguments.Approximate,
                 Arguments.TrustCode,
                 Arguments.Port,
                 Arguments.AllowedHosts,
@@ -78,7 +79,7 @@ internal static class CommandTree
             }.WithAction(invoke, BoardCommand.RunAsync),
             new Subcommand(
                 "submit",
-                SweepSource.NamesImages,
+                SweepSource.MayCompute,
                 "Submit a sweep to a cluster, with its images, weights and source files."
             )
             {
@@ -88,6 +89,7 @@ internal static class CommandTree
                 Arguments.Id,
                 Arguments.IdFromContent,
                 Arguments.Fresh,
+                Arguments.Approximate,
                 Arguments.TrustCode,
             }.WithAction(invoke, SweepCommands.SubmitAsync),
             new Subcommand(
@@ -224,6 +226,7 @@ internal static class CommandTree
                 GenerateCommand.Truncation,
                 GenerateCommand.Seed,
                 GenerateCommand.Part,
+                Arguments.Approximate,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
@@ -237,6 +240,10 @@ internal static class CommandTree
             )
             {
                 Arguments.Checkpoint,
+                Arguments.Approximate,
+                Arguments.TrustCode,
+                Arguments.OneDevice,
+                Arguments.Dataset,
                 Arguments.OutputDirectory,
                 Arguments.Results,
             }.WithAction(invoke, ExportCommand.RunAsync),
@@ -254,6 +261,7 @@ internal static class CommandTree
                 EvaluateCommand.Seed,
                 EvaluateCommand.Against,
                 EvaluateCommand.Real,
+                Arguments.Approximate,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
@@ -310,7 +318,11 @@ internal static class CommandTree
                 InstallTorchCommand.Installer,
                 InstallTorchCommand.ForGpus,
             }.WithAction(invoke, InstallTorchCommand.RunAsync),
-            new Subcommand("cache", Computes.Never, "Show or clear the prepared images that this machine keeps.")
+            new Subcommand(
+                "cache",
+                Computes.Never,
+                "Show or clear the prepared images and recomputed steps that this machine keeps."
+            )
             {
                 CacheCommand.Clear,
             }.WithAction(invoke, CacheCommand.RunAsync),
@@ -331,6 +343,7 @@ internal static class CommandTree
                 Arguments.Source,
                 Arguments.Set,
                 ValidateCommand.Preview,
+                Arguments.Approximate,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Workers,
@@ -362,6 +375,31 @@ internal static class CommandTree
                 Arguments.OneDevice,
             }
                 .WithAction(invoke, ShapesCommand.RunAsync)
+                .Hide(),
+            new Subcommand("batch", Computes.Never, "Write the rows of a step for Python's Trial.batch.")
+            {
+                Arguments.Trial,
+                Arguments.Step,
+                Arguments.Approximate,
+                Arguments.TrustCode,
+                Arguments.Dataset,
+                Arguments.OutputDirectory,
+                Arguments.Results,
+            }
+                .WithAction(invoke, BatchCommand.RunAsync)
+                .Hide(),
+            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.")
+            {
+                Arguments.Trial,
+                Arguments.Step,
+                Arguments.Approximate,
+                Arguments.TrustCode,
+                Arguments.OneDevice,
+                Arguments.Dataset,
+                Arguments.OutputDirectory,
+                Arguments.Results,
+            }
+                .WithAction(invoke, ReplayCommand.RunAsync)
                 .Hide(),
             new Subcommand(
                 "explain",

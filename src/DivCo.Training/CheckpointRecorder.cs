@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.History;
@@ -15,7 +14,6 @@ namespace DivCo.Training;
 internal sealed class CheckpointRecorder : IDisposable
 {
     private readonly TrainingRun _run;
-    private readonly Quorum _quorum;
     private readonly JobThread _writer = new("checkpoint writer");
     private readonly CancellationTokenSource _leaving = new();
     private readonly KeyValuePair<string, object?> _device;
@@ -24,14 +22,39 @@ internal sealed class CheckpointRecorder : IDisposable
     public CheckpointRecorder(TrainingRun run)
     {
         _run = run;
-        _quorum = run.Communicator.Quorum;
-        _device = new(TrainingTelemetry.Device, _quorum.Members[run.Communicator.Rank]);
+        _device = new(TrainingTelemetry.Device, run.Communicator.Quorum.Members[run.Communicator.Rank]);
         _trace = Activity.Current is { Recorded: true } current ? current.Context : default;
         _writer.Enqueue(run.Checkpoints.RemoveUnfinished);
     }
 
     /// <summary>Total time that the training thread has waited for checkpoints.</summary>
     public TimeSpan Waited { get; private set; }
+
+    /// <summary>Returns what the manifest says about a copy of a run's state.</summary>
+    public static CheckpointFacts Describe(
+        TrainingRun run,
+        ICheckpointContent copy,
+        IReadOnlyDictionary<string, double> metrics,
+        SkipHistory skips
+    ) =>
+        new(
+            run.Communicator.Quorum.TrialId,
+            run.TrialHash,
+            run.Communicator.Quorum.Epoch,
+            run.Replica.HardwareClass,
+            metrics,
+            run.Trial,
+            run.Replica.Dataset?.Sha256,
+            (run.Replica.Dataset as LabelledImages)?.ClassNames,
+            run.Replica.IsInexact,
+            copy.Files,
+            run.Replica.Dataset?.Preparation
+        )
+        {
+            Skips = skips.Total > 0 ? skips : null,
+            PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
+            LabelVectors = (run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
+        };
 
     /// <summary>Copies the current state and queues it for writing. The caller has made sure that it has no <see cref="Divergence"/>.</summary>
     /// <returns>A task that completes when the checkpoint is on disk.</returns>
@@ -66,7 +89,11 @@ internal sealed class CheckpointRecorder : IDisposable
         _leaving.Dispose();
     }
 
-    private WrittenCheckpoint Write(ICheckpointContent copy, IReadOnlyDictionary<string, double> metrics, SkipHistory skips)
+    private WrittenCheckpoint Write(
+        ICheckpointContent copy,
+        IReadOnlyDictionary<string, double> metrics,
+        SkipHistory skips
+    )
     {
         var start = Stopwatch.GetTimestamp();
         using var span =
@@ -77,24 +104,7 @@ internal sealed class CheckpointRecorder : IDisposable
                     ?.SetTag("divco.step", copy.Step);
         try
         {
-            var facts = new CheckpointFacts(
-                _quorum.TrialId,
-                _run.TrialHash,
-                _quorum.Epoch,
-                _run.Replica.HardwareClass,
-                metrics,
-                _run.Trial,
-                _run.Replica.Dataset?.Sha256,
-                (_run.Replica.Dataset as LabelledImages)?.ClassNames,
-                _run.Replica.IsInexact,
-                copy.Files,
-                _run.Replica.Dataset?.Preparation
-            )
-            {
-                Skips = skips.Total > 0 ? skips : null,
-                PixelsSha256 = _run.Replica.Dataset?.PixelsSha256,
-                LabelVectors = (_run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
-            };
+            var facts = Describe(_run, copy, metrics, skips);
             var written = _run.Output.WriteWithRetry(
                 () => _run.Checkpoints.Write(copy.Step, copy.WriteWeights, copy.WriteOptimizer, facts),
                 _leaving.Token

@@ -56,6 +56,9 @@ public sealed class PythonReplica : Replica
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 
+    /// <inheritdoc cref="PythonState.Files"/>
+    internal StateFiles Files => _state.Files;
+
     internal override TrainingHistory History
     {
         get => _state.History;
@@ -172,11 +175,9 @@ public sealed class PythonReplica : Replica
         return rates;
     }
 
-    internal override ICheckpointContent Copy()
-    {
-        var (files, outline) = _state.Copy();
-        return new Content(Step, files, outline);
-    }
+    internal override ICheckpointContent Copy() => Copy(proves: true);
+
+    internal override ICheckpointContent CopyWithoutProof() => Copy(proves: false);
 
     internal override (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut)
     {
@@ -238,19 +239,21 @@ public sealed class PythonReplica : Replica
         {
             var versions = outline.CompareVersions(_state.Definition).ToList();
             var causes = versions.DefaultIfEmpty("a file that the step reads may have changed");
-            var problem =
-                $"the trial can't continue exactly from step {manifest.Step}: {change} ({string.Join("; ", causes)})";
+            var cause = new ChildException(ChildFault.Changed, $"{change} ({string.Join("; ", causes)})");
+            var problem = $"the trial can't continue exactly from step {manifest.Step}: {cause.Message}";
 
             // A checkpoint that was copied from an earlier trial has the epoch 0. The trial then starts over by itself.
             if (manifest.Epoch == 0)
             {
-                throw new TrainingConfigException(problem);
+                throw new TrainingConfigException(problem, cause);
             }
 
             var message =
                 $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
                 + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
-            throw versions.Count > 0 ? ChildException.Missing(message) : new TrainingConfigException(message);
+            throw versions.Count > 0
+                ? ChildException.Missing(message, cause)
+                : new TrainingConfigException(message, cause);
         }
     }
 
@@ -274,6 +277,12 @@ public sealed class PythonReplica : Replica
     }
 
     private protected override void FreeDevice() => _state.Dispose();
+
+    private Content Copy(bool proves)
+    {
+        var (files, outline) = _state.Copy(proves);
+        return new Content(Step, files, outline);
+    }
 
     private string DescribeShards()
     {

@@ -237,6 +237,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
     internal abstract ICheckpointContent Copy();
 
+    /// <summary>Like <see cref="Copy"/>, but runs no rehearsal of a Python step.</summary>
+    internal virtual ICheckpointContent CopyWithoutProof() => Copy();
+
     /// <summary>Returns the training rows, and the held-out ones if there are any.</summary>
     /// <param name="heldOut">The test split of a folder or a pack. Null if there is none, or if a Python step has its own Dataset.</param>
     internal virtual (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut) =>

@@ -210,7 +210,8 @@ public sealed class SourceCheckpoint
         var all = tensors.FindAll(one => one.IsTrained || _shapes.ContainsKey(one.Name));
         var byClass = all.FindAll(one => FindClassRows(one) is not null);
         var taken = all.FindAll(IsTaken);
-        var source = $"{_manifest.TrialId} at step {_manifest.Step}";
+        var prefix = _manifest.Approximation is null ? "" : "an approximation of ";
+        var source = $"{prefix}{_manifest.TrialId} at step {_manifest.Step}";
         if (!taken.Exists(one => one.Shape.Length > 1))
         {
             var advice = _config.Step is null

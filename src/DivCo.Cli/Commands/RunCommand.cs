@@ -24,6 +24,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         Description = "Apply a changed file, such as one with more trials, to the sweep that --id names",
     };
 
+    /// <inheritdoc cref="ExclusiveSweep.Source"/>
+    private WrittenCheckpoint? _start;
+
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
         SlurmJob.Current is { } job
             ? JobRun.RunAsync(job, arguments, terminal, cancel)
@@ -49,7 +52,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var file = await CheckAsync(written);
         var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
         using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
-        var id = await source.FindIdAsync(file, sweeps, cancel) ?? createId(file.Spec.Name);
+        var named = arguments.GetValue(Arguments.Id) ?? createId(file.Spec.Name);
+        _start = await RecomputedStart.FindAsync(sweeps, file.Spec, named, arguments, terminal, cancel);
+        var id = await source.FindIdAsync(file, sweeps, _start, cancel) ?? named;
         var stored = new ResultsLayout(results).GetSweep(id).SpecPath;
         var spec = File.Exists(stored)
             ? source.Continue(file, SweepFile.Read(stored).Spec)
@@ -164,6 +169,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend))
             {
                 MustBeFresh = mustBeFresh,
+                Source = _start,
             };
             await exclusive.StartAsync(
                 spec,

@@ -24,7 +24,9 @@ internal static class SweepCommands
         using var connection = NearestServer.Connect(arguments, cancel);
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
-        var chosen = await source.FindIdAsync(file, connection, cancel);
+        var named = arguments.GetValue(Arguments.Id);
+        var start = await RecomputedStart.FindAsync(connection, file.Spec, named, arguments, terminal, cancel);
+        var chosen = await source.FindIdAsync(file, connection, start, cancel);
         var id = chosen ?? SweepId.Create(name);
         var spec =
             chosen is not null && source.DependsOnEarlierSweep && await FindSpecAsync(connection, id) is { } earlier
@@ -39,6 +41,7 @@ internal static class SweepCommands
             Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),
             Id = id,
             Fresh = wantsFresh || mustBeFresh,
+            SourceManifest = await new Transfer(connection, terminal, cancel).UploadSourceAsync(start),
         };
         try
         {

@@ -8,6 +8,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace DivCo.Cli.Connection;
@@ -66,6 +67,25 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         }
 
         return UploadFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
+    }
+
+    /// <summary>Sends the tensors of a recomputed step, and returns the value of <see cref="SubmitRequest.SourceManifest"/>.</summary>
+    /// <param name="source">Null if the sweep needs none.</param>
+    public async Task<ByteString> UploadSourceAsync(WrittenCheckpoint? source)
+    {
+        if (source is null)
+        {
+            return ByteString.Empty;
+        }
+
+        foreach (var name in CheckpointFolder.TensorFiles)
+        {
+            await using var file = File.OpenRead(Path.Combine(source.Path, name));
+            await UploadAsync(file, name, source.Manifest.Files[name].Sha256);
+        }
+
+        var manifest = Path.Combine(source.Path, CheckpointFolder.ManifestFile);
+        return ByteString.CopyFrom(await File.ReadAllBytesAsync(manifest, cancel));
     }
 
     /// <summary>Sends a file, unless the cluster has it.</summary>

@@ -2,6 +2,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using Grpc.Core;
 
 namespace DivCo.Cli.LocalCluster;
@@ -28,6 +29,9 @@ internal sealed class ExclusiveSweep(
 
     /// <summary>True to reuse no trials of earlier sweeps, even without --fresh.</summary>
     public bool MustBeFresh { get; init; }
+
+    /// <summary>The recomputed step that <c>start_from</c> names. Null if the sweep needs none.</summary>
+    public WrittenCheckpoint? Source { get; init; }
 
     /// <summary>
     /// Stops all other sweeps, and submits the sweep of this run. If the sweep was stopped or failed in an earlier run, resumes it.
@@ -77,6 +81,7 @@ internal sealed class ExclusiveSweep(
             Spec = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec),
             Id = id,
             Fresh = fresh || MustBeFresh,
+            SourceManifest = await new Transfer(connection, terminal, cancel).UploadSourceAsync(Source),
         };
         var sweep = extends
             ? await connection.Sweeps.ExtendAsync(new() { Id = id, Spec = request.Spec }, connection.CheckDeadline)

@@ -107,10 +107,18 @@ internal static class Arguments
             "If necessary, continue from checkpoints of another hardware class (GPU model, libtorch) or arithmetic; the weights then can't be reproduced bit for bit, and later checkpoints say so",
     };
 
+    public static readonly Option<bool> Approximate = new("--approximate")
+    {
+        Description =
+            "Recompute a step without a checkpoint even if other hardware, code or data give other bits than the trial had; the result is marked as an approximation",
+    };
+
+    public static readonly Argument<int> Step = new("step") { Description = "Number of a step, counted from 1" };
+
     public static readonly Argument<string> Checkpoint = new("checkpoint")
     {
         Description =
-            "Checkpoint folder, <sweep>/<index> for a trial, or <sweep> for its best trial; add @<step> or @best for another checkpoint than the last",
+            "Checkpoint folder, <sweep>/<index> for a trial, or <sweep> for its best trial; add @best, or @<step> for any step, which is recomputed if it has no checkpoint",
     };
 
     public static readonly Option<int> Processes = Count("--processes", "Server processes to start", 64, 1);

@@ -5,6 +5,7 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
 using Grpc.Core;
@@ -22,11 +23,17 @@ internal static class ContentId
     /// <summary>Reads the sweep's files, and returns its name with a hash, such as <c>photos-3fa9c1d27b04</c>.</summary>
     /// <param name="file">A sweep without errors.</param>
     /// <param name="sweeps">Has the sweep that <c>start_from</c> names.</param>
+    /// <param name="start">The recomputed step that <c>start_from</c> names. Null if there is none.</param>
     /// <exception cref="CommandException">A file can't be used, or the checkpoint of <c>start_from</c> doesn't exist.</exception>
-    public static async Task<string> CreateAsync(SweepFile file, ClusterApi sweeps, CancellationToken cancel)
+    public static async Task<string> CreateAsync(
+        SweepFile file,
+        ClusterApi sweeps,
+        CancellationToken cancel,
+        CheckpointManifest? start = null
+    )
     {
         var spec = SweepDefaults.Apply(file.Spec);
-        var source = await FindSourceAsync(spec.Trial, sweeps);
+        var source = await FindSourceAsync(spec.Trial, sweeps, start);
         var reading = Task.Run(() => (string[])[SweepDocument.Write(HashWeights(spec)), .. HashImages(spec)], cancel);
 
         // Suggested steps may be measured later, so they don't stand for the same sweep as given ones.
@@ -89,11 +96,16 @@ internal static class ContentId
     }
 
     /// <summary>Returns the step and the hash of the checkpoint that the trials start from. Empty if the spec itself says where they start.</summary>
-    private static async Task<string> FindSourceAsync(TrialSpec trial, ClusterApi sweeps)
+    private static async Task<string> FindSourceAsync(TrialSpec trial, ClusterApi sweeps, CheckpointManifest? start)
     {
         if (trial.HasOrigin || CheckpointAddress.Parse(trial.StartFrom) is not { } address)
         {
             return "";
+        }
+
+        if (start is not null)
+        {
+            return StartFields.FormatOrigin(start.Step, start.StateSha256);
         }
 
         try

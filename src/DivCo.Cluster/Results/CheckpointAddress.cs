@@ -57,9 +57,12 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
                 $"at step {Step}"
             ),
         };
+        var advice = int.TryParse(Step, out _)
+            ? "; divco generate, export, evaluate, run and submit recompute other steps"
+            : "";
         return chosen
             ?? throw NotFound(
-                $"{trial} has no checkpoint {wanted}; available steps: {string.Join(", ", kept.Select(one => one.Step))}"
+                $"{trial} has no checkpoint {wanted}; available steps: {string.Join(", ", kept.Select(one => one.Step))}{advice}"
             );
     }
 

@@ -39,4 +39,7 @@ public sealed record CheckpointFacts(
 
     /// <inheritdoc cref="CheckpointManifest.Skips"/>
     public SkipHistory? Skips { get; init; }
+
+    /// <inheritdoc cref="CheckpointManifest.Approximation"/>
+    public string? Approximation { get; init; }
 }

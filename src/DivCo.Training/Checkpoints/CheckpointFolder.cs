@@ -23,6 +23,9 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     /// <summary>Name of the file with the trial's settings in a checkpoint's folder.</summary>
     public const string TrialFile = CheckpointReader.TrialFile;
 
+    /// <summary>Names of the files with tensors in a checkpoint's folder.</summary>
+    public static IReadOnlyList<string> TensorFiles { get; } = [WeightsFile, CheckpointReader.OptimizerFile];
+
     /// <summary>The files that <see cref="TryKeep"/> keeps.</summary>
     private static readonly string[] _keptFiles = [WeightsFile, CheckpointReader.OptimizerFile, ManifestFile];
 
@@ -209,6 +212,33 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             }
         });
         return isLinked;
+    }
+
+    /// <summary>Creates a checkpoint with the files that <see cref="TryKeep"/> needs from parts that a client has sent, and verifies every byte.</summary>
+    /// <param name="manifest">The content of manifest.json.</param>
+    /// <param name="locate">Returns the path of the file of tensors with a SHA-256.</param>
+    /// <exception cref="CheckpointException">A part is missing or damaged.</exception>
+    public WrittenCheckpoint Assemble(ReadOnlyMemory<byte> manifest, Func<string, string> locate)
+    {
+        string folder = Directory.CreateDirectory(PathOf("sent")).FullName;
+        DurableFiles.Write(Path.Combine(folder, ManifestFile), manifest);
+        (CheckpointManifest read, string sha256) = CheckpointReader.ReadManifest(
+            folder,
+            trialHash: null,
+            anyName: true
+        );
+        foreach (string file in TensorFiles)
+        {
+            string hash = read.Files[file].Sha256;
+            if (!UploadName.IsHash(hash) || !DurableFiles.TryLink(locate(hash), Path.Combine(folder, file)))
+            {
+                throw new CheckpointException(CheckpointFault.Missing, file, "wasn't sent; submit the sweep again");
+            }
+
+            CheckpointReader.VerifyFile(folder, file, read);
+        }
+
+        return new WrittenCheckpoint(Path.GetFileName(folder), folder, sha256, read);
     }
 
     /// <summary>
@@ -455,6 +485,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             LabelVectors = facts.LabelVectors,
             PixelsSha256 = facts.PixelsSha256,
             Skips = facts.Skips,
+            Approximation = facts.Approximation,
         };
     }
 

@@ -96,6 +96,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public SkipHistory? Skips { get; init; }
 
+    /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Approximation { get; init; }
+
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]
     public bool HasCurrentArithmetic => Arithmetic == CurrentArithmetic;

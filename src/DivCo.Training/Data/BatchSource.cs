@@ -88,6 +88,27 @@ public abstract class BatchSource
         return buffers;
     }
 
+    /// <summary>Returns the rows that <see cref="CreateReader"/> reads for all shards of a batch.</summary>
+    internal IEnumerable<DrawnRow> DrawRows(TrainingConfig config, int batch)
+    {
+        var find = ChooseRows(config)(batch);
+        return from position in Enumerable.Range(0, config.BatchSize)
+            select new DrawnRow(batch, position, [.. _counts.Select((_, stream) => find(position, stream))]);
+    }
+
+    /// <summary>Returns the bytes of each of the <see cref="Fields"/> for a row, cropped and mirrored as in the training.</summary>
+    /// <inheritdoc cref="ReadRow(int)" path="/exception"/>
+    internal byte[][] ReadRow(ulong seed, DrawnRow row)
+    {
+        byte[][] buffers = [.. Fields.Select(field => new byte[field.Bytes])];
+        foreach (var (stream, index) in row.Indexes.Index())
+        {
+            Copy(stream, index, new RowDraw(seed, row.Batch, row.Position, stream), FindRow(buffers, position: 0));
+        }
+
+        return buffers;
+    }
+
     /// <summary>Returns the name of each row in the whole batch of a step. With several streams, it joins their rows with a plus sign.</summary>
     /// <param name="step">Number of completed steps.</param>
     internal static IReadOnlyList<string> NameRows(Dataset dataset, TrainingConfig config, int step)

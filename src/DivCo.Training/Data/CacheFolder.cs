@@ -20,6 +20,9 @@ public static class CacheFolder
     /// <summary>Subfolder of the <see cref="CheckCache"/>.</summary>
     public static string Checks => ChecksIn(Root);
 
+    /// <summary>Subfolder for recomputed steps, with a folder of checkpoints for each trial.</summary>
+    public static string Steps => StepsIn(Root);
+
     /// <summary>Lists the packs of a cache, and then sums of its other files.</summary>
     public static IReadOnlyList<CacheItem> List(string root)
     {
@@ -39,6 +42,11 @@ public static class CacheFolder
             Sum(CacheFiles.FolderIn(root), files[false], "lists of files, and unfinished packs"),
             Sum(FeaturesIn(root), ListFiles(FeaturesIn(root), "*"), "features for evaluation"),
             Sum(ChecksIn(root), ListFiles(ChecksIn(root), "*"), "passed checks of code"),
+            Sum(
+                StepsIn(root),
+                ListTrials(root).SelectMany(trial => trial.EnumerateFiles("*", SearchOption.AllDirectories)),
+                "recomputed steps"
+            ),
         ];
 
         static CacheItem Sum(string folder, IEnumerable<FileInfo> files, string content) =>
@@ -72,6 +80,11 @@ public static class CacheFolder
         {
             Deletion.Delete(new WorkingFile(file.FullName));
         }
+
+        foreach (var trial in ListTrials(root))
+        {
+            Deletion.Delete(new WorkingFolder(trial.FullName));
+        }
     }
 
     /// <summary>Lists the files of a subfolder whose names begin with a hash. Others don't belong to the cache.</summary>
@@ -97,6 +110,13 @@ public static class CacheFolder
     }
 
     internal static void Delete(string path) => Try(() => Deletion.Delete(new WorkingFile(path)));
+
+    private static DirectoryInfo[] ListTrials(string root) =>
+        Array.FindAll(Directory.Exists(StepsIn(root)) ? new DirectoryInfo(StepsIn(root)).GetDirectories() : [], trial =>
+            UploadName.IsHash(trial.Name)
+        );
+
+    private static string StepsIn(string root) => Path.Combine(root, "recomputed");
 
     private static string ChecksIn(string root) => Path.Combine(root, "checks");
 

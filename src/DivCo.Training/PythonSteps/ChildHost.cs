@@ -19,6 +19,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 
+    /// <summary>Gets each message before the child does. Null to keep none.</summary>
+    public StepRecording? Recording { get; init; }
+
     /// <summary>Called before a child starts. Its result, if any, is disposed after that child has ended.</summary>
     public Func<IDisposable?> Occupy { get; init; } = () => null;
 

@@ -36,6 +36,7 @@ internal sealed class PythonChild : IDisposable
     };
 
     private readonly string _title;
+    private readonly StepRecording? _recording;
     private readonly Process _process;
     private readonly Stream _lifeline;
     private readonly ChildOutput _output;
@@ -49,6 +50,7 @@ internal sealed class PythonChild : IDisposable
     private PythonChild(ChildHost host)
     {
         _title = host.Title;
+        _recording = host.Recording;
         _occupation = host.Occupy();
         try
         {
@@ -247,6 +249,7 @@ internal sealed class PythonChild : IDisposable
         }
 
         _lastKind = kind;
+        _recording?.Add(kind, JsonSerializer.SerializeToElement(fields, _json), [.. files]);
         Answer<T> answer;
         try
         {

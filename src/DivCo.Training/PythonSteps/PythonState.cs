@@ -172,9 +172,10 @@ internal sealed class PythonState : IDisposable
     public IReadOnlyDictionary<string, string> Prove(bool isLast) => Rehearse("prove", isLast, CancellationToken.None);
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
-    public (StateFiles Files, PythonStepOutline Outline) Copy()
+    /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
+    public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
     {
-        var proof = Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
+        var proof = proves && Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
         var files = _listed is null ? Save() : Files;
         var outline = new PythonStepOutline(
             _listed!.Frozen,

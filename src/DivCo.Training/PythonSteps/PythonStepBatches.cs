@@ -120,9 +120,7 @@ internal abstract class PythonStepBatches : IDisposable
             foreach (var (field, bytes) in _fields.Zip(values))
             {
                 File.Write(offset, bytes);
-                tensors.Add(
-                    new(field.Name, field.IsInteger ? "I64" : "F32", [rows, .. field.Shape]) { Offset = offset }
-                );
+                tensors.Add(TensorEntry.For(field, rows, offset));
                 offset += bytes.Length;
             }
 

@@ -10,7 +10,8 @@ namespace DivCo.Training.PythonSteps;
 /// <param name="Versions">The versions of Python, PyTorch and the step's libraries.</param>
 /// <param name="Rows">The fingerprint of the step's own Dataset. Null if the server has the data.</param>
 /// <param name="Proof">
-/// Checksums of a rehearsal of the next step: its rows, the gradients of each update, and the state after it. Null if the trial isn't exact.
+/// Checksums of a rehearsal of the next step: its rows, the gradients of each update, and the state after it. Null if the trial isn't exact,
+/// or if the checkpoint was recomputed.
 /// </param>
 internal sealed record PythonStepOutline(
     IReadOnlyDictionary<string, string> Frozen,

@@ -16,16 +16,19 @@ them.
 import importlib
 import typing
 
+from ._client.opened import Batch, Replay
 from ._client.run import int_log_uniform, int_uniform, log_uniform, run, uniform
 from ._client.sweep import Picture, Sweep, Trial
 from ._program import InputError, Message
 from .data import Data
 
 __all__ = [
+    "Batch",
     "Data",
     "InputError",
     "Message",
     "Picture",
+    "Replay",
     "Sweep",
     "Trial",
     "after",

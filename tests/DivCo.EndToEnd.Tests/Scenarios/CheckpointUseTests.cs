@@ -204,7 +204,7 @@ public sealed class CheckpointUseTests
             .GetDirectories(Path.Combine(scenario.Results, sweep.Id, "trials", "0", "checkpoints"))
             .Single();
         await Refused(scenario, "is neither a folder nor a trial", 3, "generate", "no/where");
-        await Refused(scenario, "has no checkpoint at step 7; available steps: 2", 3, "generate", $"{sweep.Id}/0@7");
+        await Refused(scenario, "hasn't trained step 7; name one from 0 to 2", 3, "generate", $"{sweep.Id}/0@7");
         await Refused(
             scenario,
             "--condition hat: there is no such condition; use all, a number from 0 to 3, disc, square, diamond, ring",

@@ -5,6 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Rules;
 
@@ -23,6 +24,29 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) =>
         DatasetCatalog.Exists(arguments.GetValue(Arguments.Source)!);
+
+    /// <summary>Returns true if a command line names images, or if its sweep may start from a step that has to be recomputed.</summary>
+    public static bool MayCompute(ParseResult arguments)
+    {
+        var source = arguments.GetValue(Arguments.Source)!;
+        if (NamesImages(arguments) || ListChanges(arguments).Append(source).Any(HasStart))
+        {
+            return true;
+        }
+
+        try
+        {
+            // A pipe has no length, and can be read only once.
+            return new FileInfo(source) is { Exists: true, Length: > 0 and <= SweepLimits.MaxBytes }
+                && HasStart(File.ReadAllText(source));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            return false; // the command reports this
+        }
+
+        static bool HasStart(string text) => text.Contains("start_from", StringComparison.Ordinal);
+    }
 
     /// <summary>Returns the fields that a command line changes, each as FIELD=VALUE.</summary>
     public static IEnumerable<string> ListChanges(ParseResult arguments)
@@ -87,9 +111,15 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     /// <summary>Returns the id that the command line asks for. Null if it leaves the id to the command.</summary>
     /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
     /// <param name="sweeps">The cluster or the results folder that will have the sweep.</param>
-    public async Task<string?> FindIdAsync(SweepFile file, ClusterApi sweeps, CancellationToken cancel) =>
+    /// <param name="start">The recomputed step that <c>start_from</c> names. Null if there is none.</param>
+    public async Task<string?> FindIdAsync(
+        SweepFile file,
+        ClusterApi sweeps,
+        WrittenCheckpoint? start,
+        CancellationToken cancel
+    ) =>
         CommandLine.GetValue(Arguments.IdFromContent)
-            ? await ContentId.CreateAsync(file, sweeps, cancel)
+            ? await ContentId.CreateAsync(file, sweeps, cancel, start?.Manifest)
             : CommandLine.GetValue(Arguments.Id);
 
     /// <summary>Returns the spec of a new sweep, and prints the settings that divco chose.</summary>

@@ -25,11 +25,17 @@ internal static class ExportCommand
                 areAttributes: checkpoint.Manifest.LabelVectors is not null
             );
         files = [.. files, .. PyTorchExport.WriteValues(checkpoint.Manifest, folder)];
+        if (AnyStep.WarnOfApproximation(checkpoint.Manifest) is { } warning)
+        {
+            File.AppendAllText(Path.Combine(folder, "README.md"), $"\n{warning}\n");
+        }
+
         terminal.WriteResult(
             new
             {
                 checkpoint = checkpoint.Folder,
                 step = checkpoint.Manifest.Step,
+                approximation = checkpoint.Manifest.Approximation,
                 files = files.Select(file => Path.Combine(folder, file)),
                 frozen = own?.Frozen,
             },

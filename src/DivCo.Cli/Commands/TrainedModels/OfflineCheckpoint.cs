@@ -27,8 +27,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
-    /// <summary>Path of the checkpoint in the results, if the user has named its trial. Otherwise null.</summary>
-    private string? Original { get; init; }
+    /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
+    private SweepFolder? Sweep { get; init; }
 
     /// <summary>The value of <c>trial.step</c>, with the hash of the bundle. Null for a built-in task.</summary>
     private string? StepName { get; init; }
@@ -38,7 +38,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     private string Advice =>
         Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
 
-    /// <summary>Opens the checkpoint that a command or <paramref name="name"/> names, and calls <paramref name="use"/>. If it's on a cluster, downloads it first.</summary>
+    /// <summary>Opens the checkpoint that a command or <paramref name="name"/> names, and calls <paramref name="use"/>. Downloads or recomputes it first, if necessary.</summary>
     public static async Task<ExitCode> UseAsync(
         ParseResult arguments,
         Terminal terminal,
@@ -50,7 +50,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
         try
         {
-            var (folder, listed) = await GetFolderAsync(
+            var (folder, sweep, listed) = await GetFolderAsync(
                 name ?? arguments.GetValue(Arguments.Checkpoint)!,
                 temporary,
                 arguments,
@@ -69,7 +69,12 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                         );
                     }
 
-                    use(checkpoint with { Original = listed?.Path, Warn = terminal.WriteRemark });
+                    if (AnyStep.WarnOfApproximation(checkpoint.Manifest) is { } warning)
+                    {
+                        terminal.WriteRemark(warning);
+                    }
+
+                    use(checkpoint with { Sweep = sweep, Warn = terminal.WriteRemark });
                     return ExitCode.Ok;
                 },
                 cancel
@@ -164,32 +169,40 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
     /// <param name="given">The folder that the user named. Null to look in the places that the checkpoint's sweep knows.</param>
-    public OfflineCheckpoint LocateImages(string? given)
+    public OfflineCheckpoint LocateImages(string? given) =>
+        this with
+        {
+            Config = LocateImages(Config, Sweep ?? SweepFolder.Containing(Folder), Manifest.DatasetSha256, given),
+        };
+
+    /// <summary>Returns a trial's settings with the path at which its image folder is now.</summary>
+    /// <param name="sha256">Hash of the training images. Null if it isn't known.</param>
+    /// <param name="given">The folder that the user named. Null to look in the places that the sweep knows.</param>
+    public static TrainingConfig LocateImages(TrainingConfig config, SweepFolder sweep, string? sha256, string? given)
     {
-        if (given is not null && Config.Dataset.Path is null)
+        if (given is not null && config.Dataset.Path is null)
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"--dataset {given}: only for image folders, but the trial was trained on {Config.Dataset.Name}; remove the option"
+                $"--dataset {given}: only for image folders, but the trial was trained on {config.Dataset.Name}; remove the option"
             );
         }
 
-        var sweep = SweepFolder.Containing(Original ?? Folder);
         var path = given is null
-            ? new DatasetPlaces(sweep).Locate(DatasetRequest.For(Config, Split.Train, DataRoot), Manifest.DatasetSha256)
+            ? new DatasetPlaces(sweep).Locate(DatasetRequest.For(config, Split.Train, DataRoot), sha256)
             : Path.GetFullPath(given);
         if (
             given is null
-            && UploadName.Split(Config.Dataset.Path ?? "") is (var origin, not null)
+            && UploadName.Split(config.Dataset.Path ?? "") is (var origin, not null)
             && !DatasetCatalog.Exists(path!)
         )
         {
             path = origin; // the upload is on the cluster, but this may be the machine that sent it
         }
 
-        return this with
+        return config with
         {
-            Config = Config with { Dataset = Config.Dataset with { Path = path } },
+            Dataset = config.Dataset with { Path = path },
         };
     }
 
@@ -253,8 +266,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
     /// </summary>
-    /// <returns>The folder, and the checkpoint as its trial lists it. That's null if the user has named the folder.</returns>
-    private static async Task<(string Folder, Protocol.V1.Checkpoint? Listed)> GetFolderAsync(
+    private static async Task<Place> GetFolderAsync(
         string text,
         string temporary,
         ParseResult arguments,
@@ -271,7 +283,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         // A sweep is often named like the folder of its images.
         if (Directory.Exists(text) && (address is null || File.Exists(Path.Combine(text, TrialName))))
         {
-            return (Path.GetFullPath(text), null);
+            return new(Path.GetFullPath(text), Sweep: null, Listed: null);
         }
 
         if (address is null)
@@ -285,9 +297,22 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         using var connection = results is null
             ? NearestServer.Connect(arguments, cancel)
             : ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
+        if (await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel) is var (trial, step))
+        {
+            using (trial)
+            {
+                return new((await AnyStep.OpenAsync(trial, step)).Path, trial.Folder, Listed: null);
+            }
+        }
+
         var chosen = await BestCheckpoint.ChooseAsync(connection, address, terminal);
-        return connection.Folder is null
-            ? ((await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path, chosen)
-            : (chosen.Path, chosen);
+        var folder = connection.Folder is null
+            ? (await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path
+            : chosen.Path;
+        return new(folder, SweepFolder.Containing(chosen.Path), chosen);
     }
+
+    /// <param name="Sweep">Null if the user has named the folder.</param>
+    /// <param name="Listed">The checkpoint as its trial lists it. Null if the user has named the folder, or if it was recomputed.</param>
+    private sealed record Place(string Folder, SweepFolder? Sweep, Protocol.V1.Checkpoint? Listed);
 }

@@ -3,6 +3,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Export;
 using DivCo.Training.PythonSteps;
@@ -64,6 +65,13 @@ internal sealed class PythonStepInference : IDisposable
         }
     }
 
+    /// <summary>Returns the place for a child on the first of some resolved devices.</summary>
+    public static ChildHost CreateHost(DeviceChoice devices, CancellationToken cancel)
+    {
+        var gpu = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0].Gpu;
+        return new(ChildHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, Kill = cancel };
+    }
+
     /// <summary>Returns rows of the trial's data.</summary>
     /// <param name="split">test or train. Null for the held-out rows, or the training rows if there are none.</param>
     /// <exception cref="CommandException">The rows are missing or damaged.</exception>
@@ -123,13 +131,7 @@ internal sealed class PythonStepInference : IDisposable
             cancel,
             forSteps: true
         );
-        var gpu = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0].Gpu;
-        return new(ChildHardware.DescribeClass(gpu?.Hardware))
-        {
-            Gpu = gpu?.Id,
-            Printed = terminal.WriteRemark,
-            Kill = cancel,
-        };
+        return CreateHost(devices, cancel) with { Printed = terminal.WriteRemark };
     }
 
     private OfflinePythonStep Start(ChildHost host, bool loadsData)

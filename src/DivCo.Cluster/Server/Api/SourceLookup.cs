@@ -15,9 +15,10 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
 {
     /// <summary>Sets the spec's <c>origin</c>. A sweep that exists keeps its origin, even if the source has trained on or is gone.</summary>
     /// <param name="spec">A complete spec, which needn't be valid.</param>
+    /// <param name="sent">The step that the client has recomputed. Null to look for a checkpoint in the results.</param>
     /// <returns>Path of the verified checkpoint. Null if the sweep starts at step 0, or has its source already.</returns>
     /// <exception cref="RpcException">There is no such checkpoint, it's damaged, or other weights have replaced those that the sweep started from.</exception>
-    public async Task<string?> SetOrigin(string id, SweepSpec spec)
+    public async Task<string?> SetOrigin(string id, SweepSpec spec, SentSource? sent = null)
     {
         var trial = spec.Trial;
         if (!trial.HasStartFrom)
@@ -36,7 +37,9 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
             return null;
         }
 
-        var source = await Verify((await Find(trial.StartFrom)).Choose().Path);
+        var source = sent is null
+            ? await Verify((await Find(trial.StartFrom)).Choose().Path)
+            : await Assemble(sent, trial.StartFrom);
         var origin = SourceCheckpoint.OriginOf(source.Manifest);
         if (trial.HasOrigin && trial.Origin != origin)
         {
@@ -45,6 +48,24 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
 
         trial.Origin = origin;
         return source.Path;
+    }
+
+    private static async Task<WrittenCheckpoint> Assemble(SentSource sent, string name)
+    {
+        try
+        {
+            var source = await Task.Run(sent.Assemble);
+            var step = source.Manifest.Step;
+            return step > 0 && int.TryParse(CheckpointAddress.Parse(name)?.Step, out var named) && named == step
+                ? source
+                : throw Refuse(
+                    $"the request has step {step}, but the field is {Violation.Shorten(name)}; name that step"
+                );
+        }
+        catch (CheckpointException e)
+        {
+            throw Refuse(e.Message);
+        }
     }
 
     private static async Task<WrittenCheckpoint> Verify(string checkpoint, string advice = "")

@@ -34,7 +34,8 @@ internal sealed class SweepService(
         }
 
         var id = request.Id != "" ? request.Id : SweepId.Create(spec.Name);
-        var source = await _sources.SetOrigin(id, spec);
+        using var sent = request.SourceManifest.IsEmpty ? null : new SentSource(request.SourceManifest.Memory, uploads);
+        var source = await _sources.SetOrigin(id, spec, sent);
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         await RefuseIfTrainedElsewhere(id);

@@ -161,6 +161,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         if (trial.Origin is { } origin)
         {
             view.From = origin.Trial;
+            view.Origin = origin.Format();
         }
 
         if (CheckpointLedger.GetMetricValue(trial, state.Spec!) is { } value)

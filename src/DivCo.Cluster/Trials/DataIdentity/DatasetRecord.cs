@@ -96,6 +96,10 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
         }
     }
 
+    /// <summary>Returns true if the sweep has recorded other images for a request. Records nothing.</summary>
+    public bool IsOther(DatasetRequest request, Dataset found) =>
+        Read(request) is { } recorded && recorded.Sha256 != found.Sha256;
+
     private string? Locate(DatasetRequest request) =>
         new DatasetPlaces(sweepFolder).Locate(request, Read(request)?.Sha256, ReadPixels(request)?.Sha256);
 

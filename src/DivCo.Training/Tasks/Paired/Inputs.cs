@@ -73,6 +73,11 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
     public IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
         _sampler.Batch(step).ToArray().Chunk(task.Config.BatchSize).Select(half => (0, half[position]));
 
+    /// <summary>Returns all pairs of a step.</summary>
+    /// <param name="step">Number of completed steps.</param>
+    public static IEnumerable<DrawnRow> ListRows(TrainingConfig config, ImagePairs pairs, int step) =>
+        CreateSampler(config, pairs).Batch(step).ToArray().Select((index, at) => new DrawnRow(step, at, [index]));
+
     private static ShardedSampler CreateSampler(TrainingConfig config, ImagePairs pairs)
     {
         var step = config.Model.Architecture == NetworkArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;

@@ -73,6 +73,17 @@ internal sealed class DomainBatches(TrainingConfig config, ImageDomains dataset)
     /// <inheritdoc cref="DomainSampler.Index"/>
     public int Index(Domain domain, int batch, int position) => _sampler.Index(domain, batch, position);
 
+    /// <summary>Number of batches in a step. All but the last are for the content discriminator, which uses their first halves.</summary>
+    public int PerStep => Math.Max(1, config.Unpaired!.ContentUpdates);
+
+    /// <summary>Returns all images that a step uses, as rows with one image of each domain.</summary>
+    /// <param name="step">Number of completed steps.</param>
+    public IEnumerable<DrawnRow> ListRows(int step) =>
+        from number in Enumerable.Range(0, PerStep)
+        let batch = (step * PerStep) + number
+        from at in Enumerable.Range(0, number == PerStep - 1 ? 2 * config.BatchSize : config.BatchSize)
+        select new DrawnRow(batch, at, [_sampler.Index(Domain.A, batch, at), _sampler.Index(Domain.B, batch, at)]);
+
     /// <summary>Returns consecutive images of a batch, [count, C, H, W], in host memory.</summary>
     /// <param name="findBatch">Returns the number of the batch for a position.</param>
     public Tensor Read(Domain domain, Func<int, int> findBatch, int first, int count)
@@ -135,7 +146,6 @@ internal static class EncoderCall
 internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEncoder encoder)
 {
     private readonly DomainBatches _images = new(task.Config, dataset);
-    private readonly int _batches = Math.Max(1, task.Config.Unpaired!.ContentUpdates);
     private readonly ShardLatents _judged = task.Latents.OnlyJudged();
 
     /// <inheritdoc cref="ShardLatents.Samples"/>
@@ -144,13 +154,13 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
     /// <summary>
     /// Number of the last batch of the step, whose images are translated. The earlier batches are used only by the content discriminator.
     /// </summary>
-    private int Last => _batches - 1;
+    private int Last => _images.PerStep - 1;
 
     public int SliceOf(int shard) => task.Grid.SliceOf(shard);
 
     /// <inheritdoc cref="GanTask.ListRows"/>
     public IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
-        from number in Enumerable.Range(0, _batches)
+        from number in Enumerable.Range(0, _images.PerStep)
         from half in Enumerable.Range(0, number == Last ? 2 : 1)
         from domain in Enum.GetValues<Domain>()
         select ((int)domain, _images.Index(domain, Batch(step, number), position + (half * task.Config.BatchSize)));
@@ -224,7 +234,7 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
     /// <summary>Returns the index that selects a call's noise in the random stream.</summary>
     private static int Index(Domain domain, int call) => (2 * call) + (int)domain;
 
-    private int Batch(int step, int number) => checked((step * _batches) + number);
+    private int Batch(int step, int number) => checked((step * _images.PerStep) + number);
 
     private Tensor Images(Domain domain, int number, int slice, int first) =>
         task.DrawInput(("images", domain, number, slice, first), step =>

@@ -63,6 +63,7 @@ class Bundle:
         self.data: Any = None
         self._contents = json.loads(self._archive.read(CONTENTS))
         self._is_installed = False
+        self._replacement: Any = None
 
     def create(self, arguments: Mapping[str, Any]) -> nn.Module:
         """Imports or unpickles the step, and returns it. A class or a function is called with `arguments`.
@@ -71,12 +72,22 @@ class Bundle:
 
         Raises StepError if the arguments don't fit, and any exception of the user's code.
         """
-        if not self._is_installed:
+        if not self._is_installed and self._replacement is None:
             self._install()
         target, self.data = self._unpickle()
+        if self._replacement is not None:
+            target = self._replacement
         if target is None:
             target = import_target(self._contents["module"], self._contents["attribute"], self.name)
         return construct(target, arguments, self.name)
+
+    def replace_step(self, target: Any) -> None:
+        """Makes `create` use a class, a function or an instance of this process, and none of the bundle's sources."""
+        self._replacement = target
+
+    def list_modules(self) -> list[str]:
+        """Returns the names of the user's modules whose sources the bundle has."""
+        return list(self._contents["modules"])
 
     def list_warnings(self) -> list[str]:
         """Returns warnings about what the caller has assigned in the own modules that are imported by now."""

@@ -53,6 +53,12 @@ class Device:
             self._counts_shortages = True
             self._replacements = replacements.register()
 
+    def stop(self) -> None:
+        """Gives PyTorch its own operators back. Only a process that outlives its worker needs this."""
+        if self._replacements is not None:
+            self._replacements._destroy()
+            self._replacements = None
+
     def upload(self, tensor: Tensor) -> Tensor:
         """Returns a host tensor on the device, without waiting. For a GPU, the tensor should be pinned."""
         return tensor.to(self.name, non_blocking=True)

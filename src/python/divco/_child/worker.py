@@ -5,6 +5,7 @@ message has run out of memory, the server first saves the state.
 """
 
 import contextlib
+import math
 import os
 import platform
 import sys
@@ -74,14 +75,14 @@ class Worker:
         self.is_exact = is_exact
         self._summary = Summary()
         Switches(precision, is_exact)
-        self._bundle = bundle.load(open(os.dup(file), "rb"))
+        self._bundle = self._load_bundle(file)
         module, data = _create(self._bundle, arguments, numbers, seed, device, needs_data=loaders is not None)
         self._switches = Switches(precision, is_exact)
         defaults = _set_numbers(module, numbers) | _read_defaults(module)
 
         # Fork the loaders before CUDA starts.
         self.rows = None if loaders is None else Rows(data, loaders)
-        rows = self.rows and _describe_rows(self.rows, is_exact)
+        rows = self.rows and self._describe_rows()
         self.device.start(is_exact)
         self.step = Step(module, device, shards, precision)
         Generators(device=device).seed(seed, "optimizers")
@@ -123,6 +124,12 @@ class Worker:
     def write_row_weights(self, file: int) -> None:
         """Writes the weight of each row of the Dataset, as float64."""
         tensors.write(file, 0, self.rows.weights)
+
+    def write_batches(self, file: int, *, batches: list[Json]) -> list[str]:
+        """Saves a list of batches of the Dataset for `Trial.batch`. Returns the names of their rows."""
+        with open(file, "wb", closefd=False) as stream:
+            torch.save([self.read_batch(batch) for batch in batches], stream)
+        return self.name_rows(batches=batches, seconds=math.inf)
 
     def configure(self, sums: int, batches: int, *, slot_length: int, weights: Json, optimizers: Json) -> None:
         """Takes the shared files, the weights of the terms, and the settings of each network's optimizer."""
@@ -356,6 +363,17 @@ class Worker:
         finally:
             self.device.check()
 
+    def _load_bundle(self, file: int) -> bundle.Bundle:
+        return bundle.load(open(os.dup(file), "rb"))
+
+    def _describe_rows(self) -> Json | None:
+        return {
+            "count": self.rows.count,
+            "held_out": self.rows.held_out_count,
+            "is_weighted": self.rows.weights is not None,
+            "fingerprint": self.rows.fingerprint(self.is_exact),
+        }
+
     def _to_request(self, batch: Json) -> Request:
         return Request(tuple(map(tuple, batch["rows"])), self.seed)
 
@@ -431,15 +449,6 @@ def _read_defaults(module: nn.Module) -> Json:
         if isinstance(getattr(module, group, None), Mapping):  # the module may use the name for something else
             add(group, getattr(module, group))
     return defaults
-
-
-def _describe_rows(rows: Rows, is_exact: bool) -> Json:
-    return {
-        "count": rows.count,
-        "held_out": rows.held_out_count,
-        "is_weighted": rows.weights is not None,
-        "fingerprint": rows.fingerprint(is_exact),
-    }
 
 
 def _list_versions(*roots: object) -> dict[str, str]:

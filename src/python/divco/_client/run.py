@@ -67,6 +67,7 @@ def run(
     wait: bool = True,
     progress: bool = True,
     trust_code: bool = False,
+    approximate: bool = False,
     **settings: Any,
 ) -> Sweep:
     """Trains a sweep, and returns it when it has ended. Your modules stay as they are.
@@ -109,6 +110,7 @@ def run(
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
         trust_code: True to run the step of a sweep file that somebody else has packed, such as a downloaded spec.yaml.
+        approximate: True to accept an approximation if `start_from` names a step that can't be recomputed exactly.
         settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
             1e-4}`. None removes a field.
 
@@ -162,7 +164,7 @@ def run(
     elif networks:
         sweep += to_changes(_pack_networks(networks, inputs or {}, features, own, planned).items())
 
-    sweep += to_options(trust_code=trust_code)
+    sweep += to_options(trust_code=trust_code, approximate=approximate)
     if server is None:
         id = follow(None, progress, "run", *sweep, "--id-from-content", *to_options(results=results))
         return Sweep._of_started(results / id, None, devices, progress)

@@ -8,9 +8,11 @@ import math
 import os
 import pathlib
 import tempfile
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from .._program import AnyPath, Json, call, execute, to_changes, to_options
+from .._program import AnyPath, Json, call, execute, to_changes, to_options, write_remark
+from .opened import Batch, Replay, read_batch
 from .progress import Progress, read_index, read_parameters, read_state, render_table
 
 if TYPE_CHECKING:
@@ -195,7 +197,10 @@ class Sweep:
 class Trial:
     """A trial of a sweep. Its attributes are those of the moment when it was read.
 
-    Methods with `step` use the last checkpoint by default. Give the step of another kept checkpoint, or "best".
+    Methods with `step` use the last checkpoint by default. Give "best", or any step that the trial has trained:
+    this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the trial's bits,
+    they raise RuntimeError, unless you accept an approximation with `approximate=True`.
+    `trust_code=True` runs a step although somebody else has packed it.
     """
 
     def __init__(self, sweep: Sweep, status: Json):
@@ -262,17 +267,24 @@ class Trial:
             )
             return Picture(pathlib.Path(result["grid"]).read_bytes())
 
-    def export(self, folder: AnyPath, *, step: int | str | None = None) -> list[pathlib.Path]:
+    def export(
+        self, folder: AnyPath, *, step: int | str | None = None, approximate: bool = False, trust_code: bool = False
+    ) -> list[pathlib.Path]:
         """Writes the networks for PyTorch into a new or empty folder, and returns the files.
 
         `divco.onnx.export` converts the folder to ONNX.
         """
-        return [
-            pathlib.Path(file)
-            for file in self._sweep._call("export", self._address(step), *to_options(output_dir=folder))["files"]
-        ]
+        options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+        return [pathlib.Path(file) for file in self._sweep._call("export", self._address(step), *options)["files"]]
 
-    def load_into(self, *modules: _Networks, step: int | str | None = None, **networks: _Networks) -> None:
+    def load_into(
+        self,
+        *modules: _Networks,
+        step: int | str | None = None,
+        approximate: bool = False,
+        trust_code: bool = False,
+        **networks: _Networks,
+    ) -> None:
         """Loads the trained weights into modules of the classes that you trained.
 
         Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
@@ -290,8 +302,54 @@ class Trial:
                 "step= selects a checkpoint by its number; give your step without a name: load_into(module)"
             )
         with tempfile.TemporaryDirectory() as folder:
-            export = self._sweep._call("export", self._address(step), *to_options(output_dir=folder))
+            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            export = self._sweep._call("export", self._address(step), *options)
             load_export(self.id, export, modules, networks)
+
+    def batch(self, step: int, *, approximate: bool = False, trust_code: bool = False) -> Batch:
+        """Returns the rows of a step, with the random crops and transforms that they had, and with their names.
+
+        Steps count from 1, so your update saw 232 in `batch["step"]` during step 233. Nothing is recomputed.
+
+        Raises LookupError if the trial hasn't trained the step, and RuntimeError if the data have changed.
+        """
+        with tempfile.TemporaryDirectory() as folder:
+            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            return read_batch(step, self._sweep._call("batch", self.id, str(step), *options))
+
+    def replay(
+        self,
+        step: int,
+        *,
+        using: Any = None,
+        before: Callable[[Module], object] | None = None,
+        approximate: bool = False,
+        trust_code: bool = False,
+    ) -> Replay:
+        """Runs one step of your own step in this process, so that a debugger, a profiler or hooks can watch it.
+
+        Step 233 starts from the state @232, and has the rows, the random numbers and the rates that it had in the
+        trial. It runs each update on all shards. Afterwards, threads, switches, random generators and imported modules
+        are as before.
+
+        Args:
+            using: Your step's class, function or instance as it is now, for example with a `breakpoint()` or a fix.
+                An instance gets the trial's weights. By default, the code runs that was packed for the trial.
+            before: Called with the step's module just before the first update, for example to register hooks.
+
+        Raises any exception of your step with its traceback, LookupError if the trial hasn't trained the step, and
+        InputError for a built-in task, which has no Python code.
+        """
+        from .._child.replay import Replayer, find_difference
+
+        with tempfile.TemporaryDirectory() as folder:
+            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            recorded = self._sweep._call("replay", self.id, str(step), *options)
+            replayer = Replayer(using)
+            replayer.run(recorded["messages"], before)
+            difference = find_difference(replayer, recorded)
+        write_remark(f"replayed step {step} of {self.id}: {difference or 'it has the bits that the trial had'}")
+        return Replay(step, replayer.step.module, replayer.losses, replayer.skipped, difference is None, difference)
 
     def _address(self, step: int | str | None) -> str:
         return self.id if step is None else f"{self.id}@{step}"

@@ -1,0 +1,266 @@
+using System.CommandLine;
+using System.Globalization;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Config;
+using DivCo.Training.Data;
+using DivCo.Training.PythonSteps;
+using DivCo.Training.Rules;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The rule that makes a checkpoint of any step that a trial has trained: it's kept, or was recomputed before, or is recomputed now.</summary>
+internal static class AnyStep
+{
+    /// <summary>Opens the trial of an address, if that names a step by a number and the trial has no checkpoint there. Otherwise returns null.</summary>
+    public static async Task<(OfflineTrial Trial, int Step)?> FindUnsavedAsync(
+        ClusterConnection connection,
+        CheckpointAddress address,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        if (!int.TryParse(address.Step, NumberStyles.None, CultureInfo.InvariantCulture, out var step))
+        {
+            return null;
+        }
+
+        var id = address.ChooseTrial(await connection.GetSweep(address.Sweep));
+        var isKept = (await connection.ListCheckpoints($"{id}")).Any(kept => kept.Step == step);
+        return isKept ? null : (await OfflineTrial.OpenAsync(connection, id, arguments, terminal, cancel), step);
+    }
+
+    /// <summary>Returns the checkpoint of a step. One that the trial has kept on a cluster lasts until <paramref name="trial"/> is disposed.</summary>
+    /// <exception cref="CommandException">The trial hasn't trained the step, its code isn't trusted, or its bits can't be had here.</exception>
+    public static async Task<WrittenCheckpoint> OpenAsync(OfflineTrial trial, int step)
+    {
+        if (trial.Kept.Any(kept => kept.Step == step))
+        {
+            return (await trial.FetchNearestAsync(step))!;
+        }
+
+        var isAccepted = trial.CommandLine.GetValue(Arguments.Approximate);
+        var earlier = new RecomputedSteps(trial, areApproximate: false).FindLast(step, step);
+        if (earlier is null && isAccepted)
+        {
+            earlier = new RecomputedSteps(trial, areApproximate: true).FindLast(step, step);
+        }
+
+        if (earlier is not null)
+        {
+            trial.Terminal.WriteRemark($"using step {step} of {trial.Trial.Id}, which was recomputed before");
+            return earlier;
+        }
+
+        var refusal = isAccepted ? null : $"step {step} of {trial.Trial.Id} can't be recomputed exactly";
+        return await RecomputeAsync(trial, step, new Differences(refusal));
+    }
+
+    /// <summary>Checks what can be known before any step is computed, and calls <paramref name="use"/> with a new replica on this machine.</summary>
+    /// <param name="trained">One of the trial's checkpoints. Null if it has none.</param>
+    /// <param name="begin">Called after the checks.</param>
+    /// <param name="recording">Gets the messages to a step's child. Null to keep none.</param>
+    public static async Task<T> ComputeAsync<T>(
+        OfflineTrial trial,
+        TrialSpec spec,
+        CheckpointManifest? trained,
+        Differences differences,
+        Action begin,
+        Func<Recomputation, T> use,
+        StepRecording? recording = null
+    )
+    {
+        var config = trial.Locate(spec, trained, runsCode: true);
+        if (trial.Trial.Inexact)
+        {
+            differences.Add("it's inexact, because it has exact: false or was resumed with --inexact");
+        }
+
+        if (trained is null && trial.Reports.All(report => report.Metrics.Count == 0))
+        {
+            differences.Add("it has neither a checkpoint nor a reported loss to compare with");
+        }
+
+        var devices = await trial.ChooseDeviceAsync(spec, trained);
+        var (hardwareClass, createReplica) = await OpenDeviceAsync(trial, config, devices, recording);
+        foreach (var reason in trained is null ? [] : Recomputation.CompareDevice(trained, hardwareClass))
+        {
+            differences.Add(reason);
+        }
+
+        var dataset = await trial.OpenDatasetAsync(spec, config, trained, differences.Add);
+        begin();
+        return await Computation.RunAsync(Compute, trial.Cancel);
+
+        T Compute()
+        {
+            var progress = Inference.CreateProgress(trial.Terminal);
+            try
+            {
+                using var replica = createReplica(dataset);
+                return use(
+                    new(replica, trial.Reports, differences.Add, trial.Cancel)
+                    {
+                        TrialId = trial.Trial.Id,
+                        TrialHash = trial.Trial.TrialHash,
+                        Trial = TrialFile.Write(spec),
+                        Progress = share => progress("recomputing", share),
+                    }
+                );
+            }
+            catch (ChildException) when (trial.Cancel.IsCancellationRequested)
+            {
+                throw new OperationCanceledException(trial.Cancel);
+            }
+        }
+    }
+
+    /// <summary>Returns the warning for a checkpoint that only approximates its step. Null for any other.</summary>
+    public static string? WarnOfApproximation(CheckpointManifest manifest) =>
+        manifest.Approximation is { } reason
+            ? $"warning: this is only an approximation of step {manifest.Step} of {manifest.TrialId}: {reason}"
+            : null;
+
+    private static async Task<WrittenCheckpoint> RecomputeAsync(OfflineTrial trial, int step, Differences differences)
+    {
+        trial.RequireTrained(step, allowsStart: true);
+        var spec = await trial.ReadSpecAsync();
+        var nearest = await trial.FetchNearestAsync(step);
+        var start = nearest?.Manifest.Step <= step ? nearest : null;
+        var exact = new RecomputedSteps(trial, areApproximate: false);
+        CreateCache();
+
+        // A recomputed checkpoint has no proof, so only a later report can show that the step has changed since.
+        if (trial.Reports.Any(report => report.Step >= step))
+        {
+            start = exact.FindLast((start?.Manifest.Step ?? 0) + 1, step) ?? start;
+        }
+
+        var source = start is null && spec.HasOrigin ? await FindSourceAsync(trial, spec, differences) : null;
+        var first = start?.Manifest.Step ?? StartFields.GetFirstStep(spec);
+        using (source?.Parent)
+        {
+            return await ComputeAsync(trial, spec, nearest?.Manifest, differences, Announce, Recompute);
+        }
+
+        void Announce()
+        {
+            var steps = Recomputation.FindEnd(trial.Reports, step) - first;
+            trial.Terminal.WriteRemark(
+                $"{trial.Trial.Id} has no checkpoint at step {step}; recomputing it from step {first} takes {CountText.Format(steps, "step")}{DescribeTime(trial, spec, steps)}"
+            );
+        }
+
+        WrittenCheckpoint Recompute(Recomputation recomputation)
+        {
+            if (start is not null)
+            {
+                recomputation.Load(start);
+            }
+            else if (source is not null)
+            {
+                recomputation.StartFrom(source.Folder, source.Origin);
+            }
+
+            return recomputation.Save(step, () =>
+                (new RecomputedSteps(trial, differences.First is not null).Folder, differences.First)
+            );
+        }
+    }
+
+    /// <summary>Finds the checkpoint from which a trial has started. A sweep drops those of its own trials, which then are recomputed too.</summary>
+    private static async Task<Source> FindSourceAsync(OfflineTrial trial, TrialSpec spec, Differences differences)
+    {
+        if (await trial.FetchFolderAsync(sweep => sweep.GetSource(spec.Origin)) is { } folder)
+        {
+            return new(folder, spec.Origin, Parent: null);
+        }
+
+        // A trial only continues from an earlier one, which ends the recursion even in a stranger's results.
+        if (!trial.Trial.HasFrom || trial.Trial.From >= TrialId.Parse(trial.Trial.Id).Index)
+        {
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"the checkpoint that {trial.Trial.Id} has started from is gone; restore {trial.Folder.GetSource(spec.Origin)}, or name a step after one of the trial's checkpoints"
+            );
+        }
+
+        var parent = await trial.OpenParentAsync();
+        try
+        {
+            var checkpoint = await OpenAsync(parent, StartFields.GetFirstStep(spec));
+            var origin = SourceCheckpoint.OriginOf(checkpoint.Manifest);
+            if (!origin.StartsWith(spec.Origin, StringComparison.Ordinal))
+            {
+                differences.Add($"{parent.Trial.Id} no longer has the weights from which it has started");
+            }
+
+            return new(checkpoint.Path, origin, parent);
+        }
+        catch
+        {
+            parent.Dispose();
+            throw;
+        }
+    }
+
+    private static async Task<(string HardwareClass, Func<Dataset?, Replica> CreateReplica)> OpenDeviceAsync(
+        OfflineTrial trial,
+        TrainingConfig config,
+        DeviceChoice devices,
+        StepRecording? recording
+    )
+    {
+        if (config.Step is null)
+        {
+            var device = await LocalMachine.OpenDeviceAsync(devices, trial.Terminal, trial.Cancel);
+            return (device.HardwareClass, dataset => new BuiltInReplica(config, dataset!, device));
+        }
+
+        // The step's prints are in the trial's log already.
+        var host = PythonStepInference.CreateHost(devices, trial.Cancel) with
+        {
+            Loaders = ChildHost.CountLoaders(trial.Sweep.Spec.Resources ?? new(), devices.Gpus.Count > 0, devices: 1),
+            Recording = recording,
+        };
+        return (host.HardwareClass, dataset => new PythonReplica(config, dataset, host, trial.Cancel));
+    }
+
+    /// <summary>Estimates the time for one device from the trial's last measured speed. Empty if it has none.</summary>
+    private static string DescribeTime(OfflineTrial trial, TrialSpec spec, int steps)
+    {
+        var workers = Math.Max(trial.Trial.Devices.Count, trial.Sweep.Spec.Resources?.Workers ?? 1);
+        var seconds = (double)steps * spec.BatchSize * workers / (trial.Trial.Metric(MetricNames.SamplesPerS) ?? 0);
+        return seconds is >= 0 and < 1e8
+            ? $", about {Display.Format(TimeSpan.FromSeconds(Math.Ceiling(seconds)))} at the speed of one of its devices"
+            : "";
+    }
+
+    /// <summary>Fails before the steps are computed, if they couldn't be kept.</summary>
+    private static void CreateCache()
+    {
+        try
+        {
+            Directory.CreateDirectory(CacheFolder.Steps);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                $"a recomputed step can't be kept in {CacheFolder.Steps}: {e.Message}; name another folder with {CacheFolder.Variable}"
+            );
+        }
+    }
+
+    /// <param name="Parent">The trial whose download <paramref name="Folder"/> may be. Null if the sweep has kept the source.</param>
+    private sealed record Source(string Folder, string Origin, OfflineTrial? Parent);
+}

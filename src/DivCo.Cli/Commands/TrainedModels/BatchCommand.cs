@@ -1,0 +1,66 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Protocol;
+using DivCo.Training;
+using DivCo.Training.Rules;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco batch</c>: writes the rows of one step for <c>Trial.batch</c>.</summary>
+internal static class BatchCommand
+{
+    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var id = TrialId.Parse(arguments.GetValue(Arguments.Trial)!);
+        var step = arguments.GetValue(Arguments.Step);
+        using var connection = NearestServer.Connect(arguments, cancel);
+        using var trial = await OfflineTrial.OpenAsync(connection, id, arguments, terminal, cancel);
+        var spec = await trial.ReadSpecAsync();
+        trial.RequireTrained(step, allowsStart: false);
+
+        var isAccepted = arguments.GetValue(Arguments.Approximate);
+        var differences = new Differences(isAccepted ? null : $"the rows of step {step} of {id} can't be read exactly");
+        var trained = await trial.FetchNearestAsync(step);
+        var config = trial.Locate(spec, trained?.Manifest, runsCode: PythonStepFields.HasPythonData(spec));
+        var dataset = await trial.OpenDatasetAsync(spec, config, trained?.Manifest, differences.Add);
+        var path = Path.Combine(OfflineCheckpoint.CreateOutputFolder(arguments, "batch"), "rows");
+        var batch = await Computation.RunAsync(Write, cancel);
+        if (differences.First is { } reason)
+        {
+            terminal.WriteRemark($"warning: these may not be the rows that step {step} of {id} had: {reason}");
+        }
+
+        terminal.WriteResult(
+            new
+            {
+                file = path,
+                names = batch.Names,
+                shards = batch.Shards,
+                approximation = differences.First,
+            },
+            batch.Names
+        );
+
+        StepBatch Write()
+        {
+            using var file = File.Create(path);
+            if (dataset is not null)
+            {
+                return StepBatch.Write(file, config, dataset, step);
+            }
+
+            // The transforms compute with the instructions that the trial had.
+            if (CpuInstructions.FindIn(trained?.Manifest.HardwareClass) is not null)
+            {
+                CpuInstructions.Select(trained?.Manifest.HardwareClass);
+            }
+
+            var host = PythonStepInference.CreateHost(DeviceChoice.Cpu(1), cancel) with { Loaders = 0 };
+            return StepBatch.Write(file, config, host, step, trained, differences.Add);
+        }
+    }
+}

@@ -1,0 +1,348 @@
+"""Opens steps without a checkpoint, for a built-in task, a Python step with a folder, and one with a Dataset.
+
+The reference is a trial that has saved every step. PythonAnyStepTests runs this file; by hand:
+
+PYTHONPATH=src/python python tests/python/test_any_step.py StepWithDataset -k replay
+"""
+
+import contextlib
+import hashlib
+import io
+import json
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+import unittest
+from unittest import mock
+
+import divco
+import opened_steps
+import torch
+import torch._dynamo  # a replay imports it, which sets an environment variable
+from divco import _program
+from opened_steps import BLANK, SIZE, draw_image
+from PIL import Image
+from safetensors.torch import load_file
+
+FOLDER = {"task": "class_conditional", "dataset": {"name": "image-folder", "path": "images", "flip": True}}
+STEPS = 12
+
+
+def name_file(index):
+    return f"{index % 2}/{index:02}.png"
+
+
+def write_image(file, index):
+    pathlib.Path(file).parent.mkdir(parents=True, exist_ok=True)
+    Image.frombytes("L", (SIZE, SIZE), bytes(draw_image(index).flatten().tolist())).save(file)
+
+
+def setUpModule():
+    unittest.enterModuleContext(contextlib.chdir(unittest.enterModuleContext(tempfile.TemporaryDirectory())))
+    unittest.enterModuleContext(mock.patch.dict(os.environ, DIVCO_CACHE=os.path.abspath("cache")))
+    for index in range(24):
+        write_image(f"images/{name_file(index)}", index)
+
+    options = ["--results=results", "--devices=cpu:2", "--ready-file=ready", "--allow-code"]
+    options += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
+    with open("server.log", "w") as log:
+        server = subprocess.Popen([_program.find_program(), "serve", "--no-restart", *options], stdout=log, stderr=log)
+    unittest.addModuleCleanup(server.wait)
+    unittest.addModuleCleanup(server.terminate)
+    deadline = time.monotonic() + 120
+    while not os.path.exists("ready"):
+        assert server.poll() is None and time.monotonic() < deadline, pathlib.Path("server.log").read_text()
+        time.sleep(0.05)
+    Way.server = json.loads(pathlib.Path("ready").read_text())["api"]
+
+
+def read_manifest(folder):
+    return json.loads(pathlib.Path(folder, "manifest.json").read_text())
+
+
+def find_checkpoint(sweep, step, index=0):
+    [folder] = pathlib.Path("results", sweep.id).glob(f"trials/{index}/checkpoints/step-{step:06}-*")
+    return folder
+
+
+def hash_files(folder):
+    return {file: hashlib.sha256(file.read_bytes()).digest() for file in folder.rglob("*") if file.is_file()}
+
+
+@contextlib.contextmanager
+def adding(file, write=pathlib.Path.touch):
+    write(pathlib.Path(file))
+    try:
+        yield
+    finally:
+        os.remove(file)
+
+
+class Way:
+    """A way to train, with a trial that has saved every step, and the same trial with checkpoints at 5, 10 and 12."""
+
+    server: str
+    source: object
+    own_settings: dict
+
+    @classmethod
+    def setUpClass(cls):
+        cls.reference = cls.train(checkpoint={"every": 1, "keep_last": STEPS})
+        cls.sweep = cls.train()
+
+    @classmethod
+    def train(cls, **settings):
+        common = {"name": "open", "steps": STEPS, "batch_size": 4, "shards": {"data": 2}, "report_every": 4}
+        common |= {"checkpoint": {"every": 5, "keep_last": 9}, "optimizer": {"warmup": 9, "average": 0.9}}
+        return divco.run(cls.source, server=cls.server, progress=False, **(common | cls.own_settings | settings))
+
+    def setUp(self):
+        shutil.rmtree("cache/recomputed", ignore_errors=True)
+
+    def export(self, address, *options):
+        """Returns the answer of divco export, and its messages."""
+        remarks = []
+        place = [] if "--results" in options else ["--server", self.server]
+        with tempfile.TemporaryDirectory() as folder:
+            command = ["export", address, "--output-dir", folder, *place, *options]
+            answer = _program.execute(*command, on_remark=remarks.append)
+        return answer, "\n".join(map(str, [*remarks, *answer.errors]))
+
+    def assert_opens(self, address, expected, *options):
+        answer, messages = self.export(address, *options)
+        self.assertEqual(0, answer.code, messages)
+        found, saved = read_manifest(answer.result["checkpoint"]), read_manifest(expected)
+        for field in ("step", "state_sha256", "skips", "inexact", "approximation"):
+            self.assertEqual(saved.get(field), found.get(field), field)
+        return messages
+
+    def assert_only_approximates(self, address, reason):
+        answer, messages = self.export(address)
+        self.assertEqual(1, answer.code, messages)
+        self.assertRegex(messages, f"{reason}.*--approximate")
+        answer, messages = self.export(address, "--approximate")
+        self.assertRegex(messages, f"warning.*approximation.*{reason}")
+        self.assertRegex(answer.result["approximation"], reason)
+        self.assertTrue(read_manifest(answer.result["checkpoint"])["inexact"])
+        return answer.result["checkpoint"]
+
+
+class Checkpoints(Way):
+    def test_a_recomputed_step_has_the_hash_of_a_saved_one_and_leaves_the_trial_alone(self):
+        trial = pathlib.Path("results", self.sweep.id, "trials/0/checkpoints")
+        before = hash_files(trial)
+        for step, first in [(9, 5), (4, 0)]:
+            messages = self.assert_opens(f"{self.sweep.id}@{step}", find_checkpoint(self.reference, step))
+            self.assertRegex(messages, rf"from step {first} .* about \d+:\d\d")
+        again = self.assert_opens(f"{self.sweep.id}/0@9", find_checkpoint(self.reference, 9), "--results", "results")
+        self.assertIn("recomputed before", again)
+        self.assertEqual(before, hash_files(trial))
+
+    def test_a_fork_that_changes_nothing_ends_with_the_hash_of_its_source(self):
+        fork = self.train(start_from=f"{self.sweep.id}/0@7")
+        self.assertEqual(
+            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"],
+            read_manifest(find_checkpoint(fork, STEPS))["state_sha256"],
+        )
+        self.assert_opens(f"{fork.id}/0@8", find_checkpoint(self.reference, 8))
+        answer, messages = self.export(f"{fork.id}/0@6")
+        self.assertEqual(3, answer.code)
+        self.assertRegex(messages, f"7 to {STEPS}.*{self.sweep.id}/0")
+
+    def test_a_step_that_was_not_trained_is_refused(self):
+        with self.assertRaisesRegex(LookupError, f"13.*0 to {STEPS}"):
+            self.sweep[0].export("unused", step=13)
+        with self.assertRaisesRegex(LookupError, f"1 to {STEPS}"):
+            self.sweep[0].batch(0)
+
+    def test_other_hardware_or_arithmetic_is_refused(self):
+        file = find_checkpoint(self.sweep, 10) / "manifest.json"
+        original = file.read_text()
+        manifest = json.loads(original)
+        changes = {
+            "hardware class": ('"hardware_class": "cpu ', '"hardware_class": "cpu other; '),
+            "arithmetic": (f'"arithmetic": {manifest["arithmetic"]}', '"arithmetic": 1'),
+        }
+        shutil.copytree("results", "copy", ignore=shutil.ignore_patterns(".divco"), dirs_exist_ok=True)
+        for reason, change in changes.items():
+            unsigned = original.replace(*change).replace(manifest["content_sha256"], "")
+            signature = f'"content_sha256": "{hashlib.sha256(unsigned.encode()).hexdigest()}"'
+            pathlib.Path("copy", *file.parts[1:]).write_text(unsigned.replace('"content_sha256": ""', signature))
+            answer, messages = self.export(f"{self.sweep.id}/0@11", "--results", "copy")
+            self.assertEqual(1, answer.code, messages)
+            self.assertRegex(messages, f"{reason}.*--approximate")
+
+
+class Folders(Way):
+    def test_other_images_give_only_an_approximation(self):
+        address = f"{self.sweep.id}/0@6"
+        with adding("images/0/new.png", lambda file: write_image(file, 99)):
+            self.assert_only_approximates(address, "data in .*images")
+            self.assertEqual(1, self.export(address)[0].code)
+            with self.assertRaisesRegex(RuntimeError, "images.*approximate"):
+                self.sweep[0].batch(6)
+        self.assert_opens(address, find_checkpoint(self.reference, 6))
+
+    def test_a_batch_has_the_images_of_its_names(self):
+        mirrored = 0
+        batches = [self.sweep[0].batch(step) for step in range(1, 7)]
+        for batch in batches:
+            for name, image, label in zip(batch.names, batch["image"], batch["label"], strict=True):
+                index = int(pathlib.Path(name).stem)
+                pixels = ((image[0] + 1) * 127.5).round().byte()
+                self.assertEqual(index % 2, label)
+                self.assertTrue(pixels.equal(draw_image(index)) or pixels.equal(draw_image(index).flip(1)), name)
+                mirrored += not pixels.equal(draw_image(index))
+        self.assertCountEqual(map(name_file, range(24)), [name for batch in batches for name in batch.names])
+        self.assertGreater(mirrored, 0)
+
+
+class Steps(Way):
+    def find_skipped_step(self):
+        """Returns the first step that the reference has skipped."""
+        return next(step for step in range(1, 7) if "skips" in read_manifest(find_checkpoint(self.reference, step)))
+
+    def test_a_replay_has_the_rows_and_the_weights_of_the_trial_and_leaves_the_process_alone(self):
+        def describe_process():
+            return {
+                "threads": torch.get_num_threads(),
+                "deterministic": torch.are_deterministic_algorithms_enabled(),
+                "tf32": torch.backends.cudnn.allow_tf32,
+                "torch": torch.get_rng_state().tolist(),
+                "random": random.getstate(),
+                "module": sys.modules["opened_steps"],
+                "imports": [*sys.path, *sys.meta_path],
+                "environment": dict(os.environ),
+            }
+
+        def watch(module):
+            update = module.d
+            module.d = lambda batch: seen.append(batch) or update(batch)
+
+        seen = []
+        self.addCleanup(torch.set_num_threads, torch.get_num_threads())
+        torch.set_num_threads(2)
+        process = describe_process()
+        replay = self.sweep[0].replay(8, before=watch)
+        self.assertEqual(process, describe_process())
+        self.assertEqual([7, 7], [batch["step"] for batch in seen])
+        self.assertTrue(torch.cat([batch["image"] for batch in seen]).equal(self.sweep[0].batch(8)["image"]))
+
+        # This process hasn't chosen its kernels as a child does.
+        saved = load_file(find_checkpoint(self.reference, 8) / "weights.safetensors")
+        torch.testing.assert_close(replay.module.G.weight, saved["G.weight"])
+        self.assertAlmostEqual(
+            read_manifest(find_checkpoint(self.reference, 8))["metrics"]["loss_g"], replay.losses["g"]["g"], 5
+        )
+        self.assertTrue(replay.is_exact or "other bits" in replay.difference, replay.difference)
+
+
+class BuiltIn(Checkpoints, Folders, unittest.TestCase):
+    source = FOLDER
+    own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+
+    def test_there_is_no_replay(self):
+        with self.assertRaisesRegex(divco.InputError, r"built-in.*trial.batch\(3\)"):
+            self.sweep[0].replay(3)
+
+    def test_divco_run_forks_from_a_recomputed_step(self):
+        shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
+        start = _program.to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
+        spec = f"own/{self.sweep.id}/spec.yaml"
+        _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1", fresh=True))
+        self.assertEqual(self.reference[0].weights_sha256, divco.Sweep("own/fork")[0].weights_sha256)
+
+    def test_a_trial_that_continues_another_one_opens_after_both_have_dropped_that_checkpoint(self):
+        sweep = self.train(seed=1, steps=2, checkpoint={"every": 1, "keep_last": 1, "keep_best": 0})
+        _program.call("add", sweep.id, "--from", "0", "--steps", "5", "--server", self.server)
+        sweep.wait()
+        whole = self.train(seed=1, steps=3)
+        self.assert_opens(f"{sweep.id}/1@3", find_checkpoint(whole, 3))
+
+
+class StepWithFolder(Folders, Steps, unittest.TestCase):
+    source = FOLDER
+    own_settings = {"step": opened_steps.Gan, "model": {"image_size": SIZE, "channels": 1}}
+
+    def test_code_of_others_runs_only_with_permission(self):
+        address = f"{self.sweep.id}/0@6"
+        with mock.patch.dict(os.environ, DIVCO_STEPS=os.path.abspath("stranger")):
+            answer, messages = self.export(address)
+            self.assertEqual(2, answer.code)
+            self.assertIn("--trust-code", messages)
+            self.assertEqual(4, len(self.sweep[0].batch(6).names))
+            self.assert_opens(address, find_checkpoint(self.reference, 6), "--trust-code")
+
+    def test_the_skipped_step_has_the_blank_image(self):
+        self.assertIn(name_file(BLANK), self.sweep[0].batch(self.find_skipped_step()).names)
+
+
+class StepWithDataset(Checkpoints, Steps, unittest.TestCase):
+    source = opened_steps.NoisyRows()
+    own_settings = {"step": opened_steps.Gan}
+
+    def test_a_changed_step_gives_only_an_approximation(self):
+        with adding("changed"):
+            self.assert_only_approximates(f"{self.sweep.id}/0@6", "update g")
+
+            # From the start, no checkpoint has a proof.
+            answer, messages = self.export(f"{self.sweep.id}/0@1")
+            self.assertEqual(1, answer.code)
+            self.assertRegex(messages, "loss_.* at step 4")
+
+    def test_an_inexact_trial_gives_only_an_approximation(self):
+        sweep = self.train(steps=2, exact=False)
+        self.assert_only_approximates(f"{sweep.id}/0@1", "inexact")
+
+    def test_a_replay_with_the_kernels_of_a_child_has_the_bits_of_the_trial_unless_the_code_differs(self):
+        code = f"""
+import divco, opened_steps
+class Other(opened_steps.Gan):
+    def generate(self, batch):
+        return 2 * super().generate(batch)
+trial = divco.Sweep({self.sweep.id!r}, server={self.server!r})[0]
+print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=Other).is_exact)
+"""
+        kernels = {"MKL_CBWR": "AVX2", "ATEN_CPU_CAPABILITY": "avx2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
+        path = {"PYTHONPATH": os.pathsep.join(os.path.dirname(one) for one in (*divco.__path__, opened_steps.__file__))}
+        printed = subprocess.check_output([sys.executable, "-c", code], env=os.environ | kernels | path, text=True)
+        self.assertEqual(["True", "False"], printed.split())
+
+    def test_a_replay_shows_a_skip_and_a_batch_its_row(self):
+        step = self.find_skipped_step()
+        with contextlib.redirect_stderr(io.StringIO()) as printed:
+            self.assertEqual(["d"], self.sweep[0].replay(step).skipped)
+        self.assertRegex(printed.getvalue(), r"(?s)aten\.div.*opened_steps\.py:\d+")
+        batch = self.sweep[0].batch(step)
+        self.assertEqual([f"row {index}" for index in batch["index"].tolist()], batch.names)
+        self.assertIn(BLANK, batch["index"])
+
+    def test_a_trial_that_has_raised_an_error_raises_it_in_a_replay(self):
+        sweep = self.train(arguments={"fails_in": 7}, checkpoint={"every": 20}, wait=False)
+        with self.assertRaisesRegex(RuntimeError, "planted"):
+            sweep.wait()
+        self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
+        try:
+            sweep[0].replay(7)
+            self.fail("no error")
+        except ZeroDivisionError as error:
+            frame = traceback.extract_tb(error.__traceback__)[-1]
+        self.assertEqual((opened_steps.__file__, "d"), (frame.filename, frame.name))
+        self.assertFalse(torch.are_deterministic_algorithms_enabled())
+
+    def test_the_steps_before_a_divergence_open(self):
+        sweep = self.train(arguments={"diverges_in": 7}, checkpoint={"every": 40}, steps=40, wait=False)
+        with self.assertRaisesRegex(RuntimeError, "diverged"):
+            sweep.wait()
+        self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
+        self.assertRegex(self.export(f"{sweep.id}/0@{sweep[0].step + 1}")[1], f"diverged.*{sweep[0].step}")
+
+
+if __name__ == "__main__":
+    unittest.main()
