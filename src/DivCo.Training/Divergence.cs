@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Explanations;
 using DivCo.Training.History;
 
 namespace DivCo.Training;
@@ -36,6 +37,14 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
 
     /// <summary>Returns the exception that ends the trial.</summary>
     /// <param name="explanation">Lines with the cause and the cure.</param>
-    public DivergedException ToException(string explanation) =>
-        new($"the training has diverged: {Reason}\n{explanation}");
+    public DivergedException ToException(string explanation, FaultCause cause = FaultCause.Unknown)
+    {
+        var verdict = cause switch
+        {
+            FaultCause.Rows => "too many batches have bad rows",
+            FaultCause.Step or FaultCause.Code or FaultCause.After => "the training keeps computing NaNs or infinities",
+            _ => "the training has diverged",
+        };
+        return new($"{verdict}: {Reason}\n{explanation}");
+    }
 }

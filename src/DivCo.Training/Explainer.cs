@@ -82,7 +82,8 @@ internal sealed class Explainer
                 : ExamineState(run, deadline);
             var rows =
                 finding.BadPositions.Count > 0 ? NameRows(run, finding.Step, new(run.ExplanationTime, abort)) : [];
-            return divergence.ToException(Explanation.Write(finding, ListBadRows(finding, rows), trial, isFatal: true));
+            var explanation = Explanation.Write(finding, ListBadRows(finding, rows), trial, isFatal: true);
+            return divergence.ToException(explanation, finding.Cause);
         }
 #pragma warning disable CA1031 // The trial ends anyway, and its divergence matters more than any failure to explain it.
         catch (Exception e)

@@ -214,8 +214,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         BatchSource.NameRows(Dataset!, config, step - 1);
 
     /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
-    internal virtual Finding Examine(SkippedUpdate skip, Deadline deadline) =>
-        new(skip.Step, skip.Update, FaultCause.Unknown);
+    internal abstract Finding Examine(SkippedUpdate skip, Deadline deadline);
 
     /// <summary>Runs a step, and returns the update that has spoiled the state in it. Null if the state is still finite.</summary>
     internal virtual Finding? WatchStep(Action runStep)

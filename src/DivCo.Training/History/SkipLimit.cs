@@ -62,9 +62,9 @@ internal static class SkipLimit
 
     private static SkipExcess DescribeStreak(SkipHistory skips, SkippedUpdate last)
     {
-        var first =
-            skips.Recent.LastOrDefault(skip => skip.Update == last.Update && skip.Streak == 1 && skip.Step <= last.Step)
-            ?? last;
+        var first = skips.Recent.LastOrDefault(skip =>
+            skip.Update == last.Update && skip.Streak == 1 && skip.Step <= last.Step
+        ) ?? last;
         var when =
             first == last
                 ? $"in step {last.Step}"

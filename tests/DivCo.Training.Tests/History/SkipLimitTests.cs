@@ -46,7 +46,10 @@ public sealed class SkipLimitTests
             skips = step % 100 == 0 ? skips.Add(step, "r1", UpdateOutcome.BadGradient) : skips;
         }
 
-        Assert.Equal(new SkippedUpdate(100, "r1", UpdateOutcome.BadGradient, 1), SkipLimit.FindExcess(skips, null)?.First);
+        Assert.Equal(
+            new SkippedUpdate(100, "r1", UpdateOutcome.BadGradient, 1),
+            SkipLimit.FindExcess(skips, null)?.First
+        );
     }
 
     [Fact]
