@@ -3,12 +3,11 @@
 import ctypes
 import hashlib
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import torch
 from torch import Tensor
-from torch.utils import _pytree
 
 from .errors import StepError
 
@@ -142,16 +141,28 @@ def _condense(tensor: Tensor) -> Tensor:
 
 def read_numbers(tree: Any) -> Any:
     """Returns nested lists and dictionaries with a Python number for each tensor. A GPU waits only once."""
-    on_gpu = [leaf for leaf in _pytree.tree_leaves(tree) if isinstance(leaf, Tensor) and leaf.is_cuda]
-    by_type: dict[torch.dtype, list[Tensor]] = {}
-    for tensor in on_gpu:
-        by_type.setdefault(tensor.dtype, []).append(tensor)
-    stacks = [torch.stack([tensor.view(()) for tensor in group]).double() for group in by_type.values()]
-    order = [id(tensor) for group in by_type.values() for tensor in group]
-    values = dict(zip(order, torch.cat(stacks).tolist() if stacks else []))
+    on_gpu: dict[torch.dtype, list[Tensor]] = {}
 
-    def read(tensor: Tensor) -> float | bool:
-        value = values[id(tensor)] if tensor.is_cuda else tensor.item()
-        return bool(value) if tensor.dtype == torch.bool else value
+    def read_from_host(tensor: Tensor) -> Any:
+        if not tensor.is_cuda:
+            return tensor.item()
+        on_gpu.setdefault(tensor.dtype, []).append(tensor)
+        return tensor
 
-    return _pytree.tree_map_only(Tensor, read, tree)
+    tree = _map_tensors(read_from_host, tree)
+    if not on_gpu:
+        return tree
+
+    stacks = [torch.stack([tensor.view(()) for tensor in group]).double() for group in on_gpu.values()]
+    order = [id(tensor) for group in on_gpu.values() for tensor in group]
+    values = dict(zip(order, torch.cat(stacks).tolist()))
+    return _map_tensors(lambda one: bool(values[id(one)]) if one.dtype == torch.bool else values[id(one)], tree)
+
+
+def _map_tensors(function: Callable[[Tensor], Any], tree: Any) -> Any:
+    """Like PyTorch's tree_map, which is too slow to run for each update."""
+    if isinstance(tree, dict):
+        return {key: _map_tensors(function, value) for key, value in tree.items()}
+    if isinstance(tree, list):
+        return [_map_tensors(function, value) for value in tree]
+    return function(tree) if isinstance(tree, Tensor) else tree

@@ -1,6 +1,7 @@
 """Computes the shards of an update, and applies their sum."""
 
 import dataclasses
+import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
@@ -177,7 +178,7 @@ class Training:
             total[places.start : places.end].div_(scale.value)
 
         norms = {name: measure_norm([total[part] for part in parts]) for name, parts in places.networks.items()}
-        has_bad_gradient = ~torch.stack(list(norms.values())).isfinite().all()
+        has_bad_gradient = ~(sum(norms.values()) < math.inf)  # cheaper than isfinite
         has_bad_buffers = self.buffers.are_spoiled(buffers)
         return {
             "norms": norms,
