@@ -107,6 +107,14 @@ class GuardedRoot(Base):
         return torch.where(energy > 0, root, 0)
 
 
+class Angle(Base):
+    """The backward pass of acos makes its own NaN."""
+
+    def term(self, x, batch):
+        cosine = self.G(x).tanh() / 2 + 2 * (x == 0)
+        return cosine.acos()  # fault
+
+
 class MaskBesideFault(Base):
     def term(self, x, batch):
         out = self.G(x)

@@ -338,7 +338,7 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
 
     def test_the_steps_before_a_divergence_open(self):
         sweep = self.train(arguments={"diverges_in": 7}, checkpoint={"every": 40}, steps=40, wait=False)
-        with self.assertRaisesRegex(RuntimeError, "diverged"):
+        with self.assertRaisesRegex(RuntimeError, "skipped 10 times"):
             sweep.wait()
         self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
         self.assertRegex(self.export(f"{sweep.id}/0@{sweep[0].step + 1}")[1], f"diverged.*{sweep[0].step}")

@@ -39,6 +39,7 @@ class Examination(ChildTest):
             (cases.BufferOnly, "undefined", "aten.log", False, []),
             (cases.GuardedLoss, "undefined", "aten.div", False, []),
             (cases.GuardedRoot, "undefined", "SqrtBackward", True, []),
+            (cases.Angle, "undefined", "aten.acos", False, ["odd"]),
             (cases.MaskBesideFault, "undefined", "aten.reciprocal", False, ["odd"]),
             (cases.NanInData, "data", 'batch["x"]', False, ["odd"]),
             (cases.Checkpointed, "undefined", "aten.div", False, ["odd"]),

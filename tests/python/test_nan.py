@@ -10,6 +10,7 @@ import divco
 import faulty_steps as cases
 import PIL.Image
 from divco._client.weights import _read_file
+from divco._program import call
 from test_run import InFolder, write_images
 
 SMALL = {"steps": cases.LAST_STEP, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 4}}
@@ -57,10 +58,10 @@ class BlankFile(NanTest):
         settings = SMALL | {"dataset": {"held_out": 0}}
         workers = {"devices": "cpu:2", "resources": {"workers": 2}}
         trial = divco.run("images", step=f"{cases.__file__}:BlankFile", progress=False, **workers, **settings).best
-        skips = trial.skips()
+        first, second = call("why", trial.id, "--results", "results")["skips"]  # trial.skips() needs pandas
         name = str(files[13].relative_to("images"))
-        self.assertEqual([[name], [name]], list(skips.bad_rows))
-        self.assert_says(skips.explanation[0], f"Step {skips.step[0]} ", cases.find_line(cases.BlankFile), name)
+        self.assertEqual([[name], [name]], [first["bad_rows"], second["bad_rows"]])
+        self.assert_says(first["explanation"], f"Step {first['step']} ", cases.find_line(cases.BlankFile), name)
         self.assert_finite_checkpoints()
 
 

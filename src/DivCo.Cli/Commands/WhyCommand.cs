@@ -39,6 +39,7 @@ internal static class WhyCommand
             ("chosen", trial.SearchReason),
             ("early stopping", trial.StoppingReason),
             ("reused", DescribeReuse(trial)),
+            ("remark", trial.Remark),
             ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
         ];
         return

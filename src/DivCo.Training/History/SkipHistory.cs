@@ -40,9 +40,11 @@ public sealed record SkipHistory(
         };
 
         // A rare update's streak may have begun long ago.
-        var kept = Recent.Where(skip =>
-            skip.Step > step - SkipLimit.Window - SkipLimit.CheckEvery || streaks.ContainsKey(skip.Update)
-        );
+        var running = streaks
+            .SelectMany(streak => Recent.Where(skip => skip.Update == streak.Key).TakeLast(streak.Value))
+            .ToHashSet();
+        var oldest = step - SkipLimit.Window - SkipLimit.CheckEvery;
+        var kept = Recent.Where(skip => skip.Step > oldest || running.Contains(skip));
         return new(counts, streaks, [.. kept, new(step, update, outcome, streaks[update])]);
     }
 }

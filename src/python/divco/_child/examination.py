@@ -46,6 +46,9 @@ def examine_shard(
     def observe(outcome: Outcome) -> None:
         terms.extend(name for name, mean in outcome.means.items() if not mean.isfinite())
         spoiled.update(_find_bad_gradient(training.step.list_weights(update), training.step.shards))
+        if tracer and spoiled and outcome.loss is not None and not outcome.loss.isfinite():
+            # Many backward formulas make a NaN of their own from the same input, but the forward pass came first.
+            origins.append(tracer.find_origin(outcome.loss))
         values = {name: buffer.take() for name, buffer in buffers.items()}
         worse = [name for name, grade in finite.read_grades(values).items() if grade > before.get(name, finite.FINITE)]
         spoiled.update({f"the buffer {name}": values[name] for name in worse})

@@ -317,6 +317,8 @@ def _describe(
     value = _describe_level(level, largest)
     if any(one.level > _HUGE and one.origin is None for one in inputs):
         return "undefined", f"got {value} from a constant, or from code outside of PyTorch"
+    if any(one.level == _INFINITY for one in inputs):
+        return "undefined", f"made {value} from an infinity that earlier code has filled in"
     if any(one.level > _HUGE for one in inputs):
         return "undefined", f"made {value} from the infinities of a mask, which may cover a whole row"
 

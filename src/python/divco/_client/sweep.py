@@ -93,7 +93,9 @@ class Sweep:
         for trial in status["trials"]:
             if trial["id"] == status["best"]:
                 return Trial(self, trial)
-        raise LookupError(f"no trial of {self.id} has a value yet: {status['reason']}")
+        remarks = [f"{trial['id']}: {trial['remark']}" for trial in status["trials"] if trial["remark"]]
+        summary = f"no trial of {self.id} has a finite value yet: {status['reason']}"
+        raise LookupError("\n".join([summary, *remarks[:3]]))
 
     def trials(self) -> DataFrame:
         """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric
@@ -115,6 +117,7 @@ class Sweep:
                 **{f"params.{name}": value for name, value in trial.parameters.items()},
                 **{f"metrics.{name}": value for name, value in trial.metrics.items()},
                 "reason": trial.reason,
+                "remark": trial.remark,
                 "inexact": trial.inexact,
             }
             for trial in trials
@@ -209,6 +212,7 @@ class Trial:
         self.index: int = read_index(status)
         self.state: str = read_state(status)
         self.reason: str = status["reason"]
+        self.remark: str = status["remark"]
         self.inexact: bool = status.get("inexact", False)
         self.diverged: bool = status.get("diverged", False)
         self.skipped_updates: int = int(status["metrics"].get("skipped_updates") or 0)
