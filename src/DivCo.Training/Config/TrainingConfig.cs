@@ -228,7 +228,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "precision",
-        "Precision of convolutions and matrix products. tf32 is PyTorch's default: float32, but faster and less precise convolutions on GPUs. bf16 is autocast, and faster still. fp16 is autocast with loss scaling, for your own step on GPUs without bf16.",
+        "Precision of convolutions and matrix products. tf32 is PyTorch's default: float32, but faster and less precise convolutions on GPUs. bf16 is autocast. fp16 adds loss scaling, for your own step.",
         WhenAbsent = "tf32"
     )]
     public Precision Precision { get; init; }
