@@ -212,7 +212,7 @@ class Trial:
         self.index: int = read_index(status)
         self.state: str = read_state(status)
         self.reason: str = status["reason"]
-        self.remark: str = status["remark"]
+        self.remark: str = status.get("remark", "")
         self.inexact: bool = status.get("inexact", False)
         self.diverged: bool = status.get("diverged", False)
         self.skipped_updates: int = int(status["metrics"].get("skipped_updates") or 0)
