@@ -13,6 +13,7 @@ from divco import losses, metrics, models, recipes
 from divco.recipes import augmentation
 from divco.recipes.cycle import ImagePool
 from divco.recipes.tokenizer import Codebook
+from divco.recipes.vocoder import MelSpectrogram
 from papers import cyclegan
 from safetensors.torch import load_file
 from torch import nn
@@ -357,6 +358,45 @@ class RecipeParts(Seeded):
         tokens = codebook.find_nearest(vectors)
         centres = F.normalize(torch.zeros(4, 4).index_add(0, tokens, vectors))
         assert_close(codebook(tokens), centres[tokens], atol=0.05, rtol=0)
+
+    def test_the_flow_to_one_image_has_no_loss_and_ends_there(self):
+        image = torch.rand(1, 1, 4, 4)
+        step = recipes.FlowMatching(lambda points, times: (image - points) / (1 - times[:, None, None, None]))
+        batch = {"image": image.repeat(64, 1, 1, 1)}
+        self.assertLess(step.g(batch)["flow"], 1e-8)
+        assert_close(step.sample(batch), batch)
+
+    def test_guidance_multiplies_what_the_class_adds(self):
+        seen = []
+
+        def network(points, times, labels):
+            seen.append(labels)
+            ends = 0.1 + labels @ torch.tensor([0.2, -0.3])
+            return (ends[:, None, None, None] - points) / (1 - times[:, None, None, None])
+
+        step = recipes.FlowMatching(network, classes=2, guidance=3, label_dropout=0.25)
+        batch = {"image": torch.zeros(2000, 1, 1, 1), "label": torch.arange(2000) % 2}
+        step.g(batch)
+        self.assertAlmostEqual(float(seen[0].sum(1).mean()), 0.75, delta=0.04)
+        assert_close(step.sample(batch)["image"].flatten(), torch.tensor([0.7, -0.8]).repeat(1000))
+
+    def test_a_tone_is_in_its_mel_band_and_a_click_in_its_frame(self):
+        mel = MelSpectrogram(16000, bands=80, window=1024, hop=256)
+        highest = 2595 * math.log10(1 + 8000 / 700)
+        for band in (10, 40, 75):
+            hertz = 700 * (10 ** ((band + 1) / 81 * highest / 2595) - 1)
+            tone = torch.sin(2 * math.pi * hertz * torch.arange(4000) / 16000)
+            self.assertEqual(mel(tone[None, None])[0, :, 8].argmax(), band)
+        click = F.one_hot(torch.tensor([[5 * 256 + 128]]), 4000).float()
+        self.assertEqual(mel(click).shape, (1, 80, 16))
+        self.assertEqual(mel(click)[0].sum(0).argmax(), 5)
+
+    def test_a_vocoder_takes_the_spectrogram_of_the_data_and_checks_its_hop(self):
+        step = recipes.Vocoder(lambda mel: mel.repeat_interleave(4, 2), sample_rate=8000, window=16, hop=4)
+        batch = {"wave": torch.zeros(1, 7), "mel": torch.tensor([[[0.5, -0.5]]])}
+        assert_close(step.sample(batch)["wave"], torch.tensor([[0.5] * 4 + [-0.5] * 3]))
+        self.assertRaisesRegex(ValueError, "8 samples.*16.*hop", step.sample, batch | {"wave": torch.zeros(1, 16)})
+        self.assertRaisesRegex(ValueError, r"\[2, 8\].*mono", step.sample, {"wave": torch.zeros(1, 2, 8)})
 
     def test_mistakes_are_refused(self):
         self.assertRaisesRegex(ValueError, "l1", recipes.Pairs, None, None, losses={"l1": F.l1_loss})

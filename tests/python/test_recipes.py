@@ -91,6 +91,16 @@ def create_tokenizer():
     return step, draw_images("image", side=16)
 
 
+def create_flow_matching():
+    return recipes.FlowMatching(models.FlowUNet(4, 1, 8, levels=2), 4, sampling_steps=2), draw_labelled(side=10)
+
+
+def create_vocoder():
+    networks = models.WaveGenerator(8, 16, (4, 4)), models.PeriodDiscriminator(2, (2, 3))
+    step = recipes.Vocoder(*networks, sample_rate=8000, bands=8, window=64, hop=16, losses={"edges": edges})
+    return step, {"wave": torch.rand(ROWS, 1, 250) - 0.5}
+
+
 RECIPES = [
     create_classes,
     create_pairs,
@@ -100,6 +110,8 @@ RECIPES = [
     create_r3gan,
     create_super_resolution,
     create_tokenizer,
+    create_flow_matching,
+    create_vocoder,
 ]
 
 

@@ -18,8 +18,10 @@ from torch.nn.utils.parametrizations import spectral_norm
 __all__ = [
     "Decoder",
     "Encoder",
+    "FlowUNet",
     "ModulatedUNet",
     "PatchDiscriminator",
+    "PeriodDiscriminator",
     "ProjectionDiscriminator",
     "R3Discriminator",
     "R3Generator",
@@ -28,6 +30,7 @@ __all__ = [
     "StyleGenerator",
     "Translator",
     "Upscaler",
+    "WaveGenerator",
 ]
 
 ImageSize = int | tuple[int, int]
@@ -308,6 +311,101 @@ class R3Discriminator(nn.Module):
 
     def forward(self, images, labels=None):
         return _project(self.logits(self.basis(self.body(images)).flatten(1)), labels)
+
+
+class FlowUNet(nn.Module):
+    """A U-Net for flow matching. Time and class scale and shift its maps (Dhariwal and Nichol, NeurIPS 2021).
+
+    It works on patches of 2 x 2 pixels, so height and width must be even.
+    The first of its `levels` has `width` feature maps. Each deeper one has twice as many, up to 8 `width`.
+    """
+
+    def __init__(self, classes=0, channels=3, width=32, levels=3):
+        super().__init__()
+        maps = [_maps(width, level) for level in range(levels)]
+        length = 4 * width
+        self.register_buffer("frequencies", torch.logspace(0, 2, 16), persistent=False)
+        self.condition = nn.Sequential(nn.Linear(32 + classes, length), nn.SiLU(), nn.Linear(length, length), nn.SiLU())
+        self.first = _convolution(4 * channels, width)
+        self.down = nn.ModuleList(_ConditionalBlock(count, length) for count in maps)
+        self.halve = nn.ModuleList(nn.Conv2d(fine, coarse, 3, 2, 1) for fine, coarse in zip(maps, maps[1:]))
+        self.narrow = nn.ModuleList(nn.Conv2d(coarse, fine, 1) for fine, coarse in zip(maps, maps[1:]))
+        self.up = nn.ModuleList(_ConditionalBlock(count, length) for count in maps[:-1])
+        self.last = _convolution(width, 4 * channels)
+        nn.init.zeros_(self.last.weight)
+
+    def forward(self, points, times, labels=None):
+        """Returns velocities [rows, channels, H, W], for points of that shape and times [rows] from 0 to 1."""
+        angles = times[:, None] * self.frequencies
+        parts = [angles.sin(), angles.cos()]
+        if labels is not None:
+            parts.append(4 * labels)  # as long as the time's vector
+        condition = self.condition(torch.cat(parts, 1))
+        x = self.down[0](self.first(F.pixel_unshuffle(points, 2)), condition)
+        skips = []
+        for halve, block in zip(self.halve, self.down[1:]):
+            skips.append(x)
+            x = block(halve(x), condition)
+        for narrow, block in zip(reversed(self.narrow), reversed(self.up)):
+            skip = skips.pop()
+            x = block(skip + F.interpolate(narrow(x), skip.shape[2:]), condition)
+        return F.pixel_shuffle(self.last(x), 2)
+
+
+class WaveGenerator(nn.Sequential):
+    """A generator like HiFi-GAN's, with one kernel size. It turns [rows, bands, frames] into [rows, 1, frames * hop].
+
+    The hop is the product of the even `factors`. It starts with `width` feature maps, and each factor halves them.
+    """
+
+    def __init__(self, bands=80, width=128, factors=(8, 8, 4)):
+        super().__init__(nn.Conv1d(bands, width, 7, padding=3))
+        for level, factor in enumerate(factors):
+            maps = width >> level + 1
+            self.extend([nn.LeakyReLU(0.1), nn.ConvTranspose1d(width >> level, maps, 2 * factor, factor, factor // 2)])
+            for dilation in (1, 3, 9):
+                self.append(_Residual(nn.LeakyReLU(0.1), nn.Conv1d(maps, maps, 5, padding="same", dilation=dilation)))
+        self.extend([nn.LeakyReLU(0.1), nn.Conv1d(width >> len(factors), 1, 7, padding=3), nn.Tanh()])
+
+
+class PeriodDiscriminator(nn.Module):
+    """HiFi-GAN's multi-period discriminator. Each part rates the samples that are its period apart."""
+
+    def __init__(self, width=16, periods=(1, 2, 3, 5, 7)):
+        super().__init__()
+        self.periods = periods
+        maps = [1, *(_maps(width, level) for level in range(4)), 1]
+        self.parts = nn.ModuleList(
+            nn.ModuleList(nn.Conv2d(inputs, outputs, (5, 1), (3, 1), (2, 0)) for inputs, outputs in zip(maps, maps[1:]))
+            for _ in periods
+        )
+
+    def forward(self, waves):
+        """Returns the results of all layers for each period, with the logits last, for waves [rows, 1, samples]."""
+        results = []
+        for period, (*layers, last) in zip(self.periods, self.parts):
+            x = F.pad(waves, (0, -waves.shape[-1] % period)).unflatten(-1, (-1, period))
+            features = []
+            for layer in layers:
+                x = F.leaky_relu(layer(x), 0.1)
+                features.append(x)
+            results.append([*features, last(x)])
+        return results
+
+
+class _ConditionalBlock(nn.Module):
+    def __init__(self, maps, length):
+        super().__init__()
+        self.groups = math.gcd(maps, 8)
+        self.conv1 = _convolution(maps, maps)
+        self.modulation = _Modulation(length, maps)
+        self.conv2 = _convolution(maps, maps)
+        nn.init.zeros_(self.conv2.weight)
+
+    def forward(self, x, condition):
+        y = self.conv1(F.silu(F.group_norm(x, self.groups)))
+        y = self.modulation(F.group_norm(y, self.groups), condition)
+        return x + self.conv2(F.silu(y))
 
 
 class _Modulation(nn.Module):

@@ -1,0 +1,120 @@
+"""A vocoder with the losses of HiFi-GAN (Kong et al., NeurIPS 2020)."""
+
+import math
+
+import torch
+from torch import nn
+from torch.nn import functional as F
+
+import divco
+from divco.losses import Adversarial, FeatureMatching
+from divco.recipes.arguments import OwnLosses
+
+
+class Vocoder(nn.Module):
+    """A step for batches with a `wave` in [-1, 1], of the shape [rows, 1, samples] or [rows, samples].
+
+    If the batch also has `mel` [rows, bands, frames], such as an acoustic model's, the generator gets that.
+    Otherwise it gets the wave's own spectrogram.
+
+    Args:
+        generator: Takes spectrograms [rows, bands, frames], and returns waves [rows, 1, frames * hop].
+        discriminator: Takes waves [rows, 1, samples]. For each of its parts, it returns a list of the layers' results
+            that ends with the logits. None to train without the adversarial losses.
+        sample_rate: The samples per second of the data.
+        bands, window, hop: The spectrogram's mel bands, and the samples in a frame and between two frames.
+        losses: More terms of the generator, by name. Each takes generated and real waves [rows, 1, samples].
+    """
+
+    goal = {"mel_error": "minimize"}
+
+    def __init__(self, generator, discriminator=None, *, sample_rate, bands=80, window=1024, hop=256, losses=None):
+        super().__init__()
+        self.G = generator
+        self.D = discriminator
+        self.sample_rate = {"wave": sample_rate}
+        self.mel = MelSpectrogram(sample_rate, bands, window, hop)
+        self.adversarial = Adversarial("lsgan")
+        self.matching = FeatureMatching()
+        self.losses = OwnLosses(losses, taken=["mel", "features"])
+        adamw = {"type": "adamw", "lr": 2e-4, "beta1": 0.8, "beta2": 0.99}
+        self.optimizers = {"G": adamw}
+        self.weights = {"mel": 45}
+        if discriminator is None:
+            self.d = None
+        else:
+            self.optimizers["D"] = adamw
+            self.weights["features"] = 2
+
+    @divco.update("D")
+    def d(self, batch):
+        with torch.no_grad():
+            fake = self.synthesize(batch)
+        return {
+            "real": sum(self.adversarial.real(layers[-1]).mean() for layers in self.D(read_waves(batch))),
+            "fake": sum(self.adversarial.fake(layers[-1]).mean() for layers in self.D(fake)),
+        }
+
+    @divco.update("G")
+    def g(self, batch):
+        real = read_waves(batch)
+        fake = self.synthesize(batch)
+        terms = {"mel": F.l1_loss(self.mel(fake), self.mel(real))}
+        if self.D is not None:
+            judged = self.D(fake)
+            terms["adv"] = sum(self.adversarial.generator(layers[-1]).mean() for layers in judged)
+            terms["features"] = self.matching(judged, self.D(real))
+        return terms | self.losses(fake, real)
+
+    def synthesize(self, batch):
+        """Returns the generator's waves, as long as the real ones. Raises ValueError if it has another hop."""
+        real = read_waves(batch)
+        mel = batch["mel"] if "mel" in batch else self.mel(real)
+        fake = self.G(mel)
+        missing = real.shape[-1] - fake.shape[-1]
+        if abs(missing) > self.mel.hop:
+            raise ValueError(
+                f"the generator turns {mel.shape[-1]} frames into {fake.shape[-1]} samples, but the wave has "
+                f"{real.shape[-1]}; give the generator, the recipe and the data's mel the same hop ({self.mel.hop})"
+            )
+        return F.pad(fake, (0, missing))
+
+    def sample(self, batch):
+        return {"wave": self.synthesize(batch).view(batch["wave"].shape)}
+
+    def measure(self, batch, sample):
+        return {"mel_error": F.l1_loss(self.mel(read_waves(sample)), self.mel(read_waves(batch)))}
+
+
+def read_waves(batch):
+    """Returns a batch's waves as [rows, 1, samples]. Raises ValueError if they have several channels."""
+    waves = batch["wave"]
+    if waves.shape[1:-1] not in ((), (1,)):
+        raise ValueError(f"wave: expected [1, samples] or [samples], found {list(waves.shape[1:])}; mix it to mono")
+    return waves.reshape(len(waves), 1, -1)
+
+
+class MelSpectrogram(nn.Module):
+    """Turns waves [rows, 1, samples] into log magnitudes [rows, bands, ceil(samples / hop)].
+
+    The bands are triangles of equal area on HTK's mel scale, from 0 Hz to half the sample rate.
+    """
+
+    def __init__(self, sample_rate, bands, window, hop):
+        super().__init__()
+        self.hop = hop
+        mels = torch.linspace(0, math.log1p(sample_rate / 2 / 700), bands + 2)
+        corners = 700 * mels.expm1()[:, None]
+        low, middle, high = corners[:-2], corners[1:-1], corners[2:]
+        hertz = torch.fft.rfftfreq(window, 1 / sample_rate)
+        triangles = torch.minimum((hertz - low) / (middle - low), (high - hertz) / (high - middle)).relu()
+        self.register_buffer("filters", triangles * 2 / (high - low), persistent=False)
+        self.register_buffer("window", torch.hann_window(window), persistent=False)
+
+    def forward(self, waves):
+        margin = len(self.window) - self.hop
+        padding = (margin // 2, margin - margin // 2 + -waves.shape[-1] % self.hop)
+        with torch.autocast(waves.device.type, enabled=False):  # quiet bands need float32
+            padded = F.pad(waves[:, 0].to(self.window.dtype), padding)
+            spectrum = padded.stft(len(self.window), self.hop, window=self.window, center=False, return_complex=True)
+            return (self.filters @ spectrum.abs()).clamp(min=1e-5).log()
