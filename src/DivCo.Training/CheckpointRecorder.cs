@@ -35,7 +35,7 @@ internal sealed class CheckpointRecorder : IDisposable
         TrainingRun run,
         ICheckpointContent copy,
         IReadOnlyDictionary<string, double> metrics,
-        SkipHistory skips
+        TrainingHistory history
     ) =>
         new(
             run.Communicator.Quorum.TrialId,
@@ -51,7 +51,8 @@ internal sealed class CheckpointRecorder : IDisposable
             run.Replica.Dataset?.Preparation
         )
         {
-            Skips = skips.Total > 0 ? skips : null,
+            Skips = history.Skips.Total > 0 ? history.Skips : null,
+            Timeline = history.Timeline,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
             LabelVectors = (run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
         };
@@ -66,11 +67,11 @@ internal sealed class CheckpointRecorder : IDisposable
         var start = Stopwatch.GetTimestamp();
         Flush(abort);
         var copy = _run.Replica.Copy();
-        var skips = _run.Replica.History.Skips;
+        var history = _run.Replica.History;
         var waited = Stopwatch.GetElapsedTime(start);
         Waited += waited;
         TrainingTelemetry.CheckpointWaits.Record(waited.TotalSeconds, _device);
-        return _writer.Enqueue<WrittenCheckpoint?>(() => Write(copy, metrics, skips));
+        return _writer.Enqueue<WrittenCheckpoint?>(() => Write(copy, metrics, history));
     }
 
     /// <summary>Waits until all checkpoints are on disk.</summary>
@@ -92,7 +93,7 @@ internal sealed class CheckpointRecorder : IDisposable
     private WrittenCheckpoint Write(
         ICheckpointContent copy,
         IReadOnlyDictionary<string, double> metrics,
-        SkipHistory skips
+        TrainingHistory history
     )
     {
         var start = Stopwatch.GetTimestamp();
@@ -104,7 +105,7 @@ internal sealed class CheckpointRecorder : IDisposable
                     ?.SetTag("divco.step", copy.Step);
         try
         {
-            var facts = Describe(_run, copy, metrics, skips);
+            var facts = Describe(_run, copy, metrics, history);
             var written = _run.Output.WriteWithRetry(
                 () => _run.Checkpoints.Write(copy.Step, copy.WriteWeights, copy.WriteOptimizer, facts),
                 _leaving.Token

@@ -90,7 +90,7 @@ public sealed class Recomputation(
 
                 // A proof rehearses the next step, which may be the one that fails.
                 copy = replica.CopyWithoutProof();
-                facts = CheckpointRecorder.Describe(run, copy, replica.History.ListMetrics(), replica.History.Skips);
+                facts = CheckpointRecorder.Describe(run, copy, replica.History.ListMetrics(), replica.History);
             });
             replica.ThrowIfUnreliable();
             var (folder, approximation) = choose();

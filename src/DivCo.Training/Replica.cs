@@ -119,6 +119,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         {
             Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
             Skips = manifest.Skips ?? SkipHistory.None,
+            Timeline = manifest.Timeline ?? Timeline.Empty,
             HasUpdates = true,
         };
         LoadTensors(checkpoints, path, manifest, history);

@@ -15,12 +15,10 @@ namespace DivCo.Training;
 /// <summary>
 /// Another trial's checkpoint from which a trial starts. The trial takes each tensor that has the same name and shape, with its optimizer's state and its
 /// running average. Of a tensor with a row for each class, it takes the rows of the classes that both trials have. Everything else starts as in a
-/// new trial. Values are only copied, so all devices get the same state.
+/// new trial, and the <see cref="Timeline"/> records that. Values are only copied, so all devices get the same state.
 /// </summary>
 public sealed class SourceCheckpoint
 {
-    private const int MaxNamed = 20;
-
     private readonly string _folder;
     private readonly CheckpointManifest _manifest;
     private readonly TrainingConfig _config;
@@ -51,8 +49,7 @@ public sealed class SourceCheckpoint
             .ToDictionary(tensor => tensor.Name, tensor => tensor.Shape);
     }
 
-    /// <summary>The new trial counts on from the source's skips, as its optimizers do.</summary>
-    private TrainingHistory History => new() { Skips = _manifest.Skips ?? SkipHistory.None };
+    private Timeline OldTimeline => _manifest.Timeline ?? Timeline.Empty;
 
     /// <summary>Returns the value of <c>origin</c> for a checkpoint. It covers the names of the classes, because they decide which rows are taken.</summary>
     public static string OriginOf(CheckpointManifest manifest)
@@ -69,37 +66,132 @@ public sealed class SourceCheckpoint
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
         using var task = TaskCatalog.CreateBlank(_config.WithoutTraining(), _dataset!, ComputeDevice.Cpu);
-        return Describe(ListTensors(task));
+        var tensors = ListTensors(task);
+        return Describe(tensors, ListSchedules(Continue(tensors, _config.GetOptimizer).Timeline));
     }
 
     /// <summary>Copies the checkpoint's values into a state that has its initial values. Returns a message that says which tensors it took.</summary>
     /// <inheritdoc cref="Describe()" path="/exception"/>
     internal string CopyTo(TrainingState state)
     {
-        var description = Describe(ListTensors(state.Task));
+        var tensors = ListTensors(state.Task);
+        var history = Continue(tensors, _config.GetOptimizer);
+        var moments = Read(CheckpointReader.OptimizerFile);
+        foreach (var tensor in tensors.Where(IsNew))
+        {
+            foreach (var (_, suffix) in state.Moments)
+            {
+                moments.Remove(tensor.Name + suffix);
+            }
+        }
+
         Copy(Read(CheckpointReader.WeightsFile), state.Weights);
-        Copy(Read(CheckpointReader.OptimizerFile), state.Moments);
-        state.SetProgress((long)_manifest.Step * state.Task.Updates.Count, History);
-        return description;
+        Copy(moments, state.Moments);
+        state.SetProgress((long)_manifest.Step * state.Task.Updates.Count, history);
+        return Describe(tensors, ListSchedules(history.Timeline));
     }
 
     /// <inheritdoc cref="CopyTo(TrainingState)"/>
     internal string CopyTo(PythonState state)
     {
-        var all = state.ListTensors().ToList();
-        var description = Describe(all);
-        var taken = all.Where(IsTaken).ToDictionary(tensor => tensor.Name, FindClassRows);
         using var files = StateFiles.Read(_folder, _manifest);
-        state.StartFrom(files, _manifest.Step, taken, History);
-        return description;
+        var tensors = state.ListTensors(files);
+        var history = Continue(tensors, state.Python.Settings.GetOptimizer);
+        var taken = new TakenTensors(
+            tensors.Where(IsTaken).ToDictionary(tensor => tensor.Name, FindClassRows),
+            [.. tensors.Where(IsNew).Select(tensor => tensor.Name)],
+            IsFork: OldTimeline.Steps == _config.Steps
+        );
+        var restarted = state.StartFrom(files, _manifest.Step, taken, history);
+        var schedules = ListSchedules(history.Timeline).Except(state.Definition.OwnOptimizers).Concat(restarted);
+        var started =
+            from update in state.Definition.Updates
+            where update.Start > 0 && update.Start < _manifest.Step
+            where update.Networks.Any(network => !OldTimeline.Schedules.ContainsKey(network))
+            select $"; the update {update.Name} runs at once, because its start={update.Start} includes the steps of the source";
+        return Describe(tensors, schedules) + string.Concat(started);
     }
 
-    private static List<TensorShape> ListTensors(GanTask task) =>
+    private List<TensorShape> ListTensors(GanTask task)
+    {
+        var trained = task.Updates.SelectMany(update => update.Trained).ToHashSet();
+        var hasAverage = _config.GetOptimizer(TrainedNetworks.Generator).Average > 0;
+        var moments = CheckpointReader.ListTensors(_folder, CheckpointReader.OptimizerFile);
+        var names = moments.Select(tensor => tensor.Name).ToHashSet();
+        return
         [
-            .. task
-                .State.SelectMany(tensors => tensors.Layout.Tensors)
-                .Select(one => new TensorShape(one.Name, one.Shape)),
+            .. from tensors in task.State
+            from tensor in tensors.Layout.Tensors
+            select new TensorShape(tensor.Name, tensor.Shape)
+            {
+                Network = trained.Contains(tensors) ? task.GetNetwork(tensors) : null,
+                HasAverage = hasAverage && task.Generating.Contains(tensors),
+                WasTrained = names.Contains(tensor.Name + Adam.FirstSuffix),
+            },
         ];
+    }
+
+    /// <summary>Returns the history with which the new trial begins. It counts on from the source's skips.</summary>
+    /// <param name="getOptimizer">Returns the settings of a network.</param>
+    /// <inheritdoc cref="Describe()" path="/exception"/>
+    private TrainingHistory Continue(List<TensorShape> tensors, Func<string, OptimizerConfig> getOptimizer)
+    {
+        RequireCommonLayer(tensors);
+        Dictionary<string, LearningRateSchedule> schedules = [];
+        Dictionary<string, int> starts = [];
+        Dictionary<string, long> counts = [];
+        foreach (var network in tensors.Where(one => one.Network is not null).GroupBy(one => one.Network!))
+        {
+            var old = network.All(IsNew) ? null : OldTimeline.Schedules.GetValueOrDefault(network.Key);
+            var schedule = getOptimizer(network.Key).Schedule.Continue(old, _manifest.Step);
+            schedules[network.Key] = schedule;
+            foreach (var tensor in network)
+            {
+                AddStart(tensor.Name, IsNew(tensor), usual: schedule.Start);
+                if (_config.Step is null)
+                {
+                    var count = OldTimeline.AdamCounts.GetValueOrDefault(tensor.Name, _manifest.Step);
+                    counts[tensor.Name] = IsNew(tensor) ? 0 : count;
+                }
+            }
+        }
+
+        foreach (var tensor in tensors.Where(one => one.HasAverage))
+        {
+            var name = tensor.Name + TrainingSnapshot.AverageSuffix;
+            var hasWaited = OldTimeline.Schedules.GetValueOrDefault(tensor.Network ?? "")?.Start >= _manifest.Step;
+            AddStart(name, !IsTaken(tensor) || IsNew(tensor) || !_shapes.ContainsKey(name) || hasWaited, usual: 0);
+        }
+
+        return new()
+        {
+            Skips = _manifest.Skips ?? SkipHistory.None,
+            Timeline = new(_config.Steps, schedules, starts, counts),
+        };
+
+        void AddStart(string name, bool isNew, int usual)
+        {
+            var start = isNew ? _manifest.Step : Math.Min(OldTimeline.Starts.GetValueOrDefault(name), _manifest.Step);
+            if (start > usual)
+            {
+                starts[name] = start;
+            }
+        }
+    }
+
+    /// <summary>Returns the networks whose warm-up or decay begins with the new trial.</summary>
+    private IEnumerable<string> ListSchedules(Timeline timeline) =>
+        from network in timeline.Schedules
+        where network.Value.Start == _manifest.Step
+        where network.Value.Warmup > 0 || network.Value.Curve != DecayCurve.Constant
+        select network.Key;
+
+    /// <summary>Returns true for a weight whose optimizer starts anew. Rows of new classes have no moments, so their whole tensor does.</summary>
+    private bool IsNew(TensorShape tensor)
+    {
+        var hasNewRows = FindClassRows(tensor) is { } taken && taken.Rows.Count < tensor.Shape[taken.Axis];
+        return tensor.Network is not null && (!IsTaken(tensor) || !tensor.WasTrained || hasNewRows);
+    }
 
     private Dictionary<string, TensorRecord> Read(string file) =>
         CheckpointReader.ReadTensors(_folder, file, _manifest).ToDictionary(tensor => tensor.Name);
@@ -204,30 +296,51 @@ public sealed class SourceCheckpoint
             .FirstOrDefault();
     }
 
-    private string Describe(List<TensorShape> tensors)
+    private string NameSource()
     {
-        // The frozen tensors of a step always come from its code, unless the checkpoint has them.
-        var all = tensors.FindAll(one => one.IsTrained || _shapes.ContainsKey(one.Name));
-        var byClass = all.FindAll(one => FindClassRows(one) is not null);
-        var taken = all.FindAll(IsTaken);
         var prefix = _manifest.Approximation is null ? "" : "an approximation of ";
-        var source = $"{prefix}{_manifest.TrialId} at step {_manifest.Step}";
-        if (!taken.Exists(one => one.Shape.Length > 1))
+        return $"{prefix}{_manifest.TrialId} at step {_manifest.Step}";
+    }
+
+    private void RequireCommonLayer(List<TensorShape> tensors)
+    {
+        if (!tensors.Exists(one => one.Shape.Length > 1 && IsTaken(one)))
         {
             var advice = _config.Step is null
                 ? "keep its task and its settings below model, such as model.width"
                 : "keep their names and sizes";
             throw new TrainingConfigException(
-                $"{StartFields.Field}: no layer of {source} fits this trial's networks; {advice}."
+                $"{StartFields.Field}: no layer of {NameSource()} fits this trial's networks; {advice}."
             );
         }
+    }
 
-        List<string> parts = [$"starts from {source}, and takes {taken.Count} of {all.Count} tensors"];
-        Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)));
+    /// <param name="schedules">The networks whose schedules begin with the new trial.</param>
+    private string Describe(List<TensorShape> all, IEnumerable<string> schedules)
+    {
+        var names = all.ConvertAll(one => one.Name);
+        var byClass = all.FindAll(one => FindClassRows(one) is not null);
+        var taken = all.FindAll(one => IsTaken(one) || one.MatchesChecksum == true);
+        var others = all.Except(taken).ToList();
+        var stored = _shapes.Keys.Where(name =>
+            !name.EndsWith(TrainingSnapshot.AverageSuffix, StringComparison.Ordinal)
+        );
+        var oldNetworks = stored.Select(name => name.Split('.')[0]);
+
+        List<string> parts = [$"starts from {NameSource()}"];
+        AddTensors($"takes {taken.Count} of {all.Count} tensors", taken);
+        Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)).Intersect(oldNetworks));
         Compare("generated images", _manifest.Format, _dataset?.Preparation?.Format);
         Compare("inputs", _manifest.InputFormat, _dataset?.Preparation?.InputFormat);
-        Add("tensors that start anew", all.Except(taken).Select(one => one.Name));
-        Add("tensors that it takes, but doesn't train", taken.Where(one => !one.IsTrained).Select(one => one.Name));
+        AddTensors("new", others.Where(one => one.MatchesChecksum is null));
+        AddTensors("frozen", all.Where(one => one.IsFrozen));
+        AddTensors("no longer frozen", taken.Where(one => one.Network is not null && !one.WasTrained));
+        Add("unused", TensorNames.Shorten(stored.Except(names), stored.Union(names)));
+        AddTensors(
+            "warning: the source had other values, which only its code has, so load them as that did",
+            others.Where(one => one.MatchesChecksum == false)
+        );
+        Add($"schedules that begin at step {_manifest.Step}", schedules);
         Add("tensors with rows for the classes", byClass.Select(one => one.Name));
         if (byClass.Count > 0)
         {
@@ -245,6 +358,9 @@ public sealed class SourceCheckpoint
 
         return string.Join("; ", parts);
 
+        void AddTensors(string what, IEnumerable<TensorShape> tensors) =>
+            Add(what, TensorNames.Shorten(tensors.Select(one => one.Name), names));
+
         static IEnumerable<string> NetworksOf(List<TensorShape> tensors) =>
             tensors.Where(one => one.Shape.Length > 1).Select(one => one.Name.Split('.')[0]);
 
@@ -259,11 +375,11 @@ public sealed class SourceCheckpoint
             }
         }
 
-        void Add(string what, IEnumerable<string> names)
+        void Add(string what, IEnumerable<string> items)
         {
-            if (names.ToList() is { Count: > 0 } list)
+            if (items.ToList() is { Count: > 0 } list)
             {
-                parts.Add($"{what}: {CountText.List(list, MaxNamed)}");
+                parts.Add($"{what}: {CountText.List(list)}");
             }
         }
     }

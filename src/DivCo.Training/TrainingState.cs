@@ -21,12 +21,18 @@ internal sealed class TrainingState : IDisposable
 
     private readonly Dictionary<FlatTensors, Adam> _optimizers = [];
 
-    /// <summary>For each update, its tensors in groups whose optimizers have equal settings. A GPU trains each group with one kernel.</summary>
-    private readonly IGrouping<OptimizerConfig, FlatTensors>[][] _groups;
     private readonly RunningAverage _average;
     private readonly Dictionary<(int Update, bool HasContrast), Tensor> _numbers = [];
     private readonly UpdateJournal _journal;
     private readonly StepBackup _backup;
+
+    /// <summary>For each update, its tensors in groups whose optimizers have equal settings. A GPU trains each group with one kernel.</summary>
+    private Group[][] _groups = [];
+
+    private Timeline _timeline = Timeline.Empty;
+
+    /// <summary>For each weight, the difference between Adam's count and <see cref="CountApplied"/>. Only a later stage has any but 0.</summary>
+    private Dictionary<string, long> _countOffsets = [];
 
     /// <summary>The part of the state that isn't in tensors, at the time of the backup. Null if there is no backup.</summary>
     private (int Step, UpdateJournal.Snapshot Journal)? _backedUp;
@@ -39,12 +45,12 @@ internal sealed class TrainingState : IDisposable
             _optimizers.Add(tensors, new Adam(GetOptimizer(tensors), tensors));
         }
 
-        _groups = [.. task.Updates.Select(update => update.Trained.GroupBy(GetOptimizer).ToArray())];
         var decay = task.Config.GetOptimizer(TrainedNetworks.Generator).Average;
         _average = new RunningAverage(task.Generating, decay, task.Device);
         Canonical = new CanonicalState(new CanonicalFile(Weights), new CanonicalFile(Moments));
         _journal = new UpdateJournal(task);
         _backup = new StepBackup(task.Device);
+        SetTimeline(Timeline.Empty);
     }
 
     public GanTask Task { get; }
@@ -69,7 +75,7 @@ internal sealed class TrainingState : IDisposable
 
     /// <summary>The other tensors that a step changes. Checkpoints and transfers leave them out, because they follow from the skips.</summary>
     public IEnumerable<Tensor> Counters =>
-        _optimizers.Values.Select(optimizer => optimizer.Count).Append(_average.Hold);
+        _optimizers.Values.SelectMany(optimizer => optimizer.Counts).Append(_average.Hold);
 
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
@@ -77,7 +83,11 @@ internal sealed class TrainingState : IDisposable
     /// <inheritdoc cref="Replica.History"/>
     public TrainingHistory History
     {
-        get => _journal.Read();
+        get
+        {
+            var history = _journal.Read();
+            return history with { Timeline = _timeline with { AdamCounts = ListCounts(history.Skips) } };
+        }
         set => _journal.Replace(value);
     }
 
@@ -112,10 +122,11 @@ internal sealed class TrainingState : IDisposable
         foreach (var (position, group) in _groups[index].Index())
         {
             Adam.Step(
-                [.. group.Select(tensors => _optimizers[tensors])],
-                [.. group.Select(tensors => change.Gradients[tensors])],
+                [.. group.Tensors.Select(tensors => _optimizers[tensors])],
+                [.. group.Tensors.Select(tensors => change.Gradients[tensors])],
                 change.Rates[firstRate + position],
-                change.Verdict
+                change.Verdict,
+                group.Parts.Contains
             );
         }
 
@@ -186,7 +197,7 @@ internal sealed class TrainingState : IDisposable
 
         _backup.Restore();
         _journal.Restore(before.Journal);
-        SetProgress(Updates - Next, History);
+        SetCounters(Updates - Next, _journal.Read());
         return true;
     }
 
@@ -211,15 +222,15 @@ internal sealed class TrainingState : IDisposable
     public void SetProgress(long updates, TrainingHistory history)
     {
         Updates = updates;
-        _journal.Replace(history);
-        _backedUp = null;
-        foreach (var (tensors, optimizer) in _optimizers)
-        {
-            optimizer.SetCount(CountApplied(tensors, history.Skips));
-        }
-
-        var averaged = Task.Updates.Where(TrainsAveraged).Select(update => update.Name);
-        _average.SetHold(history.Skips.Recent.Any(skip => skip.Step == Step + 1 && averaged.Contains(skip.Update)));
+        _countOffsets = (
+            from tensors in _optimizers.Keys
+            let applied = CountApplied(tensors, history.Skips)
+            from tensor in tensors.Layout.Tensors
+            let count = history.Timeline.AdamCounts.GetValueOrDefault(tensor.Name, applied)
+            select KeyValuePair.Create(tensor.Name, Math.Max(0, count) - applied)
+        ).ToDictionary();
+        SetTimeline(history.Timeline);
+        SetCounters(updates, history);
     }
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
@@ -274,6 +285,70 @@ internal sealed class TrainingState : IDisposable
 
     private OptimizerConfig GetOptimizer(FlatTensors tensors) => Task.Config.GetOptimizer(Task.GetNetwork(tensors));
 
+    private void SetCounters(long updates, TrainingHistory history)
+    {
+        Updates = updates;
+        _journal.Replace(history);
+        _backedUp = null;
+        var counts = ListCounts(history.Skips);
+        foreach (var (tensors, optimizer) in _optimizers)
+        {
+            optimizer.SetCounts(Split(tensors), part => counts[part.First]);
+        }
+
+        var averaged = Task.Updates.Where(TrainsAveraged).Select(update => update.Name);
+        _average.SetHold(history.Skips.Recent.Any(skip => skip.Step == Step + 1 && averaged.Contains(skip.Update)));
+    }
+
+    private void SetTimeline(Timeline timeline)
+    {
+        var networks = _optimizers.Keys.Select(Task.GetNetwork).Distinct();
+        var schedules = networks.ToDictionary(
+            network => network,
+            network => timeline.Place(network, Task.Config.GetOptimizer(network)).Schedule
+        );
+        var hasChanged =
+            !schedules.SequenceEqual(_timeline.Schedules) || !timeline.Starts.SequenceEqual(_timeline.Starts);
+        if (hasChanged)
+        {
+            Task.Inputs.Clear(); // it may have prepared other learning rates
+        }
+
+        _timeline = timeline with { Steps = Task.Config.Steps, Schedules = schedules };
+        _groups = [.. Task.Updates.Select(ListGroups)];
+        _average.SetStarts(name => timeline.Starts.GetValueOrDefault(name + TrainingSnapshot.AverageSuffix));
+    }
+
+    private Group[] ListGroups(GanUpdate update) =>
+        [
+            .. from tensors in update.Trained
+            let network = _timeline.Place(Task.GetNetwork(tensors), GetOptimizer(tensors))
+            from part in Split(tensors)
+            group (Tensors: tensors, Part: part) by network.StartAt(
+                _timeline.Starts.GetValueOrDefault(part.First)
+            ) into alike
+            select new Group(
+                alike.Key,
+                [.. alike.Select(one => one.Tensors).Distinct()],
+                [.. alike.Select(one => one.Part)]
+            ),
+        ];
+
+    /// <summary>Splits trained tensors into the parts that have one schedule and one count.</summary>
+    private List<BufferPart> Split(FlatTensors tensors) =>
+        BufferPart.Split(tensors.Layout, name =>
+            (_timeline.Starts.GetValueOrDefault(name), _countOffsets.GetValueOrDefault(name))
+        );
+
+    /// <summary>Returns Adam's count of each weight.</summary>
+    private Dictionary<string, long> ListCounts(SkipHistory skips) =>
+        (
+            from tensors in _optimizers.Keys
+            let applied = CountApplied(tensors, skips)
+            from tensor in tensors.Layout.Tensors
+            select KeyValuePair.Create(tensor.Name, applied + _countOffsets.GetValueOrDefault(tensor.Name))
+        ).ToDictionary();
+
     private bool TrainsAveraged(GanUpdate update) => update.Trained.Any(Task.Generating.Contains);
 
     /// <summary>Computes everything that an update needs new memory for. The state stays as it is.</summary>
@@ -311,7 +386,7 @@ internal sealed class TrainingState : IDisposable
 
         values.narrow(0, 0, losses.Count).copy_(losses.Values);
         values.narrow(0, losses.Count, magnitudes.NumberOfElements).copy_(magnitudes);
-        return new UpdateNumbers(Task.Updates[index], losses, values);
+        return new UpdateNumbers(Task.Updates[index], losses, values, _timeline);
     }
 
     /// <summary>Limits the norm of each network's gradient.</summary>
@@ -337,20 +412,21 @@ internal sealed class TrainingState : IDisposable
         [
             Adam.CreateRates(
                 Task.Device,
-                [.. _groups.SelectMany(groups => groups).Select(group => group.Key.GetRate(step))]
+                [.. _groups.SelectMany(groups => groups).Select(group => group.Settings.GetRate(step))]
             ),
         ];
 
-    /// <summary>Returns the number of updates that have changed some tensors so far.</summary>
+    /// <summary>Returns the number of updates that would have changed some tensors so far, had this task trained them from step 0.</summary>
     private long CountApplied(FlatTensors tensors, SkipHistory skips)
     {
         var updates = Task.Updates.Where(update => update.Trained.Contains(tensors)).ToList();
         var tried = ((long)Step * updates.Count) + Task.Updates.Take(Next).Count(updates.Contains);
         var names = updates.Select(update => update.Name).Distinct();
-
-        // The source of start_from may have had more updates in a step, and so more skips.
-        return tried - Math.Clamp(names.Sum(name => skips.Counts.GetValueOrDefault(name)), 0, tried);
+        return tried - names.Sum(name => skips.Counts.GetValueOrDefault(name));
     }
+
+    /// <summary>The parts of an update's tensors that have the same settings.</summary>
+    private sealed record Group(OptimizerConfig Settings, FlatTensors[] Tensors, HashSet<BufferPart> Parts);
 
     /// <summary>An update that is ready to be applied.</summary>
     /// <param name="Gradients">The clipped gradients.</param>

@@ -112,7 +112,7 @@ class Trial:
                 for entry in own:
                     tensors.write(file, entry["offset"], content[entry["name"]])
             for child in self.children:
-                child.send("load", *files, entries=entries)
+                child.send("load", *files, entries=entries, starts={})
         self.step = step
         return self
 

@@ -373,7 +373,7 @@ class Searches(InFolder):
         step.G[0].requires_grad_(False)
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
             run("pairs", step, start_from=f"{whole.id}@2")
-        self.assertRegex(remarks.getvalue(), "doesn't train.*G.0.weight")
+        self.assertRegex(remarks.getvalue(), "frozen: [^;]*G.0.weight")
 
 
 class HeldOutRows(InFolder):

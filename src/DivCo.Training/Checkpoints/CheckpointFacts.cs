@@ -40,6 +40,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.Skips"/>
     public SkipHistory? Skips { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.Timeline"/>
+    public Timeline? Timeline { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 }

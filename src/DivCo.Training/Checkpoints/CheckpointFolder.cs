@@ -485,6 +485,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             LabelVectors = facts.LabelVectors,
             PixelsSha256 = facts.PixelsSha256,
             Skips = facts.Skips,
+            Timeline = facts.Timeline,
             Approximation = facts.Approximation,
         };
     }

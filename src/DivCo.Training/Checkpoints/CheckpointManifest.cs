@@ -73,7 +73,7 @@ public sealed record CheckpointManifest(
     /// <summary>
     /// Version of the arithmetic. It increases with each release that computes different bits for the same trial.
     /// </summary>
-    public const int CurrentArithmetic = 12;
+    public const int CurrentArithmetic = 13;
 
     internal const int CurrentFormatVersion = 1;
 
@@ -95,6 +95,10 @@ public sealed record CheckpointManifest(
     /// <summary>The updates that the trial has skipped up to this step. Absent if there are none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public SkipHistory? Skips { get; init; }
+
+    /// <summary>The steps from which the trial's schedules, weights and averages count. Null if unknown.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Timeline? Timeline { get; init; }
 
     /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

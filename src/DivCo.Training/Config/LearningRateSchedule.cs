@@ -16,6 +16,9 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
 
     public double FinalFactor { get; init; }
 
+    /// <summary>The trial's step from which all other numbers count: the network's first update, or the start of a later stage.</summary>
+    public int Start { get; init; }
+
     /// <summary>
     /// Returns the last step up to which two trials have the same learning rates, including those of the step that follows it. The trials may differ
     /// in their steps and in <see cref="OptimizerFields.IsOfDecay"/>. <see cref="int.MaxValue"/> if the rates never differ.
@@ -27,13 +30,15 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
             where schedules[0] != schedules[1]
             from schedule in schedules
             where schedule.Curve != DecayCurve.Constant
-            select network.Value + schedule.DecayFrom
+
+            // In a later stage, one of them may repeat its warm-up while the other counts on.
+            select one.HasOrigin && schedule.Warmup > 0 ? 0 : schedule.Start + schedule.DecayFrom
         )
             .DefaultIfEmpty(int.MaxValue)
             .Min();
 
     /// <summary>Returns the factor by which the learning rate is multiplied. It has the same bits on all machines.</summary>
-    /// <param name="step">Number of completed steps.</param>
+    /// <param name="step">Number of completed steps since <see cref="Start"/>.</param>
     public double Factor(int step)
     {
         var rise = step < Warmup ? (step + 1.0) / Warmup : 1;
@@ -79,21 +84,57 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
     {
         var curve = Choice.Parse<DecayCurve>(Get("schedule", OptimizerFields.Constant));
         var warmup = Get("warmup", 0);
+        var start = network is null ? 0 : networks.Starts[network];
         if (curve == DecayCurve.Constant)
         {
-            return Constant with { Warmup = warmup };
+            return Constant with { Warmup = warmup, Start = start };
         }
 
-        // The schedule counts from the network's first update.
-        var start = network is null ? 0 : networks.Starts[network];
         return new(curve, Get("decay_from", start + warmup) - start, trial.Steps - start)
         {
+            Start = start,
             Warmup = warmup,
             FinalFactor = Get("final_factor", curve == DecayCurve.Exponential ? 0.01 : 0),
         };
 
         T Get<T>(string field, T otherwise) => networks.Get(trial, network, field, otherwise);
     }
+
+    /// <summary>Returns the schedule that begins at a later step, and has the same end. A rate that would have fallen before then waits for its warm-up.</summary>
+    internal LearningRateSchedule StartAt(int step)
+    {
+        if (step <= Start)
+        {
+            return this;
+        }
+
+        if (Curve == DecayCurve.Constant)
+        {
+            return this with { Start = step };
+        }
+
+        var delay = step - Start;
+        var followsWarmup = DecayFrom == Warmup || DecayFrom < delay;
+        return this with { Start = step, DecayFrom = followsWarmup ? Warmup : DecayFrom - delay, End = End - delay };
+    }
+
+    /// <summary>Returns this schedule for a later stage. It counts on if it would have given the source's factors so far. Otherwise it spans the stage.</summary>
+    /// <param name="source">The network's schedule in the source. Null if it had none.</param>
+    /// <param name="step">The step at which the stage begins.</param>
+    internal LearningRateSchedule Continue(LearningRateSchedule? source, int step)
+    {
+        if (source is null || source.Start >= step)
+        {
+            return StartAt(step);
+        }
+
+        var continued = StartAt(source.Start);
+        var risesAlike = (continued.Start, continued.Warmup) == (source.Start, source.Warmup);
+        var isAlike = risesAlike && !continued.FallsBefore(step) && !source.FallsBefore(step);
+        return isAlike || continued == source ? continued : StartAt(step);
+    }
+
+    private bool FallsBefore(int step) => Curve != DecayCurve.Constant && step - Start > DecayFrom;
 
     /// <param name="progress">From 0 to 1.</param>
     private double Decay(double progress) =>

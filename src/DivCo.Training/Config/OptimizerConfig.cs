@@ -86,7 +86,7 @@ public sealed record OptimizerConfig
     )]
     public double Average { get; init; }
 
-    /// <summary>The factors of the learning rate. They count from the network's first update.</summary>
+    /// <summary>The factors of the learning rate.</summary>
     public required LearningRateSchedule Schedule { get; init; }
 
     /// <summary>Narrow networks learn faster with a higher rate. The networks of task unpaired have rates of their own.</summary>
@@ -137,8 +137,11 @@ public sealed record OptimizerConfig
     /// <param name="steps">Number of steps that the average has seen, including this one.</param>
     internal static double LimitDecay(double decay, int steps) => Math.Min(decay, (1.0 + steps) / (10.0 + steps));
 
-    /// <summary>Returns the learning rate after a number of steps since the network's first update.</summary>
-    internal double GetRate(int step) => LearningRate * Schedule.Factor(step);
+    /// <summary>Returns the learning rate after a number of completed steps.</summary>
+    internal double GetRate(int step) => LearningRate * Schedule.Factor(step - Schedule.Start);
+
+    /// <summary>Returns these settings for weights that are new at a step.</summary>
+    internal OptimizerConfig StartAt(int step) => this with { Schedule = Schedule.StartAt(step) };
 
     /// <summary>Adds a default for the newer built-in networks to that of the papers.</summary>
     private static FieldDefault ByNetworks(FieldDefault published, string text, Func<ModelSpec, double> newer) =>

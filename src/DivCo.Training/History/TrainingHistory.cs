@@ -19,6 +19,8 @@ internal sealed record TrainingHistory
 
     public SkipHistory Skips { get; init; } = SkipHistory.None;
 
+    public Timeline Timeline { get; init; } = Timeline.Empty;
+
     /// <summary>False for the state from which the trial starts.</summary>
     public bool HasUpdates { get; init; }
 
@@ -65,7 +67,7 @@ internal sealed record TrainingHistory
             }
         }
 
-        return new()
+        return this with
         {
             Losses = losses,
             Gauges = gauges,

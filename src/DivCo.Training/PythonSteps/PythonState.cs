@@ -37,7 +37,7 @@ internal sealed class PythonState : IDisposable
         {
             Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
             using var onCancel = cancel.Register(Python.Child.Kill);
-            Schedule = new PythonStepSchedule(Definition, Python.Settings);
+            Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Configure();
@@ -59,7 +59,7 @@ internal sealed class PythonState : IDisposable
 
     public PythonStepDefinition Definition => Python.Definition;
 
-    public PythonStepSchedule Schedule { get; }
+    public PythonStepSchedule Schedule { get; private set; }
 
     public PythonStepBatches Batches { get; }
 
@@ -96,7 +96,10 @@ internal sealed class PythonState : IDisposable
                 ReadPendingRecords();
             }
 
-            return _history;
+            return _history with
+            {
+                Timeline = Schedule.Describe(Config.Steps),
+            };
         }
         set => _history = value;
     }
@@ -220,36 +223,52 @@ internal sealed class PythonState : IDisposable
         SetProgress(updates, history);
         _files = files;
         using var loan = Python.Borrow(CancellationToken.None);
-        var request = new { Entries = new[] { files.Weights.Entries, files.Optimizer.Entries } };
+        var request = new
+        {
+            Entries = new[] { files.Weights.Entries, files.Optimizer.Entries },
+            history.Timeline.Starts,
+        };
         Python.Child.Call("load", request, files.Weights.File.Handle, files.Optimizer.File.Handle);
     }
 
-    /// <summary>Returns the tensors of the step's module, frozen or not.</summary>
-    public IReadOnlyList<TensorShape> ListTensors()
+    /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
+    public List<TensorShape> ListTensors(StateFiles source)
     {
         using var loan = Python.Borrow(CancellationToken.None);
-        return Python.Child.Call<List<TensorShape>>("list_tensors", new { });
+        var request = new { source.Optimizer.Entries };
+        var tensors = Python.Child.Call<List<TensorShape>>("list_tensors", request, source.Optimizer.File.Handle);
+        var isValid =
+            tensors.TrueForAll(one => one.Network is null || Schedule.Optimizers.ContainsKey(one.Network))
+            && tensors.DistinctBy(one => one.Name).Count() == tensors.Count;
+        return isValid ? tensors : throw Python.Child.Reject("its tensors have unknown networks, or equal names");
     }
 
     /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
     /// <param name="step">The checkpoint's step.</param>
-    /// <param name="taken">The rows to take of each tensor, or null to take all of it.</param>
-    public void StartFrom(
-        StateFiles source,
-        int step,
-        IReadOnlyDictionary<string, ClassRows?> taken,
-        TrainingHistory history
-    )
+    /// <returns>The networks whose own schedulers start again.</returns>
+    public List<string> StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
     {
         SetProgress((long)step * PythonStepFields.MaxUpdates, history);
         using var loan = Python.Borrow(CancellationToken.None);
         var request = new
         {
             Entries = new[] { source.Weights.Entries, source.Optimizer.Entries },
-            Step = step,
-            Taken = taken,
+            Source = new
+            {
+                Step = step,
+                Taken = taken.Rows,
+                taken.New,
+                taken.IsFork,
+            },
+            history.Timeline.Starts,
         };
-        Python.Child.Call("start_from", request, source.Weights.File.Handle, source.Optimizer.File.Handle);
+        var restarted = Python.Child.Call<List<string>>(
+            "start_from",
+            request,
+            source.Weights.File.Handle,
+            source.Optimizer.File.Handle
+        );
+        return [.. Definition.OwnOptimizers.Intersect(restarted)];
     }
 
     public void Dispose()
@@ -365,6 +384,7 @@ internal sealed class PythonState : IDisposable
         Forget();
         _pending.Clear();
         _history = history;
+        Schedule = new PythonStepSchedule(Definition, Python.Settings, history.Timeline);
         Updates = updates;
     }
 

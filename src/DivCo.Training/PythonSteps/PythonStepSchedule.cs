@@ -1,13 +1,31 @@
 using DivCo.Training.Config;
+using DivCo.Training.History;
 
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>The pure functions that say what a user's step does in each step: its updates, their learning rates, and its audits.</summary>
-internal sealed class PythonStepSchedule(PythonStepDefinition definition, PythonStepSettings settings)
+/// <remarks>Rates and decays go by the names of networks. For tensors that were new in a later stage, the name is followed by its step: G@3000.</remarks>
+internal sealed class PythonStepSchedule(
+    PythonStepDefinition definition,
+    PythonStepSettings settings,
+    Timeline timeline
+)
 {
-    /// <summary>The settings of each network. Its schedule counts from its first update.</summary>
+    private readonly int[] _starts = [.. timeline.Starts.Values.Append(0).Distinct().Order()];
+
+    /// <summary>The settings of each network.</summary>
     public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; } =
-        definition.ListNetworks().ToDictionary(network => network, settings.GetOptimizer);
+        definition
+            .ListNetworks()
+            .ToDictionary(network => network, network => timeline.Place(network, settings.GetOptimizer(network)));
+
+    /// <summary>Returns the timeline of a trial with so many steps.</summary>
+    public Timeline Describe(int steps) =>
+        timeline with
+        {
+            Steps = steps,
+            Schedules = Optimizers.ToDictionary(network => network.Key, network => network.Value.Schedule),
+        };
 
     /// <summary>Returns the positions of the updates that run in a step.</summary>
     public IEnumerable<int> ListDue(int step) =>
@@ -15,19 +33,22 @@ internal sealed class PythonStepSchedule(PythonStepDefinition definition, Python
 
     /// <summary>Returns the learning rate of each network of an update.</summary>
     public Dictionary<string, double> ListRates(UpdateDefinition update, int step) =>
-        update.Networks.ToDictionary(
-            network => network,
-            network => Optimizers[network].GetRate(CountSteps(network, step))
-        );
+        (
+            from network in update.Networks
+            from start in _starts
+            select KeyValuePair.Create(Name(network, start), Optimizers[network].StartAt(start).GetRate(step))
+        ).ToDictionary();
 
     /// <summary>Returns the share of its average that each network keeps at the end of a step.</summary>
     public Dictionary<string, double> ListDecays(int step) =>
-        Optimizers
-            .Where(network => network.Value.Average > 0 && CountSteps(network.Key, step) >= 0)
-            .ToDictionary(
-                network => network.Key,
-                network => OptimizerConfig.LimitDecay(network.Value.Average, CountSteps(network.Key, step) + 1)
-            );
+        (
+            from network in Optimizers
+            let first = definition.FindStart(network.Key)
+            where network.Value.Average > 0 && step >= first
+            from start in _starts
+            let decay = OptimizerConfig.LimitDecay(network.Value.Average, step - Math.Max(first, start) + 1)
+            select KeyValuePair.Create(Name(network.Key, start), decay)
+        ).ToDictionary();
 
     /// <summary>Returns true if an audit comes before a step: 0, 1, 2, 4, 8 and so on steps after the start of any update.</summary>
     public bool IsAudited(int step) =>
@@ -51,7 +72,7 @@ internal sealed class PythonStepSchedule(PythonStepDefinition definition, Python
         );
     }
 
-    private int CountSteps(string network, int step) => step - definition.FindStart(network);
+    private static string Name(string network, int start) => start == 0 ? network : $"{network}@{start}";
 
     private RehearsedUpdate Rehearse(UpdateDefinition update, int step) =>
         new(update.Name, step, ListRates(update, step));

@@ -10,7 +10,8 @@ namespace DivCo.Training.Steps;
 /// float64: the losses, then the squared norm of the gradient for each of <see cref="GanUpdate.Trained"/>, then the largest magnitude of each of
 /// the new <see cref="GanUpdate.RunningStatistics"/>. Only the same update of a later step overwrites them.
 /// </param>
-internal sealed record UpdateNumbers(GanUpdate Update, UpdateLosses Losses, Tensor Values)
+/// <param name="Timeline">Says where the schedules of the learning rates begin.</param>
+internal sealed record UpdateNumbers(GanUpdate Update, UpdateLosses Losses, Tensor Values, Timeline Timeline)
 {
     /// <summary>Returns the update's record.</summary>
     /// <param name="step">Number of steps before the update's.</param>
@@ -31,7 +32,7 @@ internal sealed record UpdateNumbers(GanUpdate Update, UpdateLosses Losses, Tens
             .ToDictionary(network => network.Key, network => Math.Sqrt(network.Sum()));
         var rates = norms.Keys.ToDictionary(
             network => network,
-            network => task.Config.GetOptimizer(network).GetRate(step)
+            network => Timeline.Place(network, task.Config.GetOptimizer(network)).GetRate(step)
         );
         return new(step + 1, Update.Name, outcome, Losses.Decode(values), norms, rates);
     }

@@ -11,7 +11,8 @@ namespace DivCo.Training.Torch;
 /// </summary>
 internal sealed class Adam : IDisposable
 {
-    private const string FirstSuffix = ".exp_avg";
+    public const string FirstSuffix = ".exp_avg";
+
     private const string SecondSuffix = ".exp_avg_sq";
 
     private readonly OptimizerConfig _config;
@@ -19,8 +20,10 @@ internal sealed class Adam : IDisposable
     private readonly FlatTensors _first;
     private readonly FlatTensors _second;
 
-    /// <summary>A copy of <see cref="Count"/> in float32, which the kernel needs. Counting in float32 would stop at 2^24.</summary>
-    private readonly Tensor _roundedCount;
+    /// <summary>The counter of each part. It never shrinks, because a CUDA graph may have their addresses.</summary>
+    private readonly List<Counter> _counters = [];
+
+    private IReadOnlyList<BufferPart> _parts = [];
 
     public Adam(OptimizerConfig config, FlatTensors parameters)
     {
@@ -28,12 +31,14 @@ internal sealed class Adam : IDisposable
         _parameters = parameters;
         _first = new FlatTensors(parameters.Layout, parameters.Device);
         _second = new FlatTensors(parameters.Layout, parameters.Device);
-        Count = parameters.Device.Zeros([], float64).DetachFromDisposeScope();
-        _roundedCount = parameters.Device.Zeros([]).DetachFromDisposeScope();
+        SetCounts(BufferPart.Split(parameters.Layout, _ => 0), _ => 0);
     }
 
-    /// <summary>Number of applied updates, a float64 scalar. It's on the device, because the host learns only later which updates were skipped.</summary>
-    public Tensor Count { get; }
+    /// <summary>
+    /// The number of applied updates of each part, as float64 scalars. They are on the device, because the host learns only later which updates were
+    /// skipped.
+    /// </summary>
+    public IEnumerable<Tensor> Counts => _counters.Take(_parts.Count).Select(counter => counter.Exact);
 
     /// <summary>Creates learning rates for <see cref="Step"/>, in host memory.</summary>
     public static Tensor CreateRates(ComputeDevice device, ReadOnlySpan<double> values)
@@ -49,16 +54,36 @@ internal sealed class Adam : IDisposable
     /// <param name="gradients">For each optimizer, a value for each element of its parameters. The method doesn't change them.</param>
     /// <param name="rate">The learning rate. It's a scalar on the device, so that every step runs the same kernels.</param>
     /// <param name="verdict">If the update is skipped, neither the parameters nor the moments nor the counts change.</param>
+    /// <param name="includes">Chooses the parts that get this rate. Null for all.</param>
     /// <exception cref="ExternalException">libtorch can't compute the update.</exception>
-    public static void Step(IReadOnlyList<Adam> optimizers, Tensor[] gradients, Tensor rate, UpdateVerdict verdict)
+    public static void Step(
+        IReadOnlyList<Adam> optimizers,
+        Tensor[] gradients,
+        Tensor rate,
+        UpdateVerdict verdict,
+        Func<BufferPart, bool>? includes = null
+    )
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var config = optimizers[0]._config;
-        foreach (var adam in optimizers)
+        var parts = (
+            from pair in optimizers.Zip(gradients)
+            from own in pair.First._parts.Zip(pair.First._counters)
+            where includes?.Invoke(own.First) ?? true
+            select new
+            {
+                Parameters = own.First.Select(pair.First._parameters.Buffer),
+                Gradient = own.First.Select(pair.Second),
+                First = own.First.Select(pair.First._first.Buffer),
+                Second = own.First.Select(pair.First._second.Buffer),
+                Counter = own.Second,
+            }
+        ).ToList();
+        foreach (var (exact, rounded) in parts.Select(part => part.Counter))
         {
-            adam.Count.add_(verdict.IsApplied, Layers.One);
-            adam._roundedCount.copy_(adam.Count);
+            exact.add_(verdict.IsApplied, Layers.One);
+            rounded.copy_(exact);
         }
 
         try
@@ -66,12 +91,12 @@ internal sealed class Adam : IDisposable
             LibTorch.Call(
                 config.DecouplesDecay ? "aten::_fused_adamw_\0"u8 : "aten::_fused_adam_\0"u8,
                 "tensor_lr\0"u8,
-                LibTorch.List([.. optimizers.Select(adam => adam._parameters.Buffer)]),
-                LibTorch.List(gradients),
-                LibTorch.List([.. optimizers.Select(adam => adam._first.Buffer)]),
-                LibTorch.List([.. optimizers.Select(adam => adam._second.Buffer)]),
+                LibTorch.List([.. parts.Select(part => part.Parameters)]),
+                LibTorch.List([.. parts.Select(part => part.Gradient)]),
+                LibTorch.List([.. parts.Select(part => part.First)]),
+                LibTorch.List([.. parts.Select(part => part.Second)]),
                 LibTorch.List(), // maximum second moments, used only by AMSGrad
-                LibTorch.List([.. optimizers.Select(adam => adam._roundedCount)]),
+                LibTorch.List([.. parts.Select(part => part.Counter.Rounded)]),
                 LibTorch.Argument(rate),
                 LibTorch.Number(config.Beta1),
                 LibTorch.Number(config.Beta2),
@@ -97,18 +122,36 @@ internal sealed class Adam : IDisposable
     public IEnumerable<(FlatTensors Tensors, string Suffix)> Moments =>
         [(_first, FirstSuffix), (_second, SecondSuffix)];
 
-    /// <summary>Sets <see cref="Count"/>, after the moments were overwritten.</summary>
-    public void SetCount(long count)
+    /// <summary>Divides the parameters into parts, and sets their <see cref="Counts"/>, after the moments were overwritten.</summary>
+    public void SetCounts(IReadOnlyList<BufferPart> parts, Func<BufferPart, long> count)
     {
-        using var value = count.ToScalar();
-        Count.fill_(value);
+        var device = _parameters.Device;
+        while (_counters.Count < parts.Count)
+        {
+            var exact = device.Zeros([], float64).DetachFromDisposeScope();
+            _counters.Add(new(exact, device.Zeros([]).DetachFromDisposeScope()));
+        }
+
+        _parts = parts;
+        foreach (var (part, counter) in parts.Zip(_counters))
+        {
+            using var value = count(part).ToScalar();
+            counter.Exact.fill_(value);
+        }
     }
 
     public void Dispose()
     {
-        Count.Dispose();
-        _roundedCount.Dispose();
+        foreach (var (exact, rounded) in _counters)
+        {
+            exact.Dispose();
+            rounded.Dispose();
+        }
+
         _first.Dispose();
         _second.Dispose();
     }
+
+    /// <param name="Rounded">A copy in float32, which the kernel needs. Counting in float32 would stop at 2^24.</param>
+    private sealed record Counter(Tensor Exact, Tensor Rounded);
 }

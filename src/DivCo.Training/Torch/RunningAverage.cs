@@ -22,6 +22,9 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
 
     private readonly Tensor _moves = device.Zeros([]).DetachFromDisposeScope();
 
+    /// <summary>The parts of all averages, the newest first.</summary>
+    private List<Part> _parts = [];
+
     public IReadOnlyList<FlatTensors> Tensors => _averages.Values;
 
     /// <summary>A float32 scalar: 1 if the average won't move after the current step, and otherwise 0.</summary>
@@ -42,6 +45,17 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
     /// <summary>Sets <see cref="Hold"/>, after the state was overwritten.</summary>
     public void SetHold(bool isHeld) => Hold.fill_(isHeld ? Layers.One : _zero);
 
+    /// <summary>Sets the steps from which the averages count. Call it before <see cref="Add"/>.</summary>
+    /// <param name="findStart">Gets the name of a weight.</param>
+    public void SetStarts(Func<string, int> findStart) =>
+        _parts = [
+            .. from pair in _averages
+            from range in BufferPart.Split(pair.Key.Layout, findStart)
+            let start = findStart(range.First)
+            orderby start descending
+            select new Part(pair.Key, pair.Value, range, start),
+        ];
+
     /// <summary>Adds the current weights to the average after a step, unless it's held. It neither waits for a GPU nor allocates its memory.</summary>
     /// <param name="step">Number of completed steps, including this one.</param>
     public void Add(int step)
@@ -52,19 +66,15 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
         }
 
         using var _ = no_grad();
-        var kept = OptimizerConfig.LimitDecay(decay, step);
-        using var old = kept.ToScalar();
-        using var share = (1 - kept).ToScalar();
+        using var scope = NewDisposeScope();
         if (!device.IsCpu)
         {
-            AddWithoutReading(old, share);
+            _moves.copy_(Hold).logical_not_();
+            _parts.ForEach(part => Move(part, step));
         }
         else if (ComputeDevice.Read<float>(Hold)[0] == 0)
         {
-            foreach (var (source, average) in _averages)
-            {
-                average.Buffer.mul_(old).add_(source.Buffer, share);
-            }
+            _parts.ForEach(part => Move(part, step));
         }
 
         SetHold(false);
@@ -80,15 +90,22 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
         }
     }
 
-    /// <summary>Multiplies a held average by 1, and adds 0 times the weights.</summary>
-    private void AddWithoutReading(Scalar old, Scalar share)
+    /// <summary>Moves one part. A GPU multiplies a held average by 1, and adds 0 times the weights.</summary>
+    private void Move(Part part, int step)
     {
-        _moves.copy_(Hold).logical_not_();
-        var factor = Hold.clamp_min_(old);
-        foreach (var (source, average) in _averages)
+        var kept = OptimizerConfig.LimitDecay(decay, step - part.Start);
+        using var old = kept.ToScalar();
+        using var share = (1 - kept).ToScalar();
+        var source = part.Range.Select(part.Source.Buffer);
+        var average = part.Range.Select(part.Average.Buffer);
+        if (device.IsCpu)
         {
-            average.Buffer.mul_(factor).addcmul_(_moves, source.Buffer, share);
+            average.mul_(old).add_(source, share);
+            return;
         }
+
+        // Older parts come later and keep more, so each can raise the factor in place.
+        average.mul_(Hold.clamp_min_(old)).addcmul_(_moves, source, share);
     }
 
     private static FlatTensors CopyOf(FlatTensors source)
@@ -97,4 +114,6 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
         copy.CopyFrom(source);
         return copy;
     }
+
+    private sealed record Part(FlatTensors Source, FlatTensors Average, BufferPart Range, int Start);
 }

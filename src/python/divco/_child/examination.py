@@ -11,8 +11,9 @@ from torch import Tensor
 from . import finite
 from .audit import Auditor
 from .losses import Outcome
+from .optimizers import AVERAGE
 from .origins import HUGE, Origin, Tracer
-from .state import AVERAGE, State
+from .state import State
 from .step import CONSTANT
 from .sums import as_real
 from .training import Training

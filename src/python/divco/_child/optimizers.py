@@ -16,6 +16,9 @@ from .scaling import LossScale
 from .step import Step
 from .sums import as_real
 
+AVERAGE = ".average"
+"""The ending of an average's name in checkpoints."""
+
 _FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
 _LIGHTNING_OPTIONS = {"interval": "step", "frequency": 1}
 """The options that configure_optimizers may give a scheduler, with the values that mean what divco does."""
@@ -30,6 +33,8 @@ class Entry:
         weights: The names of its parameters, in the order of its groups.
         network: The network whose settings it follows. None for the user's own optimizer.
         start: The step of its first update.
+        schedule: The step from which its schedulers count, and the sum of their factors so far. By these, a later
+            stage sees whether it has the same schedule.
     """
 
     name: str
@@ -41,6 +46,7 @@ class Entry:
 
     def __post_init__(self):
         self.first_groups = [dict(group) for group in self.optimizer.param_groups]
+        self.schedule = torch.tensor([self.start, 0], dtype=torch.float64, device="cpu")
 
     @property
     def is_schedule_free(self) -> bool:
@@ -49,6 +55,9 @@ class Entry:
 
     def advance(self) -> None:
         """Moves the schedulers to the next step. ReduceLROnPlateau follows the losses of the updates instead."""
+        if self.schedulers:
+            groups = self.optimizer.param_groups
+            self.schedule[1] += sum(float(one.get("lr") or 0) / float(one.get("initial_lr") or 1) for one in groups)
         for scheduler in self.schedulers:
             if not isinstance(scheduler, ReduceLROnPlateau):
                 scheduler.step()
@@ -66,6 +75,9 @@ class Optimizers:
         """The average of each weight that has one, by the weight's name."""
         self._holds: dict[str, Tensor] = {}
         """For each network with an average, 1 if one of its updates was skipped in this step, and otherwise 0."""
+        self._by_rate: dict[str, dict[str, list[str]]] = {}
+        self._by_decay: dict[str, dict[str, list[str]]] = {}
+        self.set_starts({})
 
         is_fp16 = step.autocast_type == torch.float16
         self.scales = {update: LossScale(step.device) for update in step.updates if is_fp16}
@@ -88,10 +100,24 @@ class Optimizers:
                 self.averages |= {name: _widen(weight) for name, weight in weights.items()}
                 self._holds[network] = torch.zeros((), dtype=torch.float32, device=self._step.device)
 
+    def set_starts(self, starts: Mapping[str, int]) -> None:
+        """Takes the steps at which weights and averages were new. Their rates and decays have names such as G@3000."""
+
+        def split(network: str, suffix: str) -> dict[str, list[str]]:
+            groups: dict[str, list[str]] = {}
+            for name in self._step.networks[network]:
+                start = starts.get(name + suffix)
+                groups.setdefault(f"{network}@{start}" if start else network, []).append(name)
+            return groups
+
+        self._by_rate = {network: split(network, "") for network in self._step.networks}
+        self._by_decay = {network: split(network, AVERAGE) for network in self._step.networks}
+
     @property
     def controls(self) -> dict[str, Tensor]:
-        """The numbers on the device that belong to the state, but to no optimizer."""
+        """The numbers that belong to the state, but to no optimizer."""
         controls = {f"holds_average.{network}": hold for network, hold in self._holds.items()}
+        controls |= {f"schedule.{entry.name}": entry.schedule for entry in self.entries if entry.schedulers}
         for update, scale in self.scales.items():
             controls |= {f"loss_scale.{update}.value": scale.value, f"loss_scale.{update}.age": scale.age}
         return controls
@@ -134,10 +160,11 @@ class Optimizers:
 
         for entry in self.entries:
             if any(self._step.parameters[name].grad is not None for name in entry.weights):
-                if entry.network is not None:
-                    entry.optimizer.param_groups[0]["lr"] = rates[entry.network]
                 with _skipping(entry.optimizer, is_skipped):
-                    entry.optimizer.step()
+                    if entry.network is None:
+                        entry.optimizer.step()
+                    else:
+                        self._step_adam(entry, rates)
                 for scheduler in entry.schedulers:
                     if isinstance(scheduler, ReduceLROnPlateau):
                         scheduler.step(loss.item())
@@ -148,12 +175,12 @@ class Optimizers:
         for entry in self.entries:
             if step >= entry.start:
                 entry.advance()
-        for network, decay in decays.items():
-            weights = self._step.networks[network]
-            averages = [self.averages[name] for name in weights]
-            targets = [weight.to(average.dtype) for weight, average in zip(weights.values(), averages)]
-            _interpolate(averages, targets, 1 - decay, self._holds[network])
-        for hold in self._holds.values():
+        for network, hold in self._holds.items():
+            for group, names in self._by_decay[network].items():
+                if group in decays:
+                    averages = [self.averages[name] for name in names]
+                    targets = [self._step.parameters[name].to(self.averages[name].dtype) for name in names]
+                    _interpolate(averages, targets, 1 - decays[group], hold)
             hold.zero_()
 
     def read_evaluation_weights(self) -> dict[str, Tensor]:
@@ -165,6 +192,18 @@ class Optimizers:
                     trained = [name for name in entry.weights if name in self._step.trained]
                     found |= {name: self._step.parameters[name].detach().to("cpu", copy=True) for name in trained}
         return found | self.averages
+
+    def _step_adam(self, entry: Entry, rates: Mapping[str, float]) -> None:
+        """Calls Adam once for the weights of each rate. It keeps a count for each weight."""
+        [group] = entry.optimizer.param_groups
+        weights = group["params"]
+        try:
+            for rate, names in self._by_rate[entry.network].items():
+                group["lr"] = rates[rate]
+                group["params"] = [self._step.parameters[name] for name in names]
+                entry.optimizer.step()
+        finally:
+            group["params"] = weights
 
     def _find_own_rate(self, network: str) -> float | Tensor | None:
         weights = self._step.networks[network]

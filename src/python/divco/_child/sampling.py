@@ -15,8 +15,9 @@ from . import features, objects, tensors, trees
 from .data import Request, Rows
 from .errors import ChangedError, StepError, format_names
 from .gpu import Device
+from .optimizers import AVERAGE
 from .seeds import Generators
-from .state import AVERAGE, StoredFile, read_tree
+from .state import StoredFile, read_tree
 from .step import CONSTANT, Batch, Step, create_batch
 from .switches import Switches
 

@@ -6,6 +6,7 @@ rest, and a JSON text that says what its tensors are.
 
 import dataclasses
 import json
+import math
 import warnings
 from collections.abc import Mapping
 from typing import Any
@@ -13,12 +14,11 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from . import finite, tensors, trees
+from . import finite, objects, tensors, trees
 from .errors import ChangedError, format_names
-from .optimizers import Entry, Optimizers
+from .optimizers import AVERAGE, Entry, Optimizers
 from .step import CONSTANT, Step, find_attribute
 
-AVERAGE = ".average"
 _TREE = "state.json"
 
 
@@ -31,6 +31,24 @@ class Captured:
 
     def checksum(self) -> str:
         return tensors.combine([json.dumps(self.tree), *tensors.checksum_each(self.tensors).values()])
+
+
+@dataclasses.dataclass
+class Source:
+    """The server's decisions about another trial's checkpoint, from which this trial starts.
+
+    Attributes:
+        step: The checkpoint's step.
+        taken: None for each tensor to take as a whole. For a tensor with a row for each class, the "axis", and the
+            "rows" to take, each with its "new" and its "old" position.
+        new: The weights whose optimizer starts anew, even if they are taken.
+        is_fork: True if both trials end at the same step.
+    """
+
+    step: int
+    taken: Mapping[str, Any]
+    new: list[str]
+    is_fork: bool
 
 
 class StoredFile:
@@ -147,7 +165,9 @@ class State:
         weights = {name: tensor for name, tensor in self._step.tensors.items() if name not in frozen}
         weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
         captured = self.capture()
-        text = json.dumps(captured.tree | {"frozen": frozen}, separators=(",", ":"))
+        text = json.dumps(
+            captured.tree | {"frozen": frozen, "trained": list(self._step.trained)}, separators=(",", ":")
+        )
         tree = torch.frombuffer(bytearray(text.encode()), dtype=torch.uint8)
         return weights, captured.tensors | self.copies | {_TREE: tree}, frozen
 
@@ -165,18 +185,40 @@ class State:
             copy.copy_(optimizer.read(name))
         self.install(tree, optimizer.read)
 
+    def compare(self, optimizer: StoredFile) -> list[dict[str, Any]]:
+        """Describes each tensor for a start from another trial's checkpoint, as the server's TensorShape."""
+        step = self._step
+        tree = _read_source_tree(optimizer)
+        was_trained = set(tree["trained"])
+        frozen = self.list_frozen().keys() | (step.parameters.keys() - step.trained.keys())
+        networks = {name: network for network, weights in step.networks.items() for name in weights}
+        checksums = tensors.checksum_each({name: one for name, one in step.tensors.items() if name in tree["frozen"]})
+        return [
+            {
+                "name": name,
+                "shape": list(tensor.shape),
+                "network": networks.get(name),
+                "is_frozen": name in frozen,
+                "has_average": name in self._optimizers.averages,
+                "was_trained": name in was_trained,
+                "matches_checksum": checksums[name] == tree["frozen"][name] if name in checksums else None,
+            }
+            for name, tensor in step.tensors.items()
+        ]
+
     @torch.no_grad()
-    def start_from(self, weights: StoredFile, optimizer: StoredFile, step: int, taken: Mapping[str, Any]) -> None:
+    def start_from(self, weights: StoredFile, optimizer: StoredFile, source: Source) -> list[str]:
         """Takes parts of another trial's checkpoint into a new state. Rates and schedulers stay this trial's.
 
-        Args:
-            step: The checkpoint's step.
-            taken: None for each tensor to take as a whole. For a tensor with a row for each class, the "axis", and
-                the "rows" to take, each with its "new" and its "old" position.
+        Returns the networks whose own schedulers start again.
         """
         live = self._step.tensors
+        taken = source.taken
         for name, rows in taken.items():
-            self._overwrite(name, live[name], _merge(live[name], weights.read(name), rows))
+            # The source's samples came from its averages, so a network that is frozen now keeps those.
+            is_frozen_average = name not in self._step.trained and name + AVERAGE in weights
+            stored = weights.read(name + AVERAGE if is_frozen_average else name)
+            self._overwrite(name, live[name], _merge(live[name], stored, rows))
         for name, average in self._optimizers.averages.items():
             average.copy_(live[name])
             if name in taken and name + AVERAGE in weights:
@@ -187,16 +229,21 @@ class State:
                 is_stored = name in optimizer and taken.get(buffer.name, False) is None
                 copy.copy_(optimizer.read(name) if is_stored else buffer.tensor)
 
-        tree = read_tree(optimizer) if _TREE in optimizer else {"optimizers": {}, "extra_state": {}}
+        tree = _read_source_tree(optimizer)
 
         def decode(value: Any) -> Any:
             return trees.decode(value, optimizer.read, self._step.device)
 
+        self._take_controls(tree, optimizer.read)
+        restarted = []
         for entry in self._optimizers.entries:
-            _continue_optimizer(entry, self._step, tree["optimizers"], decode, step, taken)
+            before = [dict(group) for group in entry.optimizer.param_groups]
+            if entry.schedulers and not _continue_schedulers(entry, self._step, tree["optimizers"], source):
+                restarted += entry.name.rstrip("'").split("+")
+            _continue_optimizer(entry, self._step, tree["optimizers"], decode, source, before)
         for path in self._layers_with_extra_state.keys() & tree["extra_state"].keys():
             self._layers_with_extra_state[path].set_extra_state(decode(tree["extra_state"][path]))
-        self._take_controls(tree, optimizer.read)
+        return restarted
 
     def _take_controls(self, tree: Mapping[str, Any], read: Any) -> None:
         for name, control in self._optimizers.controls.items():
@@ -251,9 +298,15 @@ def _choose_stored(step: Step) -> set[str]:
 
 
 def read_tree(optimizer: StoredFile) -> dict[str, Any]:
-    """Returns the JSON text of the optimizer's file: that of `State.capture`, and "frozen"."""
+    """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen" and "trained"."""
     text = optimizer.read(_TREE)
     return json.loads(bytes(tensors.view_memory(text)))
+
+
+def _read_source_tree(optimizer: StoredFile) -> dict[str, Any]:
+    """Like `read_tree`, but the checkpoint may be that of a built-in task."""
+    empty = {"optimizers": {}, "extra_state": {}, "frozen": {}, "trained": []}
+    return empty | read_tree(optimizer) if _TREE in optimizer else empty
 
 
 def _sort(mapping: Mapping[Any, Any]) -> dict[Any, Any]:
@@ -284,8 +337,13 @@ def _encode_optimizer(entry: Entry, encoder: trees.Encoder) -> dict[str, Any]:
         "state": by_weight,
         "rest": encoder.encode(rest, f"optimizer.{entry.name}"),
         "schedulers": encoder.encode(schedulers, f"scheduler.{entry.name}"),
+        "scheduler_kinds": _list_kinds(entry.schedulers),
         "learned": learned,
     }
+
+
+def _list_kinds(schedulers: list[Any]) -> list[str]:
+    return [type(scheduler).__name__ for scheduler in schedulers]
 
 
 def _is_equal(one: Any, other: Any) -> bool:
@@ -306,27 +364,56 @@ def _load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapp
         entry.optimizer.state[step.parameters[name]].update({key: one for key, one in state.items() if key != "step"})
 
 
-def _continue_optimizer(
-    entry: Entry, step: Step, stored: Mapping[str, Any], decode: Any, steps: int, taken: Mapping[str, Any]
-) -> None:
-    """Gives a new optimizer the state of the taken weights, and moves its schedulers to the checkpoint's step."""
-    before = [dict(group) for group in entry.optimizer.param_groups]
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
-        for _ in range(entry.start, steps):
-            entry.advance()
+def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], source: Source) -> bool:
+    """Moves new schedulers to the checkpoint's step if they continue the source's. Otherwise returns False.
 
+    They continue if their optimizer has no new weight, and they would have given the same factors so far. In a fork,
+    they only need the same classes. `entry.schedule` must have the source's values.
+    """
+    old_start, old_sum = entry.schedule.tolist()
+    entry.schedule.copy_(torch.tensor([max(entry.start, source.step), 0], dtype=torch.float64))
+    is_alike = stored.get(entry.name, {}).get("scheduler_kinds") == _list_kinds(entry.schedulers)
+    start = max(entry.start, int(old_start))
+    if start >= source.step or not is_alike or not set(source.new).isdisjoint(entry.weights):
+        return entry.start > source.step
+
+    first = objects.Snapshot({"schedulers": entry.schedulers, "optimizer": entry.optimizer}, step.tensors.values())
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
+            for _ in range(start, source.step):
+                entry.advance()
+        counts_on = source.is_fork or math.isclose(entry.schedule[1].item(), old_sum)
+    except (ArithmeticError, LookupError, ValueError):  # it ends before that step
+        counts_on = False
+
+    if counts_on:
+        entry.schedule[0] = start
+    else:
+        first.restore()
+        entry.schedule[1] = 0
+    return counts_on
+
+
+def _continue_optimizer(
+    entry: Entry, step: Step, stored: Mapping[str, Any], decode: Any, source: Source, before: list[dict]
+) -> None:
+    """Gives a new optimizer the state of the taken weights. `before` has its groups before any scheduler has moved."""
     family = type(entry.optimizer).__name__.removesuffix("W")  # Adam and AdamW have the same moments
     related = {name: one for name, one in stored.items() if one["kind"].removesuffix("W") == family}
+    same = related.get(entry.name)
+    new = set(source.new) & set(entry.weights)
+    if new and same and any(same["learned"]):
+        return  # it may count its steps for a whole group, so old and new weights can't differ
+
     known = {name: state for one in related.values() for name, state in one["state"].items()}
     states = {}
     for name in entry.weights:
-        if name in taken and name in known:
+        if name in source.taken and name in known and name not in new:
             weight = step.parameters[name]
-            states[name] = {key: _fit(one, weight, taken[name]) for key, one in decode(known[name]).items()}
+            states[name] = {key: _fit(one, weight, source.taken[name]) for key, one in decode(known[name]).items()}
 
     rest = dict(entry.optimizer.state_dict())
-    same = related.get(entry.name)
     if same and states and len(same["learned"]) == len(before):
         _take_learned(rest["param_groups"], before, decode(same["rest"])["param_groups"], same["learned"])
     if states:

@@ -30,7 +30,7 @@ from .optimizers import Optimizers
 from .origins import TimeLimitError
 from .sampling import Checkpoint, Session, copy_buffers, describe_images, read_rows
 from .seeds import Generators
-from .state import State, StoredFile
+from .state import Source, State, StoredFile
 from .step import Step
 from .summary import Summary
 from .sums import Slots
@@ -282,24 +282,24 @@ class Worker:
                 tensors.write(file, offset, content[name])
         self._files = ()
 
-    def load(self, weights: int, optimizer: int, *, entries: list[list[Json]]) -> None:
-        """Replaces the state with that in two files, as if this child were new."""
+    def load(self, weights: int, optimizer: int, *, entries: list[list[Json]], starts: Json) -> None:
+        """Replaces the state with that in two files, as if this child were new. See also `Optimizers.set_starts`."""
+        self.optimizers.set_starts(starts)
         self._records = []
         self.auditor.rewind()
         self.state.load(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]))
 
-    def list_tensors(self) -> list[Json]:
-        """Returns the name and the shape of each tensor of the module, and whether it belongs to the trained state."""
-        frozen = self.state.list_frozen()
-        trained = self.step.trained.keys() | (self.step.buffers.keys() - frozen.keys())
-        return [
-            {"name": name, "shape": list(tensor.shape), "is_trained": name in trained}
-            for name, tensor in self.step.tensors.items()
-        ]
+    def list_tensors(self, optimizer: int, *, entries: list[Json]) -> list[Json]:
+        """See `State.compare`."""
+        return self.state.compare(StoredFile(optimizer, entries))
 
-    def start_from(self, weights: int, optimizer: int, *, entries: list[list[Json]], step: int, taken: Json) -> None:
-        """See `State.start_from`."""
-        self.state.start_from(StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]), step, taken)
+    def start_from(
+        self, weights: int, optimizer: int, *, entries: list[list[Json]], source: Json, starts: Json
+    ) -> list[str]:
+        """See `State.start_from` and `Optimizers.set_starts`."""
+        self.optimizers.set_starts(starts)
+        files = (StoredFile(weights, entries[0]), StoredFile(optimizer, entries[1]))
+        return self.state.start_from(*files, Source(**source))
 
     def begin_sampling(self, *weights: int, entries: list[Json], frozen: Json, step: int) -> Json:
         """Lends the step to a `Session`, with a checkpoint's weights or with its own. Needs only `open` before it.

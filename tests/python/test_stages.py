@@ -1,0 +1,176 @@
+"""Tests second stages with the real program. PythonStagesTests runs each class; by hand:
+
+PYTHONPATH=src/python python tests/python/test_stages.py NewWeights
+"""
+
+import copy
+import math
+import pathlib
+import unittest
+
+import divco
+import torch
+from divco import _program
+from divco._client.weights import _read_file
+from test_run import InFolder
+from torch import nn
+
+RATE = 0.01
+WARMUP = 4
+DECAY = 0.9
+
+
+def create_layer():
+    return nn.Linear(2, 2, bias=False)
+
+
+def pull(*networks):
+    """A loss in which each weight is on its own, so that a plain loop can train it alone."""
+    return sum((weight - 3).square().sum() for network in networks for weight in network.parameters())
+
+
+def warm_up(step):
+    return min(1, (step + 1) / WARMUP)
+
+
+def train_plainly(weight, factors):
+    """Returns a weight and its average after a plain loop with a new optimizer."""
+    weight = weight.detach().clone().requires_grad_()
+    average = weight.detach().clone()
+    optimizer = torch.optim.Adam([weight], betas=(0.5, 0.999))
+    for steps, factor in enumerate(factors, 1):
+        optimizer.param_groups[0]["lr"] = RATE * factor
+        optimizer.zero_grad()
+        (weight - 3).square().sum().backward()
+        optimizer.step()
+        average.lerp_(weight.detach(), 1 - min(DECAY, (1 + steps) / (10 + steps)))
+    return weight.detach(), average
+
+
+class First(nn.Module):
+    optimizers = {name: {"lr": RATE, "warmup": WARMUP, "average": DECAY} for name in ("G", "encoder")}
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.ModuleDict({"old": create_layer(), "thawed": create_layer().requires_grad_(False)})
+        self.encoder = create_layer()
+        self.kept = create_layer()
+        self.grown = nn.ModuleDict({"old": create_layer()})
+        self.base = nn.Linear(30, 30).requires_grad_(False)
+
+    def create_optimizers(self):
+        networks = (self.kept, self.grown)
+        optimizers = [torch.optim.Adam(one.parameters(), RATE, betas=(0.5, 0.999)) for one in networks]
+        return [torch.optim.lr_scheduler.LambdaLR(optimizer, warm_up) for optimizer in optimizers]
+
+    @divco.update("G", "kept", "grown")
+    def g(self, batch):
+        return pull(self.G, self.kept, self.grown)
+
+    @divco.update("encoder")
+    def e(self, batch):
+        return pull(self.encoder)
+
+
+class Second(First):
+    """Adds a network and two layers, thaws a layer, and freezes the encoder."""
+
+    optimizers = {name: First.optimizers["G"] for name in ("G", "D")}
+    e = None
+
+    def __init__(self):
+        super().__init__()
+        self.G["new"] = create_layer()
+        self.G.requires_grad_()
+        self.grown["new"] = create_layer()
+        self.D = create_layer()
+
+    @divco.update("D")
+    def d(self, batch):
+        return pull(self.D)
+
+
+def run(step, **settings):
+    rows = [{"x": torch.full([2], float(number))} for number in range(40)]
+    usual = {"batch_size": 2, "report_every": 1, "devices": "cpu:1", "progress": False}
+    return divco.run(rows, step=step, **usual | settings)
+
+
+def read_weights(sweep, step):
+    [file] = pathlib.Path("results", sweep.id).glob(f"trials/0/checkpoints/step-{step:06}-*/weights.safetensors")
+    return _read_file(file)
+
+
+def read_curve(trial, name):
+    """Returns a metric by step. `Trial.history` would need pandas."""
+    reports = []
+    _program.call("history", trial.id, "--results", "results", on_result=reports.append)
+    return {report["step"]: report["metrics"][name] for report in reports if name in report["metrics"]}
+
+
+class NewWeights(InFolder):
+    def assert_plain(self, weights, name, start, steps):
+        weight, average = train_plainly(start.state_dict()[name], map(warm_up, range(steps)))
+        torch.testing.assert_close(weights[name], weight, msg=lambda text: f"{name}: {text}")
+        if name.startswith(("G", "D")):
+            torch.testing.assert_close(weights[f"{name}.average"], average, msg=lambda text: f"{name}: {text}")
+
+    def test_new_weights_start_as_in_a_plain_loop_and_old_ones_go_on_through_three_stages(self):
+        one = First()
+        two = Second()
+        first = run(one, steps=20)
+        second = run(two, start_from=first.id, steps=22, checkpoint={"every": 1})
+        three = Second()
+        three.base = copy.deepcopy(two.base)
+        third = run(three, start_from=second.id, steps=26)
+
+        for sweep, step in [(second, 21), (second, 22), (third, 26)]:
+            weights = read_weights(sweep, step)
+            for name in ("G.old.weight", "kept.weight"):
+                self.assert_plain(weights, name, one, step)
+            for name in ("G.new.weight", "grown.new.weight", "D.weight"):
+                self.assert_plain(weights, name, two, step - 20)
+            self.assert_plain(weights, "G.thawed.weight", one, step - 20)
+
+        # The frozen encoder is the one that made the first stage's samples.
+        first.best.load_into(one)
+        third.best.load_into(three)
+        self.assertTrue(three.encoder.weight.equal(one.encoder.weight))
+        summary = "new: G.new.weight, grown.new.weight, D; frozen: encoder, base; no longer frozen: G.thawed.weight"
+        self.assertIn(summary, second[0].remark)
+        self.assertRegex(second[0].remark, "warning: [^;]*: base; schedules that begin at step 20: D, grown")
+        self.assertNotRegex(third[0].remark, "new|warning|schedules")
+
+
+class Scheduled(nn.Module):
+    def __init__(self, length):
+        super().__init__()
+        self.length = length
+        self.G = create_layer()
+        self.own = create_layer()
+
+    def create_optimizers(self):
+        return torch.optim.lr_scheduler.CosineAnnealingLR(torch.optim.Adam(self.own.parameters(), RATE), self.length)
+
+    @divco.update("G", "own")
+    def g(self, batch):
+        return pull(self)
+
+
+class Schedules(InFolder):
+    def assert_rates(self, sweep, factors):
+        for network in ("G", "own"):
+            rates = list(read_curve(sweep[0], f"lr/{network}").values())
+            torch.testing.assert_close(rates, [RATE * factor for factor in factors])
+
+    def test_more_steps_span_the_new_stage_and_a_fork_counts_on(self):
+        cosine = {"optimizers": {"G": {"lr": RATE, "schedule": "cosine"}}, "checkpoint": {"every": 2}}
+        factors = [(1 + math.cos(math.pi * step / 4)) / 2 for step in range(4)]
+        first = run(Scheduled(10), steps=10, **cosine)
+        second = run(Scheduled(4), start_from=first.id, steps=14, **cosine)
+        self.assert_rates(second, factors)
+        self.assert_rates(run(Scheduled(4), start_from=f"{second.id}@12", steps=14, **cosine), factors[2:])
+
+
+if __name__ == "__main__":
+    unittest.main()
