@@ -218,6 +218,8 @@ internal static class CommandTree
                 GenerateCommand.Input,
                 GenerateCommand.From,
                 GenerateCommand.Size,
+                GenerateCommand.Tile,
+                GenerateCommand.Overlap,
                 GenerateCommand.Condition,
                 GenerateCommand.Count,
                 GenerateCommand.Latent,
@@ -236,7 +238,7 @@ internal static class CommandTree
             new Subcommand(
                 "export",
                 Computes.Always,
-                "Export the networks of a checkpoint for PyTorch and model hubs. For ONNX, run 'python -m divco.onnx' on the folder."
+                "Export the networks of a checkpoint for PyTorch and model hubs. For ONNX, run 'python -m divco.onnx' on the folder; for your own step, call divco.onnx.export(folder, step)."
             )
             {
                 Arguments.Checkpoint,

@@ -131,7 +131,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         if (_judge is null)
         {
             var (training, heldOut) = run.Replica.OpenRows(test);
-            _judge = new Judge(training, heldOut, _leaving.Token);
+            _judge = new Judge(training, heldOut, _leaving.Token) { Megapixels = run.Replica.Config.HeldOutMegapixels };
         }
 
         var finish = run.Replica.UseSampler(checkpoint, _judge.Example, MakeSamples, _leaving.Token);

@@ -108,10 +108,12 @@ public sealed class PythonReplica : Replica
     {
         var (training, test) = OpenRows(heldOut);
         var example = (test ?? training).Get(0);
-        var probe = PythonStepSampler.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step =>
-            step.Probe
-        );
-        return SampleCheck.Create(Config, probe, training, test);
+        var judge = new Judge(training, test, cancel) { Megapixels = Config.HeldOutMegapixels };
+        return PythonStepSampler.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step =>
+        {
+            var check = SampleCheck.Create(Config, step.Probe, training, test);
+            return judge.DescribeSizes(step) is { } sizes ? check with { Remarks = [.. check.Remarks, sizes] } : check;
+        });
     }
 
     internal override IStepRunner OpenSteps(TrainingRun run) => new PythonStepRunner(_state, run.Communicator);
@@ -183,7 +185,7 @@ public sealed class PythonReplica : Replica
     {
         return Dataset is null ? (Find(areHeldOut: false)!, Find(areHeldOut: true)) : base.OpenRows(heldOut);
 
-        DataRows? Find(bool areHeldOut) => DataRows.Find(() => Python, areHeldOut, _host.Kill);
+        DataRows? Find(bool areHeldOut) => DataRows.Find(() => Python, areHeldOut, Config, _host.Kill);
     }
 
     /// <remarks>The training waits for its child during this call.</remarks>

@@ -231,7 +231,7 @@ class Commands(InFolder):
         self.assertEqual(figures, {name: best.metrics[name] for name in names})
 
         names = {file.name for file in best.export("exported")}
-        self.assertEqual(names, {"G.safetensors", "step.own.safetensors", "frozen.json", "README.md"})
+        self.assertEqual(names, {"G.safetensors", "step.own.safetensors", "frozen.json", "row.json", "README.md"})
         network = Restoring().G
         best.load_into(G=network)
         torch.testing.assert_close(network.state_dict(), load(best).G.state_dict(), atol=0, rtol=0)
@@ -239,7 +239,7 @@ class Commands(InFolder):
         self.assertRaisesRegex(ValueError, "no D.*are G", best.load_into, D=network)
 
         PIL.Image.new("RGB", (21, 13)).save("odd.png")
-        best.generate("sized", input="odd.png", size="input")
+        best.generate("sized", input="odd.png")
         self.assertEqual(read_image("sized/target/odd.png").shape, (1, 3, 13, 21))
 
         table = command("get", sweep.id)

@@ -297,6 +297,16 @@ internal static class Arguments
             CustomParser = result => Parse(result, name, min, max),
         };
 
+    /// <summary>Creates an option with one length for all axes, or one for each.</summary>
+    internal static Option<int[]> Lengths(string name, string description, int min) =>
+        new(name)
+        {
+            Description = description,
+            HelpName = "length",
+            AllowMultipleArgumentsPerToken = true,
+            CustomParser = result => [.. result.Tokens.Select(token => Parse(token.Value, result, name, min, 1 << 28))],
+        };
+
     internal static Option<ulong?> Seed(string description) =>
         Number("--seed", description, "seed", ulong.MinValue, ulong.MaxValue);
 
@@ -324,9 +334,11 @@ internal static class Arguments
     }
 
     private static T Parse<T>(ArgumentResult result, string name, T min, T max)
+        where T : struct, INumber<T> => Parse(result.Tokens.Single().Value, result, name, min, max);
+
+    private static T Parse<T>(string text, ArgumentResult result, string name, T min, T max)
         where T : struct, INumber<T>
     {
-        var text = result.Tokens.Single().Value;
         if (!T.TryParse(text, NumberStyles.Float, null, out var number) || !(number >= min && number <= max))
         {
             result.AddError($"{name} {text}: must be a {(min is double ? "" : "whole ")}number from {min} to {max}");

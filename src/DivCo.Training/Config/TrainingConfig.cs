@@ -11,6 +11,9 @@ namespace DivCo.Training.Config;
 /// </summary>
 public sealed record TrainingConfig
 {
+    /// <summary>The default of <see cref="HeldOutMegapixels"/>: about a dozen photos of 2040 x 1356 pixels.</summary>
+    internal const double UsualMegapixels = 32;
+
     [Setting(
         "task",
         "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own step, on a pack of named tensors or on its Dataset.",
@@ -147,6 +150,15 @@ public sealed record TrainingConfig
         OtherNames = ["log_every", "log_interval", "logging_steps"]
     )]
     public required int ReportEvery { get; init; }
+
+    [Setting(
+        "held_out_megapixels",
+        "Limit for the whole held-out rows that each checkpoint's metrics use, in millions of pixels, voxels or sound samples. With 0, they use only the middle crop of each row.",
+        Min = 0,
+        Max = 1_000_000,
+        WhenAbsent = UsualMegapixels
+    )]
+    public double HeldOutMegapixels { get; init; } = UsualMegapixels;
 
     [Setting(
         "seed",

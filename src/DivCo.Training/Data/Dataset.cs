@@ -67,6 +67,10 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <param name="stream">0, except for domain B and for the further streams of a pack.</param>
     internal virtual string NameRow(int stream, int index) => Packed?.FindFile(index) ?? $"row {index}";
 
+    /// <summary>Returns the tensors of a row that training crops at their own scale, without that crop. Resized images aren't among them.</summary>
+    /// <param name="index">A row of the <see cref="BatchSource"/>.</param>
+    internal virtual IEnumerable<WholeTensor> ListWhole(int index) => [];
+
     /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
     internal abstract void CopyCondition(int condition, Span<float> values);
 

@@ -6,5 +6,7 @@ namespace DivCo.Training.Data;
 public sealed record TensorField(string Name, long[] Shape, bool IsInteger)
 {
     /// <summary>Size of one row.</summary>
-    internal int Bytes => checked((int)Shape.Aggregate(IsInteger ? 8L : 4L, (product, side) => product * side));
+    internal int Bytes => checked((int)Shape.Aggregate((long)ValueBytes, (product, side) => product * side));
+
+    internal int ValueBytes => IsInteger ? sizeof(long) : sizeof(float);
 }

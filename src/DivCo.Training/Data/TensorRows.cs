@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Torch;
@@ -49,6 +50,18 @@ public sealed class TensorRows : Dataset
 
     internal BatchSource ToBatchSource() => new Source(this);
 
+    internal override IEnumerable<WholeTensor> ListWhole(int index) =>
+        from stream in _streams.Index()
+        let number = _samples[stream.Index][index % _samples[stream.Index].Length]
+        let size = stream.Item.Sizes[Packed.Index.Rows[number].Height]
+        from tensor in stream.Item.Tensors.Index()
+        where tensor.Item.Cropped.Length > 0
+        let whole = tensor.Item with
+        {
+            Shape = stream.Item.FindStoredShape(tensor.Item, size),
+        }
+        select new WholeTensor(whole.ToField(), () => ReadWhole(number, tensor.Index, whole));
+
     internal override void CopyCondition(int condition, Span<float> values) =>
         throw new InvalidOperationException("a pack of tensors has no conditions");
 
@@ -60,6 +73,44 @@ public sealed class TensorRows : Dataset
         {
             Read(number, (_, _, _) => { });
         }
+    }
+
+    /// <summary>Copies a window of a tensor, in the type and the range in which a step gets it.</summary>
+    private static void CopyWindow(
+        PackTensor tensor,
+        ReadOnlySpan<byte> stored,
+        long[] shape,
+        long[] start,
+        bool[] isMirrored,
+        Span<byte> bytes
+    )
+    {
+        if (tensor.ToField().IsInteger)
+        {
+            tensor.Copy(stored, shape, start, isMirrored, MemoryMarshal.Cast<byte, long>(bytes));
+            return;
+        }
+
+        var values = MemoryMarshal.Cast<byte, float>(bytes);
+        tensor.Copy(stored, shape, start, isMirrored, values);
+        if (tensor.Range is [var low, var high])
+        {
+            PixelValues.Scale(values, low, high);
+        }
+    }
+
+    /// <param name="whole">The tensor at this position of the sample's stream, with its stored shape.</param>
+    private byte[] ReadWhole(int number, int position, PackTensor whole)
+    {
+        var bytes = new byte[whole.ToField().Bytes];
+        Read(number, (other, shape, stored) =>
+        {
+            if (other == position)
+            {
+                CopyWindow(whole, stored, shape, new long[shape.Length], new bool[shape.Length], bytes);
+            }
+        });
+        return bytes;
     }
 
     /// <param name="use">Gets each tensor's position in its stream, its stored shape and its bytes.</param>
@@ -104,19 +155,7 @@ public sealed class TensorRows : Dataset
                 var tensor = tensors[position];
                 var start = FindStart(tensor, crop, size, draw);
                 var isMirrored = FindMirrored(tensor, draw);
-                var field = firstField + position;
-                if (Fields[field].IsInteger)
-                {
-                    tensor.Copy(stored, shape, start, isMirrored, row.Values<long>(field));
-                    return;
-                }
-
-                var values = row.Values<float>(field);
-                tensor.Copy(stored, shape, start, isMirrored, values);
-                if (tensor.Range is [var low, var high])
-                {
-                    PixelValues.Scale(values, low, high);
-                }
+                CopyWindow(tensor, stored, shape, start, isMirrored, row.Values<byte>(firstField + position));
             });
         }
 

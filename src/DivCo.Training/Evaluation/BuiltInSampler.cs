@@ -16,6 +16,9 @@ public sealed class BuiltInSampler : Sampler
 
     private const int MostRows = 16;
 
+    /// <summary>The memory for one whole row or tile. It's fixed, so that metrics don't depend on the machine.</summary>
+    private const long TileBytes = 1L << 30;
+
     private readonly GanTask _task;
     private readonly IReadOnlyList<FlatTensors> _weights;
 
@@ -42,6 +45,12 @@ public sealed class BuiltInSampler : Sampler
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
         draws.Chunk(Probe.Rows).SelectMany(batch => SampleBatch(batch, request));
+
+    internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example)
+    {
+        var pixels = TileBytes / ImageGenerator.EstimateBytesPerPixel(_task.Config);
+        return SizeRule.ForBuiltIn(grid, input, Probe.Outputs, _task.InputSides, pixels);
+    }
 
     internal override (float[] Features, float[] Layout)[] Describe(
         TensorField field,
@@ -84,9 +93,10 @@ public sealed class BuiltInSampler : Sampler
     {
         using var scope = NewDisposeScope();
         var source = DataRow.FindOtherDomain(output.Name) ?? Probe.Inputs[0];
-        var inputs = new HostTensor<float>([rows.Length, .. _task.Dataset.ConditionShape]);
+        var conditions = Array.ConvertAll(rows, row => row.First(tensor => tensor.Field.Name == source));
+        var shape = conditions[0].Field.Shape is [_, _, _] image ? image : _task.Dataset.ConditionShape;
+        var inputs = new HostTensor<float>([rows.Length, .. shape]);
         var latents = new HostTensor<float>(rows.Length, _task.LatentDim);
-        var conditions = rows.Select(row => row.First(tensor => tensor.Field.Name == source));
         Comparison.Join([.. conditions.Select(tensor => tensor.ToCondition(_task.Dataset))]).CopyTo(inputs.Values);
         Comparison.Join(drawn).CopyTo(latents.Values);
         var images = Device.Evaluate(() =>
@@ -97,7 +107,7 @@ public sealed class BuiltInSampler : Sampler
         return
         [
             .. rows.Select(
-                (_, row) => RowTensor.FromFloats(output.Name, output.Shape, values.AsSpan(row * length, length))
+                (_, row) => RowTensor.FromFloats(output.Name, images.shape[1..], values.AsSpan(row * length, length))
             ),
         ];
     }

@@ -57,8 +57,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             comparison is { Classes: null, Fit: not FitKind.Label } && comparison.Rows == (heldOut ?? training);
         Dictionary<int, Measures> measured = [];
         Direction[] directions = [.. comparison.Names.Select(Generate)];
-        var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
-        return (() => Compare(comparison, directions).Blame(badRow), measured);
+        return (PrepareComparison(comparison, directions), measured);
 
         Direction Generate(string name, int direction)
         {
@@ -89,6 +88,13 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
                 return comparison.GetImage(result.Tensors, name);
             }
         }
+    }
+
+    /// <summary>Returns a function that computes the metrics of described images, and no longer needs the sampler.</summary>
+    public Func<MetricSet> PrepareComparison(Comparison comparison, Direction[] directions)
+    {
+        var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
+        return () => Compare(comparison, directions).Blame(badRow);
     }
 
     /// <summary>Spreads the samples of a direction evenly over real images. The first samples of all conditions come first.</summary>
@@ -224,7 +230,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         }
     }
 
-    private ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
+    public ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
     {
         List<ImageDescription> all = [];
         foreach (var batch in images.Chunk(comparison.CountBatch(MostDescribed)))
@@ -243,16 +249,16 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
     /// <summary>An image to generate.</summary>
     /// <param name="Number">Distinguishes the samples of the condition.</param>
     /// <param name="Source">Position of the real image that provides the condition.</param>
-    private sealed record Sample(int Condition, int Number, int Source);
+    internal sealed record Sample(int Condition, int Number, int Source);
 
     /// <summary>Real images with their rows.</summary>
     /// <param name="Labels">Null unless the fit is measured by labels.</param>
-    private sealed record Reference(int[] Rows, ImageDescription[] Images, float[][]? Labels);
+    internal sealed record Reference(int[] Rows, ImageDescription[] Images, float[][]? Labels);
 
     /// <summary>The generated images with one name.</summary>
     /// <param name="Sources">The real images that provide their conditions.</param>
     /// <param name="Real">The real images that they should look like.</param>
-    private sealed record Direction(ImageDescription[] Generated, Sample[] Samples, Reference Sources, Reference Real)
+    internal sealed record Direction(ImageDescription[] Generated, Sample[] Samples, Reference Sources, Reference Real)
     {
         /// <summary>The source of each generated image.</summary>
         public ImageDescription[] SourceImages => Array.ConvertAll(Samples, sample => Sources.Images[sample.Source]);

@@ -40,6 +40,25 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     /// <summary>The row with which to probe a Python step.</summary>
     public DataRow Example => _rows.Get(0);
 
+    /// <summary>The limit for the whole rows that metrics use, as in <c>held_out_megapixels</c>.</summary>
+    public double Megapixels { get; init; } = TrainingConfig.UsualMegapixels;
+
+    private WholeJudge Whole => field ??= new(_rows, _distance, Megapixels, abort);
+
+    private string RowName => heldOut is null ? "training row" : "test row";
+
+    /// <summary>Returns a line for the user on the size of the rows that the metrics use. Null if all rows have the training's size.</summary>
+    public string? DescribeSizes(Sampler sampler, int measuredRows = MeasuredRows)
+    {
+        var (plan, obstacle) = HasMetrics(sampler.Probe) ? Whole.Plan(sampler) : default;
+        if (plan is not null)
+        {
+            return $"metrics use {Whole.Describe(plan, measuredRows, RowName)}";
+        }
+
+        return obstacle is null ? null : $"metrics use only the middle crop of each {RowName}, because {obstacle}";
+    }
+
     /// <summary>Makes the samples for the mean results of <c>measure</c>, and for the default metric if they are images of the data.</summary>
     /// <param name="seed">0 for the values of a checkpoint.</param>
     /// <param name="measuredRows">The most rows that <c>measure</c> gets.</param>
@@ -47,6 +66,11 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     /// <exception cref="TrainingConfigException">A result of <c>measure</c> has a name that isn't allowed.</exception>
     public Func<IReadOnlyList<MetricSet>> PrepareMetrics(Sampler sampler, ulong seed, int measuredRows = MeasuredRows)
     {
+        if (HasMetrics(sampler.Probe) && Whole.Plan(sampler).Plan is { } plan)
+        {
+            return PrepareWhole(plan, seed, measuredRows);
+        }
+
         var rows = _rows.Choose(sampler.Probe.Measures.Count > 0 ? measuredRows : 0);
         Func<MetricSet>? judge = null;
         Dictionary<int, IReadOnlyDictionary<string, double>> shared = [];
@@ -60,7 +84,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         var alone = sampler.Sample(others.Select(row => new Draw(_rows.Get(row), row, Number: 0)), request);
         var byRow = shared.Concat(alone.Zip(others, (sample, row) => KeyValuePair.Create(row, sample.Measures)));
         var values = byRow.SelectMany(row => row.Value, (row, value) => new RowValue(row.Key, value.Key, value.Value));
-        var against = CountText.Format(rows.Length, heldOut is null ? "training row" : "test row");
+        var against = CountText.Format(rows.Length, RowName);
         var means = Average("measure", against, [.. values]);
         SampleProbe.CheckNames(samples: [], [.. means.Metrics.Keys]);
         MetricSet[] measured = means.Metrics.Count > 0 ? [means] : [];
@@ -144,6 +168,26 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
                     rows.Zip(metric.SelectMany(values => values), (row, value) => new RowValue(row, metric.Key, value))
                 );
         }
+    }
+
+    private static bool HasMetrics(SampleProbe probe) => probe.HasImage || probe.Measures.Count > 0;
+
+    /// <inheritdoc cref="PrepareMetrics"/>
+    private Func<IReadOnlyList<MetricSet>> PrepareWhole(WholePlan plan, ulong seed, int measuredRows)
+    {
+        var (windows, byRow) = Whole.Prepare(plan, seed, measuredRows);
+        var against = Whole.Describe(plan, measuredRows, RowName);
+        var values = byRow.SelectMany(row => row.Value, (row, value) => new RowValue(row.Key, value.Key, value.Value));
+        var means = Average("measure", against, [.. values]);
+        SampleProbe.CheckNames(samples: [], [.. means.Metrics.Keys]);
+        MetricSet[] measured = means.Metrics.Count > 0 ? [means] : [];
+        if (windows is not null)
+        {
+            return () => [.. measured, windows() with { Against = $"windows of {against}" }];
+        }
+
+        var crops = plan.Sampler.Probe.HasImage ? _distance.Prepare(plan.Sampler, seed, measuredRows: 0).Judge : null;
+        return () => crops is null ? measured : [.. measured, crops()];
     }
 
     /// <summary>Returns the tensors that own metrics can take for one sample.</summary>

@@ -7,7 +7,7 @@ namespace DivCo.Training.Evaluation;
 
 /// <summary>The metrics that a Python step's checkpoints will get, as far as its probe shows that before the training.</summary>
 /// <param name="Metrics">The names by which a sweep can rank the checkpoints, except for the losses.</param>
-/// <param name="Remarks">A line for each usual metric that can't be measured.</param>
+/// <param name="Remarks">A line for each usual metric that can't be measured, and one on the size of the rows.</param>
 /// <param name="Warnings">Lines that start with the field that asks for something impossible.</param>
 public sealed record SampleCheck(
     IReadOnlyList<string> Metrics,

@@ -54,6 +54,9 @@ internal sealed class StandInSampler : Sampler
         }
     }
 
+    internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) =>
+        throw new NotSupportedException("stand-ins have only the training's size");
+
     internal override (float[] Features, float[] Layout)[] Describe(
         TensorField field,
         bool arePhotos,

@@ -21,6 +21,12 @@ public sealed record DataRow(string Name, string Caption)
     /// <summary>The row's place in a Python step's Dataset, from which the child reads it. Null for the server's data.</summary>
     internal (int Index, bool IsHeldOut)? Place { get; init; }
 
+    /// <summary>True if <see cref="Read"/> returns only a part of the row at <see cref="Place"/>. The child then needs these tensors too.</summary>
+    internal bool IsCut { get; init; }
+
+    /// <summary>Returns this row with other tensors, such as those of one tile.</summary>
+    internal DataRow WithTensors(IReadOnlyList<RowTensor> tensors) => this with { Read = () => tensors, IsCut = true };
+
     /// <summary>Returns the name of the other domain. Null if the name isn't a domain's.</summary>
     internal static string? FindOtherDomain(string name) =>
         name switch

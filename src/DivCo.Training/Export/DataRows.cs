@@ -1,3 +1,4 @@
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Tasks;
@@ -5,8 +6,8 @@ using DivCo.Training.Tasks;
 namespace DivCo.Training.Export;
 
 /// <summary>
-/// The rows of one split of the data, for samples and metrics. They come from a folder, a pack or a Python step's Dataset. Images get the centre crop,
-/// and aren't mirrored. All choices depend only on the data.
+/// The rows of one split of the data, for samples and metrics. They come from a folder, a pack or a Python step's Dataset. A row has the training's size: the
+/// centre crop, not mirrored. It can also be read as a whole. All choices depend only on the data.
 /// </summary>
 public sealed class DataRows
 {
@@ -17,24 +18,39 @@ public sealed class DataRows
 
     private const int RowsPerRead = 32;
 
+    /// <summary>The rows of a Dataset whose shapes are compared, in each split.</summary>
+    private const int ComparedRows = 4;
+
     private const int MaxNameLength = 200;
 
     private readonly Reader _read;
     private readonly bool _isHeldOut;
+    private readonly bool _hasOwnCrop;
+    private readonly Lazy<RowGrid?> _grid;
     private readonly Func<int, string>? _askName;
     private List<(int Index, int Class)>? _classes;
 
     /// <summary>Creates the rows of a folder or a pack.</summary>
-    public DataRows(Dataset dataset)
+    /// <param name="training">The tensors of the training's rows. Null unless it had other data than this pack.</param>
+    public DataRows(Dataset dataset, IReadOnlyList<TensorField>? training = null)
     {
         var source = BatchSource.For(dataset);
+        _hasOwnCrop = training is null;
+        _grid = new(InferGrid, LazyThreadSafetyMode.PublicationOnly);
         Dataset = dataset;
         Count = source.Count;
         _read = (indexes, names) => [.. indexes.Select(index => ReadRow(source, index, names))];
+
+        RowGrid? InferGrid() =>
+            RowGrid.Infer(training ?? source.Fields, Choose(MostSearchedRows).SelectMany(ListFields));
+
+        IEnumerable<TensorField> ListFields(int index) =>
+            dataset.ListWhole(index).Select(tensor => tensor.Field).UnionBy(source.Fields, field => field.Name);
     }
 
-    private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName)
+    private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName, Func<RowGrid?> inferGrid)
     {
+        _grid = new(inferGrid, LazyThreadSafetyMode.PublicationOnly);
         _askName = askName;
         Count = count;
         _isHeldOut = isHeldOut;
@@ -45,17 +61,53 @@ public sealed class DataRows
 
     public int Count { get; }
 
+    /// <summary>The axes along which whole rows differ from the training's. Null if they don't.</summary>
+    public RowGrid? Grid => _grid.Value;
+
     /// <summary>Null for the rows of a Python step's Dataset.</summary>
     internal Dataset? Dataset { get; }
 
+    /// <summary>True if the source doesn't crop its rows to the training's size itself.</summary>
+    private bool NeedsCut => !_hasOwnCrop && Grid is not null;
+
     /// <summary>Returns rows of a Python step's Dataset, which only its child can read. Null if there are none of that kind.</summary>
     /// <param name="getStep">Returns the step. Its child may change between two calls.</param>
+    /// <param name="config">With <c>held_out_megapixels: 0</c>, the rows stay as the Dataset returns them.</param>
     /// <param name="cancel">Ends a wait for the child.</param>
-    internal static DataRows? Find(Func<PythonStep> getStep, bool areHeldOut, CancellationToken cancel)
+    internal static DataRows? Find(
+        Func<PythonStep> getStep,
+        bool areHeldOut,
+        TrainingConfig config,
+        CancellationToken cancel
+    )
     {
         var rows = getStep().Definition.Rows;
         var count = areHeldOut ? rows?.HeldOut : rows?.Count;
-        return count > 0 ? new(count.Value, areHeldOut, Read, AskName) : null;
+        return count > 0 ? new(count.Value, areHeldOut, Read, AskName, InferGrid) : null;
+
+        RowGrid? InferGrid()
+        {
+            if (!areHeldOut || config.HeldOutMegapixels == 0)
+            {
+                return null;
+            }
+
+            var first = ListFields(rowCount: 1, isHeldOut: false);
+            var grid = RowGrid.Infer(first, ListFields(count!.Value, isHeldOut: true));
+
+            // If the training's rows differ too, it has no size to which a row could be cut.
+            return grid is not null && ListFields(rows!.Count, isHeldOut: false).TrueForAll(IsAsFirst) ? grid : null;
+
+            bool IsAsFirst(TensorField field) =>
+                first.Exists(one => one.Name == field.Name && one.Shape.SequenceEqual(field.Shape));
+        }
+
+        List<TensorField> ListFields(int rowCount, bool isHeldOut) =>
+            [
+                .. from index in Enumerable.Range(0, Math.Min(rowCount, ComparedRows))
+                from tensor in ReadSplit([index], isHeldOut, names: null)[0]
+                select tensor.Field,
+            ];
 
         string AskName(int index)
         {
@@ -65,21 +117,32 @@ public sealed class DataRows
             return name[..Math.Min(name.Length, MaxNameLength)];
         }
 
-        List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names)
+        List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names) =>
+            ReadSplit(indexes, areHeldOut, names);
+
+        List<IReadOnlyList<RowTensor>> ReadSplit(
+            IReadOnlyList<int> indexes,
+            bool isHeldOut,
+            IReadOnlyList<string>? names
+        )
         {
             var step = getStep();
             using var loan = step.Borrow(cancel);
             using var messages = new SamplingMessages(step.Child);
-            return messages.ReadRows(indexes, areHeldOut, names);
+            return messages.ReadRows(indexes, isHeldOut, names);
         }
     }
 
     public DataRow Get(int index) =>
         new($"{index}".PadLeft(Math.Max(4, $"{Count - 1}".Length), '0'), CreateCaption(index))
         {
-            Read = () => _read([index], names: null)[0],
+            Read = () => Read([index], names: null)[0],
             Place = Dataset is null ? (index, _isHeldOut) : null,
+            IsCut = NeedsCut,
         };
+
+    /// <summary>Returns a row at its own size.</summary>
+    public DataRow GetWhole(int index) => Get(index) with { Read = () => ReadWhole(index), IsCut = false };
 
     /// <summary>Returns the few rows that pictures show. They have as many classes as possible.</summary>
     public IReadOnlyList<int> ChooseShown()
@@ -102,11 +165,24 @@ public sealed class DataRows
     }
 
     /// <summary>Returns the tensors of rows.</summary>
-    /// <param name="names">The tensors to return, as far as the rows have them.</param>
+    /// <param name="names">The tensors to return, as far as the rows have them. Null for all.</param>
     /// <exception cref="DatasetException">A row of a folder or a pack is damaged.</exception>
     /// <exception cref="ChildException">A row of a Dataset can't be read.</exception>
-    internal List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string> names) =>
-        _read(indexes, names);
+    internal List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names)
+    {
+        if (!NeedsCut || names?.All(name => Grid!.Find(name) is null) == true)
+        {
+            return _read(indexes, names);
+        }
+
+        return [.. indexes.Select(Cut)];
+
+        IReadOnlyList<RowTensor> Cut(int index)
+        {
+            var middle = Grid!.CutMiddle(ReadWhole(index), Grid.Tensors[0].Field.Name, Grid.Crop);
+            return [.. middle.Where(tensor => names?.Contains(tensor.Field.Name) ?? true)];
+        }
+    }
 
     /// <summary>Returns the number of different values of a tensor. Later rows repeat the images of the smaller of two domains.</summary>
     internal int CountDifferent(string name) =>
@@ -170,6 +246,15 @@ public sealed class DataRows
 
         IEnumerable<(int, int)> ReadClasses(int[] indexes) =>
             indexes.Zip(_read(indexes, [DataRow.Label]), (index, tensors) => (index, FindClass(tensors) ?? 0));
+    }
+
+    private List<RowTensor> ReadWhole(int index)
+    {
+        var whole = Dataset?.ListWhole(index).ToDictionary(tensor => tensor.Field.Name) ?? [];
+        return [.. _read([index], names: null)[0].Select(Replace)];
+
+        RowTensor Replace(RowTensor cropped) =>
+            whole.TryGetValue(cropped.Field.Name, out var tensor) ? new(tensor.Field, tensor.Read()) : cropped;
     }
 
     private int[] Shuffle() => ShardedSampler.Order(seed: 0, epoch: 0, Count);

@@ -15,6 +15,8 @@ namespace DivCo.Training.Export;
 /// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
+    private const string Image = "image";
+
     /// <summary>Number of conditions. They are numbered from 0.</summary>
     public int Conditions => model.Task.Conditions;
 
@@ -42,8 +44,10 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
 
     public ImageSize ImageSize => model.Dataset.ImageSize;
 
-    /// <summary>True if the generator translates images of any size.</summary>
-    public bool TakesAnySize => model.Task.InputSides is not null;
+    public TileOptions Tiles { get; init; } = TileOptions.Default;
+
+    /// <summary>The most pixels that fit into memory. Larger inputs are translated in tiles.</summary>
+    public long MostPixels { get; init; } = long.MaxValue;
 
     /// <summary>
     /// Number of images in each call of the network. It's fixed, because another number would change the last bits of the result. An input often
@@ -64,8 +68,15 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         return sizeof(float) * (maps + (4L * (config.Model.Channels + config.Model.InputChannels)));
     }
 
-    /// <summary>Returns the number of pixels that the generator computes for an input, including the padding.</summary>
-    public long CountPixels((int Width, int Height) size) => (long)Pad(size.Width) * Pad(size.Height);
+    /// <summary>Returns the number of pixels that the generator computes at once for an input, including the padding.</summary>
+    public long CountPixels((int Width, int Height) size) =>
+        CreateTiler().ChooseTile([size.Height, size.Width]).Aggregate(1L, (pixels, side) => pixels * side);
+
+    /// <inheritdoc cref="Tiler.FindErrors"/>
+    public IReadOnlyList<string> FindTileErrors() => CreateTiler().FindErrors();
+
+    /// <inheritdoc cref="Tiler.Describe"/>
+    public string? DescribeTiles((int Width, int Height) size) => CreateTiler().Describe([size.Height, size.Width]);
 
     /// <summary>Draws independent latents from N(0, 1), [count, latent dim].</summary>
     /// <param name="first">Index of the first latent, among all latents of the condition.</param>
@@ -99,18 +110,34 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <param name="latents">[count, latent dim].</param>
     /// <returns>[count, C, H, W] in [-1, 1].</returns>
     public float[] Generate(int condition, int count, ReadOnlySpan<float> latents) =>
-        Generate(condition, count, latents, input: null);
+        GenerateAtOnce(condition, count, latents, input: null);
 
     /// <inheritdoc cref="Generate(int, int, ReadOnlySpan{float})"/>
-    /// <param name="input">
-    /// An image that replaces the condition's own, and whose size the results get. Unless <see cref="TakesAnySize"/>, it must have the model's size.
-    /// </param>
-    internal float[] Generate(int condition, int count, ReadOnlySpan<float> latents, Pixels? input)
+    /// <param name="input">An image of any size that replaces the condition's own, and whose size the results get.</param>
+    internal float[] Generate(int condition, int count, float[] latents, Pixels? input)
+    {
+        if (input is null)
+        {
+            return Generate(condition, count, latents);
+        }
+
+        var results = CreateTiler(count).Translate([ToTensor(input)], [input.Height, input.Width], GenerateTile);
+        return results[0].ToFloats();
+
+        RowTensor[] GenerateTile(IReadOnlyList<RowTensor> tile)
+        {
+            var images = GenerateAtOnce(condition, count, latents, tile[0]);
+            return [RowTensor.FromFloats(Image, [count * Channels, .. tile[0].Field.Shape[1..]], images)];
+        }
+    }
+
+    /// <param name="input">Null for the condition's own. Otherwise it has a size that the generator takes.</param>
+    private float[] GenerateAtOnce(int condition, int count, ReadOnlySpan<float> latents, RowTensor? input)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
         var task = model.Task;
-        var height = input?.Height ?? ImageSize.Height;
-        var width = input?.Width ?? ImageSize.Width;
+        var height = (int?)input?.Field.Shape[1] ?? ImageSize.Height;
+        var width = (int?)input?.Field.Shape[2] ?? ImageSize.Width;
         var length = Channels * height * width;
         var images = new float[checked(count * length)];
         for (var first = 0; first < count; first += Rows)
@@ -122,8 +149,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
             latents.Slice(first * LatentDim, taken * LatentDim).CopyTo(call.Values);
             var given = input is null ? null : Upload(input);
             var generated = task.Device.Evaluate(() => task.Generate(task.State, condition, call.Tensor, given));
-            var unpadded = generated.narrow(0, 0, taken).narrow(2, 0, height).narrow(3, 0, width);
-            ComputeDevice.Read(unpadded, images.AsSpan(first * length, taken * length));
+            ComputeDevice.Read(generated.narrow(0, 0, taken), images.AsSpan(first * length, taken * length));
         }
 
         return images;
@@ -133,7 +159,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     internal float[]? EncodeStyle(int condition, Pixels image)
     {
         using var scope = NewDisposeScope();
-        var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(image)));
+        var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(ToTensor(image))));
         return latent is null ? null : ComputeDevice.Read<float>(latent);
     }
 
@@ -144,20 +170,24 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         return model.Task.ConditionImage(condition) is { } image ? ComputeDevice.Read<float>(image) : null;
     }
 
-    /// <summary>Copies an image to the device. If its size doesn't suit the generator, mirrors it at its right and lower edges.</summary>
-    /// <returns>[1, C, H, W].</returns>
-    private Tensor Upload(Pixels image)
+    private static RowTensor ToTensor(Pixels image) =>
+        RowTensor.FromFloats(Image, image.Size.Shape(image.Format.ModelChannels), image.ToValues());
+
+    /// <summary>Copies an image to the device, as [1, C, H, W].</summary>
+    private Tensor Upload(RowTensor image)
     {
-        image = image.Extend(new(Pad(image.Height), Pad(image.Width)));
-        var host = new HostTensor<float>(1, image.Format.ModelChannels, image.Height, image.Width);
-        image.CopyTo(host.Values, new(0, 0, image.Width, image.Height));
+        var host = new HostTensor<float>([1, .. image.Field.Shape]);
+        image.ToFloats().CopyTo(host.Values);
         return model.Task.Device.Upload(host);
     }
 
-    private int Pad(int size) =>
-        model.Task.InputSides is var (least, multiple)
-            ? Math.Max(least, (size + multiple - 1) / multiple * multiple)
-            : size;
+    /// <param name="count">Number of results for each input. The tiler gets them as one image with all their channels.</param>
+    private Tiler CreateTiler(int count = 1)
+    {
+        var grid = RowGrid.ForImages([new(Image, ImageSize.Shape(InputChannels), IsInteger: false)])!;
+        TensorField[] results = [new(Image, ImageSize.Shape(count * Channels), IsInteger: false)];
+        return new(SizeRule.ForBuiltIn(grid, grid.Tensors[0], results, model.Task.InputSides, MostPixels), Tiles);
+    }
 
     private static (double First, double Second) Weights(float[] from, float[] to, double share)
     {

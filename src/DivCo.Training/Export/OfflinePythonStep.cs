@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
+using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
@@ -7,6 +8,8 @@ namespace DivCo.Training.Export;
 /// <summary>A user's step in a child that only makes samples. It has the trial's arguments and seed, and needs no proof.</summary>
 public sealed class OfflinePythonStep : IDisposable
 {
+    private const int MaxValues = 1 << 26;
+
     private readonly PythonStep _step;
     private readonly PythonStepCheckpoint _checkpoint;
     private readonly TrainingConfig _config;
@@ -28,7 +31,15 @@ public sealed class OfflinePythonStep : IDisposable
     {
         _config = config;
         _host = host;
-        _trainedRows = PythonStepOutline.Read(folder, manifest).Rows;
+        var outline = PythonStepOutline.Read(folder, manifest);
+        _trainedRows = outline.Rows;
+        TrainingFields =
+        [
+            .. from tensor in outline.Row
+            where tensor.Shape.All(side => side > 0)
+            where tensor.Shape.Aggregate(1.0, (values, side) => values * side) <= MaxValues
+            select new TensorField(tensor.Name, [.. tensor.Shape], IsInteger: false),
+        ];
         _checkpoint = PythonStepCheckpoint.Read(folder, manifest);
         try
         {
@@ -41,11 +52,14 @@ public sealed class OfflinePythonStep : IDisposable
         }
     }
 
+    /// <summary>The shapes of the tensors in a row of the training. All count as floats.</summary>
+    public IReadOnlyList<TensorField> TrainingFields { get; }
+
     /// <summary>True if the step's own Dataset is open, and differs from that of the training.</summary>
     public bool HasOtherRows => _step.Definition.Rows is { } rows && rows.Fingerprint != _trainedRows;
 
     /// <summary>Returns rows of the step's own Dataset. Null if it has none of that kind, or isn't open.</summary>
-    public DataRows? FindRows(bool areHeldOut) => DataRows.Find(() => _step, areHeldOut, _host.Kill);
+    public DataRows? FindRows(bool areHeldOut) => DataRows.Find(() => _step, areHeldOut, _config, _host.Kill);
 
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
     /// <param name="example">The row with which to probe the step.</param>

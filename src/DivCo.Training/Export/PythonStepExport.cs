@@ -17,6 +17,7 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
     private const string OwnFile = "step.own";
 
     private const string FrozenFile = "frozen.json";
+    private const string RowFile = "row.json";
     private const string AverageSuffix = ".average";
 
     /// <summary>The part that torch.compile adds to the keys of a network.</summary>
@@ -54,7 +55,14 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
         var frozen = WriteFrozen(outline, folder);
         var names = children.Select(child => child.Key).ToList();
         File.WriteAllText(Path.Combine(folder, "README.md"), Describe(manifest.Step, names, frozen));
-        string[] others = frozen.Count > 0 ? [FrozenFile, "README.md"] : ["README.md"];
+        var row = outline.Row.Select(tensor => new
+        {
+            name = tensor.Name,
+            dtype = tensor.Dtype,
+            shape = tensor.Shape,
+        });
+        File.WriteAllText(Path.Combine(folder, RowFile), JsonSerializer.Serialize(row, _json) + "\n");
+        string[] others = frozen.Count > 0 ? [FrozenFile, RowFile, "README.md"] : [RowFile, "README.md"];
         return new([.. names.Select(name => $"{name}.safetensors"), .. others], frozen);
     }
 
@@ -138,6 +146,7 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
 
             Networks with a running average have the averaged weights.{leftOut}
             No file has what `get_extra_state` returns, so a network with that method needs `strict=False`.
+            `{RowFile}` has the tensors of a training row. With it, `divco.onnx.export(folder, step)` converts the networks to ONNX.
 
             """;
     }

@@ -22,20 +22,22 @@ public sealed class PythonStepSampler : Sampler
         _abort = options.Abort;
         Config = options.Config;
         Host = options.Host;
-        Probe = messages.Probe(options.Example, Config.BatchSize / Config.DataShards, options.Measures);
-        RowsPerBatch = Probe.Rows;
+
+        // The child can't collate the parts of a Dataset's rows.
+        var rows = options.Example is { Place: not null, IsCut: true } ? 1 : Config.BatchSize / Config.DataShards;
+        Probe = messages.Probe(options.Example, rows, options.Measures);
     }
 
     public override SampleProbe Probe { get; }
-
-    /// <summary>The most rows that a call of <c>sample</c> gets. Set it to 1 if the server's rows have different shapes.</summary>
-    public int RowsPerBatch { get; set; }
 
     internal TrainingConfig Config { get; }
 
     internal override ComputeDevice? Device => null;
 
     internal override ChildHost Host { get; }
+
+    /// <summary>The tensors of which <c>sample</c> reads only the shape. A row that lacks them gets zeros.</summary>
+    private List<TensorField> Blanks => [.. Probe.Batch.IntersectBy(Probe.Sized, blank => blank.Name)];
 
     /// <summary>Returns true if a tensor is an image in [-1, 1]: the trial's data are images, and the tensor has their channels.</summary>
     public bool IsImage(TensorField field) => InputImages.FindFormat(field, Config) is not null;
@@ -72,23 +74,40 @@ public sealed class PythonStepSampler : Sampler
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request)
     {
-        List<TensorField> blanks = [.. Probe.Batch.IntersectBy(Probe.Sized, field => field.Name)];
-
         // The random numbers of a row depend on the size of its batch.
-        var fillsBatches = Probe.IsRandom && request.Series == SampleRequest.Shown;
-        var first = 0L;
-        foreach (var (rows, later) in LookAhead(draws.Select(draw => draw.Row).Chunk(RowsPerBatch)))
+        var fillsBatches = Probe.IsRandom && request is { Series: SampleRequest.Shown, Position: null };
+        var first = request.Position ?? 0;
+        foreach (var (rows, later) in LookAhead(draws.Select(draw => draw.Row).Chunk(Probe.Rows)))
         {
             _abort.ThrowIfCancellationRequested();
-            var fillers = Enumerable.Repeat(rows[^1], fillsBatches ? RowsPerBatch - rows.Length : 0);
+            var fillers = Enumerable.Repeat(rows[^1], fillsBatches ? Probe.Rows - rows.Length : 0);
             var batch = new SampleBatch(first, [.. rows, .. fillers], rows.Length, later);
             first += rows.Length;
-            foreach (var sample in _messages.Sample(batch, request, blanks))
+            foreach (var sample in _messages.Sample(batch, request, Blanks))
             {
                 yield return sample;
             }
         }
     }
+
+    internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example)
+    {
+        var row = grid.CutMiddle(example.Read(), input.Field.Name, grid.Crop);
+        return SizeSearch.Run(grid, input, size =>
+        {
+            _abort.ThrowIfCancellationRequested();
+            return _messages.TestSample(example.WithTensors(grid.Cut(row, new int[size.Length], size)));
+        });
+    }
+
+    internal override IReadOnlyDictionary<string, double> Measure(
+        DataRow row,
+        IReadOnlyList<RowTensor> sample,
+        int position
+    ) => _messages.Measure(row, sample, position, isTest: false).Measures;
+
+    internal override string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) =>
+        _messages.Measure(row, sample, position: 0, isTest: true).Failure;
 
     internal override (float[] Features, float[] Layout)[] Describe(
         TensorField field,

@@ -11,6 +11,9 @@ namespace DivCo.Training.Export;
 /// <param name="draws">Number of samples for each row.</param>
 public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<string> outputs, int draws)
 {
+    /// <summary>Makes the samples instead of the step, if rows have other sizes than in the training.</summary>
+    public Sampler? Tiled { get; init; }
+
     /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
     /// <param name="series">Lists of rows. All lists get the same random numbers.</param>
     /// <param name="progress">Gets the activity, and the share of it that is done.</param>
@@ -32,7 +35,7 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
                 from row in rows.Index()
                 select new Draw(row.Item, row.Index, draw);
             var position = 0L;
-            foreach (var sample in step.Sample(wanted, request))
+            foreach (var sample in (Tiled ?? step).Sample(wanted, request))
             {
                 progress("generating samples", (double)position / rows.Count / draws);
                 var (draw, row) = Math.DivRem(position++, rows.Count);

@@ -22,6 +22,22 @@ public abstract class Sampler
     /// <summary>Returns a sample for each draw. Batches are computed as their samples are taken. Equal arguments give equal bits.</summary>
     internal abstract IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request);
 
+    /// <summary>Returns the sizes of rows that the sampler takes.</summary>
+    /// <param name="input">The smallest tensor on the grid that it reads.</param>
+    /// <param name="example">A row of any size.</param>
+    internal abstract SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example);
+
+    /// <summary>Returns the results of a Python step's method <c>measure</c> for a row and its whole sample.</summary>
+    /// <param name="position">Selects the random numbers.</param>
+    internal virtual IReadOnlyDictionary<string, double> Measure(
+        DataRow row,
+        IReadOnlyList<RowTensor> sample,
+        int position
+    ) => new Dictionary<string, double>();
+
+    /// <summary>Returns the exception that <see cref="Measure"/> would end in, and leaves the sampler usable. Null if there is none.</summary>
+    internal virtual string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) => null;
+
     /// <summary>Returns the features and the layout of each image, for the default metric. All samplers agree on them within rounding.</summary>
     /// <param name="field">The shape of one image, [C, H, W].</param>
     /// <param name="arePhotos">True for ResNet18, and false for the fixed filters.</param>

@@ -109,6 +109,35 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         return samples;
     }
 
+    /// <summary>Calls <c>sample</c> with one row. An exception of the user's code doesn't end the child.</summary>
+    public SizeTest TestSample(DataRow row)
+    {
+        var request = new { Batch = WriteBatch([row], later: [], blanks: []) };
+        var test = child.Call<Tested>("test_sample", request, _rows.Handle);
+        return new([.. test.Outputs.Select(ToField)], Clean(test.Failure), test.Largest, test.Attended);
+    }
+
+    /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
+    /// <param name="isTest">True to return an exception of the user's code as the failure, instead of ending the child.</param>
+    public (IReadOnlyDictionary<string, double> Measures, string? Failure) Measure(
+        DataRow row,
+        IReadOnlyList<RowTensor> sample,
+        int position,
+        bool isTest
+    )
+    {
+        var request = new
+        {
+            Batch = WriteBatch([row], later: [], blanks: []),
+            Sample = WriteTensors(_results, [sample]),
+            Position = position,
+            IsTest = isTest,
+        };
+        var answer = child.Call<Measured>("measure_sample", request, _rows.Handle, _results.Handle);
+        SampleProbe.CheckNames(samples: [], [.. answer.Measures.Keys]);
+        return (answer.Measures, Clean(answer.Failure));
+    }
+
     /// <inheritdoc cref="Sampler.Describe"/>
     public (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
     {
@@ -137,6 +166,26 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
 
     private static int[] ListIndexes(IReadOnlyList<DataRow> rows) => [.. rows.Select(row => row.Place!.Value.Index)];
 
+    private static string? Clean(string? failure) => failure is null ? null : ChildFinding.Clean(failure);
+
+    /// <summary>Writes rows with equal forms as a batch.</summary>
+    private static List<TensorEntry> WriteTensors(SharedFile file, IReadOnlyList<RowTensor>[] rows)
+    {
+        List<TensorEntry> entries = [];
+        var offset = 0L;
+        foreach (var (position, (field, _)) in rows[0].Index())
+        {
+            entries.Add(TensorEntry.For(field, rows.Length, offset));
+            foreach (var bytes in rows.Select(row => row[position].Bytes))
+            {
+                file.Write(offset, bytes);
+                offset += bytes.Length;
+            }
+        }
+
+        return entries;
+    }
+
     /// <summary>Returns a batch as messages name it. The tensors of the server's rows go into the file.</summary>
     private object WriteBatch(
         DataRow[] rows,
@@ -151,26 +200,13 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
                 Rows = ListIndexes(rows),
                 place.IsHeldOut,
                 Later = later.Select(ListIndexes),
+                Parts = rows[0].IsCut ? WriteTensors(_rows, [rows.Single().Read()]) : null,
             };
         }
 
         // A row is often in a batch several times, and reading it may decode an image.
         var read = rows.Distinct().ToDictionary(row => row, ReadRow);
-        List<TensorEntry> entries = [];
-        var offset = 0L;
-        foreach (var (position, (field, _)) in read[rows[0]].Index())
-        {
-            entries.Add(
-                new(field.Name, field.IsInteger ? Integers : Floats, [rows.Length, .. field.Shape]) { Offset = offset }
-            );
-            foreach (var bytes in rows.Select(row => read[row][position].Bytes))
-            {
-                _rows.Write(offset, bytes);
-                offset += bytes.Length;
-            }
-        }
-
-        return new { Tensors = entries, Size = rows.Length };
+        return new { Tensors = WriteTensors(_rows, [.. rows.Select(row => read[row])]), Size = rows.Length };
 
         List<RowTensor> ReadRow(DataRow row) =>
             [.. row.Read().UnionBy(blanks.Select(RowTensor.CreateZeros), tensor => tensor.Field.Name)];
@@ -234,6 +270,15 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         IReadOnlyList<string> Measures,
         int Rows
     );
+
+    private sealed record Tested(
+        IReadOnlyList<TensorEntry> Outputs,
+        string? Failure,
+        long Largest,
+        IReadOnlyList<long> Attended
+    );
+
+    private sealed record Measured(IReadOnlyDictionary<string, double> Measures, string? Failure);
 
     private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, IReadOnlyDictionary<string, double> Measures);
 }

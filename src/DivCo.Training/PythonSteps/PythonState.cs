@@ -189,6 +189,7 @@ internal sealed class PythonState : IDisposable
         )
         {
             IsLast = IsLast,
+            Row = Probe.Row,
             Starts = Definition.ListStarts(),
             Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
         };
@@ -426,5 +427,6 @@ internal sealed record ProbeResult(
     IReadOnlyList<string> Curves,
     IReadOnlyList<string> Summary,
     IReadOnlyList<string> Warnings,
-    IReadOnlyDictionary<string, string> Proof
+    IReadOnlyDictionary<string, string> Proof,
+    IReadOnlyList<TensorEntry> Row
 );

@@ -34,6 +34,9 @@ internal sealed record PythonStepOutline(
     /// <summary>True if the trial ended here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
     public bool IsLast { get; init; }
 
+    /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
+    public IReadOnlyList<TensorEntry> Row { get; init; } = [];
+
     /// <summary>The step of each network's first update.</summary>
     public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
 

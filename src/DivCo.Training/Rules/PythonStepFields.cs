@@ -32,6 +32,7 @@ public static class PythonStepFields
         Path,
         "batch_size",
         "exact",
+        "held_out_megapixels",
         "model.channels",
         "model.image_size",
         "model.input_channels",

@@ -4,13 +4,19 @@ For a built-in task, convert the folder from `divco export`. That runs the code 
 
     python -m divco.onnx FOLDER
 
-For a network of yours, load the trained weights and give example inputs:
+For your own step, give the step too:
+
+    sweep.export("exported")
+    divco.onnx.export("exported", step)
+
+For any other network, load the trained weights and give example inputs:
 
     sweep.best.load_into(G)
     divco.onnx.export_network(G, (latents, labels), "generator.onnx")
 """
 
 import argparse
+import functools
 import inspect
 import json
 import pathlib
@@ -22,7 +28,10 @@ import onnxruntime
 import torch
 from torch.utils._pytree import tree_leaves
 
+from ._child.step import create_batch
+from ._child.tensors import TYPES
 from ._client.borrowing import borrow
+from ._client.weights import load_export
 
 __all__ = ["export", "export_network"]
 
@@ -31,20 +40,33 @@ _AXES = {1: ["length"], 2: ["height", "width"], 3: ["depth", "height", "width"]}
 _LARGER = (2, 3, 4)  # a factor for each axis; they differ, so that the exporter doesn't assume squares
 
 
-def export(folder):
-    """Writes generator.onnx into the export of a built-in task, or a_to_b.onnx and b_to_a.onnx. Returns the paths.
+def export(folder, step=None):
+    """Writes ONNX files into a folder from `divco export`, and returns their paths.
 
-    The batch size is free. So are height and width, if the network takes an image.
+    A built-in task gives generator.onnx, or a_to_b.onnx and b_to_a.onnx. The batch size is free. So are height and
+    width, if the network takes an image.
+
+    Args:
+        step: For a trial with your own step, a module like the trained one. It stays as it was. Each network that
+            its method `sample` calls gives a file such as G.onnx, with the folder's weights; see `export_network`.
 
     Raises ValueError if the folder isn't such an export, and RuntimeError if ONNX Runtime computes other images than
     PyTorch.
     """
     folder = pathlib.Path(folder)
-    if not (folder / "generator.py").exists():
+    has_step = (folder / "row.json").exists()
+    if not has_step and not (folder / "generator.py").exists():
+        raise ValueError(f"{folder} has no generator.py and no row.json; expected a folder that `divco export` wrote")
+    if has_step and step is None:
         raise ValueError(
-            f"{folder} has no generator.py; expected a folder that `divco export` wrote for a built-in task. For your "
-            "own network, call divco.onnx.export_network(network, inputs, file) after load_into"
+            f"{folder} has the weights of your own step, but not its code; "
+            f"in Python, call divco.onnx.export({str(folder)!r}, step)"
         )
+    if has_step:
+        return _export_step(folder, step)
+    if step is not None:
+        raise ValueError(f"{folder} is the export of a built-in task; remove the argument step")
+
     facts = json.loads((folder / "model.json").read_text())
     about = {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
     if facts["attributes"]:
@@ -93,6 +115,51 @@ class _Call(torch.nn.Module):
 
     def forward(self, *inputs):
         return self.call(self.network, *inputs)
+
+
+def _export_step(folder, step):
+    with borrow(step):
+        load_export(str(folder), {"files": list(folder.iterdir()), "frozen": []}, [step], {})
+        with borrow(step):
+            calls = _watch_sample(step.eval(), json.loads((folder / "row.json").read_text()))
+        for name, inputs in calls.items():
+            export_network(step.get_submodule(name), inputs, folder / f"{name}.onnx")
+    return [folder / f"{name}.onnx" for name in calls]
+
+
+def _watch_sample(step, row):
+    """Returns the inputs of each outermost module with weights, in its first call from `sample`, by name."""
+    advice = "call divco.onnx.export_network(network, inputs, file) after load_into"
+    calls = {}
+    running = []
+
+    def enter(name, module, args, kwargs):
+        if not running and name not in calls and list(module.parameters()):
+            bound = inspect.signature(module.forward).bind(*args, **kwargs)
+            if bound.kwargs or not all(isinstance(value, torch.Tensor) for value in bound.args):
+                raise ValueError(f"sample gives {name} other arguments than its first tensors; wrap it, and {advice}")
+            calls[name] = [tensor.clone() for tensor in bound.args]
+        running.append(name)
+
+    def leave(*_):
+        running.pop()
+
+    # The caller has borrowed the step, which removes the hooks again.
+    for name, module in list(step.named_modules())[1:]:
+        module.register_forward_pre_hook(functools.partial(enter, name), with_kwargs=True)
+        module.register_forward_hook(leave)
+    if hasattr(step, "sample"):
+        with torch.no_grad():
+            step.sample(create_batch({entry["name"]: _create_example(entry) for entry in row}, 0))
+    if not calls:
+        raise ValueError(f"{type(step).__name__} has no method sample that calls a network; {advice}")
+    return calls
+
+
+def _create_example(entry):
+    """Returns two rows: random numbers from -1 to 1, or zeros for other types."""
+    zeros = torch.zeros(2, *entry["shape"], dtype=TYPES[entry["dtype"]])
+    return zeros.float().uniform_(-1, 1) if zeros.is_floating_point() else zeros
 
 
 def _load_built_in(folder, facts):

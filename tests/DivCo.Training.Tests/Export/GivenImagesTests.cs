@@ -122,7 +122,7 @@ public sealed class GivenImagesTests : IDisposable
             new(_tree.File("sketch.png"), "", null),
             InputImages.GetFormat(config, ofInputs: true),
             config,
-            isScaled: !translator.TakesAnySize
+            isScaled: false
         );
         var latents = generator.RandomLatents(known, 2);
         var expected = generator.Generate(known, 2, latents);

@@ -23,7 +23,7 @@ internal static class EvaluateCommand
 
     public static readonly Option<int> Samples = Arguments.Count(
         "--samples",
-        "Images to generate; also the rows for a Python step's measure, which are 256 without this option",
+        "Images to generate; also the most whole rows, and rows for a Python step's measure. Without this option, these are those of the training",
         EvaluationSettings.MaxSamples,
         EvaluationSettings.UsualSamples,
         EvaluationSettings.MinSamples
@@ -90,7 +90,7 @@ internal static class EvaluateCommand
         {
             IsReal = isReal,
             HasChosenMetrics = arguments.IsGiven(Metrics),
-            MeasuredRows = arguments.IsGiven(Samples) ? settings.Samples : Judge.MeasuredRows,
+            HasChosenSamples = arguments.IsGiven(Samples),
         };
         return await Inference.RunAsync(arguments, terminal, EvaluateBuiltIn, EvaluateStep, cancel);
 
@@ -109,16 +109,15 @@ internal static class EvaluateCommand
             var test = evaluation.OpenConditions(training, () => new(checkpoint.OpenDataset(Split.Test)));
             using var model = checkpoint.CreateModel(images, inference.Device);
             var sampler = new BuiltInSampler(model) { Printed = terminal.WriteRemark };
-            Report(evaluation.Run(sampler, model.Step, training, test, runner));
+            Report(evaluation.Run(sampler, checkpoint, training, test, runner));
         }
 
         void EvaluateStep(PythonStepInference inference)
         {
             var training = inference.OpenRows(Train);
             var test = evaluation.OpenConditions(training, () => inference.OpenRows(Test));
-            var step = inference.Checkpoint.Manifest.Step;
             var result = inference.Use(test.Get(0), measures: !isReal, sampler =>
-                evaluation.Run(sampler, step, training, test, inference.CreateRunner())
+                evaluation.Run(sampler, inference.Checkpoint, training, test, inference.CreateRunner())
             );
             Report(result);
         }

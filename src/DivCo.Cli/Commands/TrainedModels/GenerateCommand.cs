@@ -42,9 +42,19 @@ internal static class GenerateCommand
     );
     public static readonly Option<string> Size = Arguments.Either(
         "--size",
-        "input: translate each image at its own size, if the network allows; model: scale it as in training",
+        "input: translate each input as a whole, in tiles if necessary; model: crop or scale it as in training",
         "input",
         "model"
+    );
+    public static readonly Option<int[]> Tile = Arguments.Lengths(
+        "--tile",
+        "Size of the tiles in pixels or values of the input, for all axes or for each (default: as large as the network and the memory allow)",
+        min: 1
+    );
+    public static readonly Option<int[]> Overlap = Arguments.Lengths(
+        "--overlap",
+        "Margin at each inner edge of a tile whose results are discarded; it should cover the network's reach (default: an eighth of a tile, at most the training's size)",
+        min: 0
     );
     public static readonly Option<int> Count = Arguments.Count(
         "--count",
@@ -99,9 +109,10 @@ internal static class GenerateCommand
             from other in rule.Others
             where arguments.IsGiven(rule.Option) && arguments.IsGiven(other)
             select $"{other.Name}: cannot be combined with {rule.Option.Name}; remove one of them",
-            .. from option in (Option[])[From, Size]
-            where arguments.IsGiven(option) && !arguments.IsGiven(Input)
-            select $"{option.Name}: only works with --input",
+            .. FindWithoutInput(arguments, From),
+            .. from option in (Option[])[Tile, Overlap]
+            where arguments.IsGiven(option) && arguments.GetValue(Size) == "model"
+            select $"{option.Name}: cannot be combined with --size model; remove one of them",
         ];
         return errors.Length > 0
             ? throw new CommandException(ExitCode.Usage, errors)
@@ -113,6 +124,27 @@ internal static class GenerateCommand
                 cancel
             );
     }
+
+    internal static TileOptions ReadTileOptions(ParseResult arguments) =>
+        new(arguments.GetValue(Tile) ?? [], arguments.GetValue(Overlap) ?? []);
+
+    /// <summary>Returns an action that prints its first few lines as remarks, and none twice.</summary>
+    internal static Action<string> LimitRemarks(Terminal terminal)
+    {
+        HashSet<string> printed = [];
+        return line =>
+        {
+            if (printed.Count < MaxNamed && printed.Add(line))
+            {
+                terminal.WriteRemark(line);
+            }
+        };
+    }
+
+    private static IEnumerable<string> FindWithoutInput(ParseResult arguments, params Option[] options) =>
+        from option in options
+        where arguments.IsGiven(option) && !arguments.IsGiven(Input)
+        select $"{option.Name}: only works with --input";
 
     private static void Generate(Inference inference, ParseResult arguments, Terminal terminal)
     {
@@ -128,16 +160,25 @@ internal static class GenerateCommand
             ? Data(checkpoint, arguments.GetValue(Part)!, arguments.GetValue(Condition) ?? [])
             : InputImages.CreatePlaceholder(config);
         using var model = checkpoint.CreateModel(dataset, inference.Device);
-        var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed);
+        var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed)
+        {
+            Tiles = ReadTileOptions(arguments),
+            MostPixels = inference.CountFittingPixels(),
+        };
         var direction = arguments.GetValue(From) == "B" ? generator.Conditions - 1 : 0;
         var conditions = inputs?.Images.Select(image => new ImageCondition(direction, image.Name, image)).ToList()
             ?? ConditionNames.Resolve(arguments.GetValue(Condition) ?? [], generator);
         var (count, latents) = ChooseLatents(arguments, generator, config, conditions);
         var truncation = (float)(arguments.GetValue(Truncation) ?? 1);
 
-        // 2. Check that the largest image fits into memory.
+        // 2. Check that the largest image, or its tile, fits into memory.
+        if (inputs is not null && generator.FindTileErrors() is [_, ..] errors)
+        {
+            throw new CommandException(ExitCode.Usage, [.. errors]);
+        }
+
         var size = generator.ImageSize;
-        var scales = !generator.TakesAnySize || arguments.GetValue(Size) == "model";
+        var scales = arguments.GetValue(Size) == "model";
         var others = inputs?.Images.Where(image => image.Size is { } own && own != (size.Width, size.Height)).ToList()
             ?? [];
         var runner =
@@ -145,7 +186,7 @@ internal static class GenerateCommand
                 ? inference.FitIntoMemory(
                     Math.Max(generator.CountPixels(largest), size.Pixels),
                     $"{input.Path}, with {largest.Width} x {largest.Height} pixels,",
-                    "make it smaller, or use --size model"
+                    "name a smaller --tile, or use --size model"
                 )
                 : inference.FitIntoMemory(
                     (long)config.Model.CountRowsPerCall(generator.Rows) * size.Pixels,
@@ -153,7 +194,16 @@ internal static class GenerateCommand
                 );
         if (others.Count > 0 && (scales || !config.Dataset.HasPatches))
         {
-            terminal.WriteRemark(DescribeSizes(others.Count, generator, config, scales));
+            terminal.WriteRemark(DescribeSizes(others.Count, size, config, scales));
+        }
+
+        var remark = LimitRemarks(terminal);
+        foreach (var image in others.Where(_ => !scales))
+        {
+            if (generator.DescribeTiles(image.Size!.Value) is { } tiles)
+            {
+                remark($"translating {image.Name} in {tiles}");
+            }
         }
 
         // 3. Write the files.
@@ -194,6 +244,11 @@ internal static class GenerateCommand
 
     private static void CheckInputOptions(ParseResult arguments, TrainingConfig config)
     {
+        if (FindWithoutInput(arguments, Size, Tile, Overlap).ToArray() is [_, ..] errors)
+        {
+            throw new CommandException(ExitCode.Usage, errors);
+        }
+
         if (arguments.IsGiven(Input) && arguments.IsGiven(Condition))
         {
             throw new CommandException(
@@ -229,7 +284,7 @@ internal static class GenerateCommand
         }
     }
 
-    internal static string DescribeScaling(TrainingConfig config) =>
+    private static string DescribeScaling(TrainingConfig config) =>
         config.Dataset switch
         {
             { HasPatches: true } => "cropping the middle of",
@@ -269,16 +324,16 @@ internal static class GenerateCommand
             );
     }
 
-    private static string DescribeSizes(int inputs, ImageGenerator generator, TrainingConfig config, bool scales)
+    internal static string DescribeSizes(int inputs, ImageSize trained, TrainingConfig config, bool scales)
     {
         var counted = CountText.Format(inputs, "image");
-        var size = $"{generator.ImageSize.Width} x {generator.ImageSize.Height}";
+        var size = $"{trained.Width} x {trained.Height}";
         if (!scales)
         {
             return $"translating {counted} without scaling, but the model was trained on {size}; to scale as in training, use --size model";
         }
 
-        return $"{DescribeScaling(config)} {counted} to {size}, as in training{(generator.TakesAnySize ? "" : "; the generator takes no other size")}";
+        return $"{DescribeScaling(config)} {counted} to {size}, as in training";
     }
 
     /// <summary>Returns the number of images for each condition, and their latents.</summary>

@@ -21,6 +21,11 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
 
     private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(3);
 
+    private long MemoryBytes =>
+        Device == ComputeDevice.Cpu ? HostMemory.Bytes : GpuDriver.Start([]).Gpus[0].MemoryBytes;
+
+    private long WeightBytes => Checkpoint.Manifest.Files[CheckpointFolder.WeightsFile].Bytes;
+
     /// <summary>Opens the device and the checkpoint that a command names, and calls <paramref name="use"/>.</summary>
     /// <param name="useStep">Called instead if the trial has its own step. That needs no libtorch.</param>
     public static async Task<ExitCode> RunAsync(
@@ -100,12 +105,16 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
     /// <inheritdoc cref="BatchRunner.CheckMemory"/>
     public BatchRunner FitIntoMemory(long pixels, string work, string advice = "use a device with more memory")
     {
-        var memory = Device == ComputeDevice.Cpu ? HostMemory.Bytes : GpuDriver.Start([]).Gpus[0].MemoryBytes;
-        var weights = Checkpoint.Manifest.Files[CheckpointFolder.WeightsFile].Bytes;
+        var memory = MemoryBytes;
+        var weights = WeightBytes;
         var batch = pixels * ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
         BatchRunner.CheckMemory(weights + batch, memory, work, advice);
         return Runner with { Threads = (int)Math.Clamp((memory - weights) / 2 / batch, 1, Runner.Threads) };
     }
+
+    /// <summary>Returns the number of pixels that one thread can generate at once in half of the device's memory.</summary>
+    public long CountFittingPixels() =>
+        (MemoryBytes - WeightBytes) / 2 / ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
 
     /// <summary>Returns an action that prints the share of the work that is done, every few seconds.</summary>
     public static Action<string, double> CreateProgress(Terminal terminal)

@@ -16,8 +16,8 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     /// <summary>True if the user has named the metrics. Otherwise there are all that can be measured.</summary>
     public required bool HasChosenMetrics { get; init; }
 
-    /// <summary>The most rows for a Python step's method <c>measure</c>.</summary>
-    public required int MeasuredRows { get; init; }
+    /// <summary>True if the user has named the number of samples. It then also sets the rows for <c>measure</c>, however large they are.</summary>
+    public required bool HasChosenSamples { get; init; }
 
     /// <summary>Returns the rows that provide the conditions: the test rows, or the training rows if the user allows that.</summary>
     /// <exception cref="DatasetException">There are no test rows.</exception>
@@ -42,10 +42,16 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     }
 
     /// <summary>Computes the metrics, and warns of those that are left out.</summary>
-    /// <param name="step">The checkpoint's number of completed steps.</param>
     /// <exception cref="CommandException">A named metric doesn't exist, or nothing can be measured.</exception>
-    public EvaluationResult Run(Sampler sampler, int step, DataRows training, DataRows test, BatchRunner runner)
+    public EvaluationResult Run(
+        Sampler sampler,
+        OfflineCheckpoint checkpoint,
+        DataRows training,
+        DataRows test,
+        BatchRunner runner
+    )
     {
+        var step = checkpoint.Manifest.Step;
         var probe = sampler.Probe;
         Check(probe);
         var evaluated = settings with { Metrics = [.. settings.Metrics.Intersect(MetricNames.Evaluated)] };
@@ -58,10 +64,20 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
             return result;
         }
 
-        var judge = new Judge(training, settings.Against == Split.Test ? test : null, runner.Abort);
+        var megapixels = checkpoint.Config.HeldOutMegapixels;
+        var judge = new Judge(training, settings.Against == Split.Test ? test : null, runner.Abort)
+        {
+            Megapixels = HasChosenSamples && megapixels > 0 ? double.PositiveInfinity : megapixels,
+        };
+        var rows = HasChosenSamples ? settings.Samples : Judge.MeasuredRows;
+        if (!IsReal && judge.DescribeSizes(sampler, rows) is { } sizes)
+        {
+            terminal.WriteRemark(sizes);
+        }
+
         var sets = IsReal
             ? [judge.JudgeReal(sampler, settings.Seed)]
-            : judge.PrepareMetrics(sampler, settings.Seed, MeasuredRows)();
+            : judge.PrepareMetrics(sampler, settings.Seed, rows)();
         foreach (var set in sets)
         {
             WarnOfLeftOut(set.LeftOut);

@@ -22,6 +22,9 @@ internal sealed class PythonStepGeneration(
 
     private readonly List<string> _leftOut = [];
 
+    /// <summary>Null unless the rows have other sizes than in the training, and are translated as a whole.</summary>
+    private TiledSampler? _tiled;
+
     private TrainingConfig Config => inference.Checkpoint.Config;
 
     private SampleProbe Probe => step.Probe;
@@ -37,8 +40,6 @@ internal sealed class PythonStepGeneration(
     private bool ReadsBothDomains => Config.Task == Tasks.Unpaired && Data.Count == 2;
 
     private string TargetDomain => arguments.GetValue(From) == "B" ? "a" : "b";
-
-    private bool IsScaled => !arguments.IsGiven(Size) || arguments.GetValue(Size) == "model";
 
     private string[] Conditions => arguments.GetValue(Condition) ?? [];
 
@@ -61,15 +62,16 @@ internal sealed class PythonStepGeneration(
         }
 
         return arguments.GetValue(Input) is { Length: > 0 } paths
-            ? OpenPack(paths, checkpoint.Config).Get(0)
+            ? OpenPack(paths, inference).Get(0)
             : OpenRows(inference, arguments).Get(0);
     }
 
     private static DataRows OpenRows(PythonStepInference inference, ParseResult arguments) =>
         inference.OpenRows(arguments.IsGiven(Part) ? arguments.GetValue(Part) : null);
 
-    private static DataRows OpenPack(string[] paths, TrainingConfig config)
+    private static DataRows OpenPack(string[] paths, PythonStepInference inference)
     {
+        var config = inference.Checkpoint.Config;
         if (paths is not [var path] || !File.Exists(path) || !DatasetCatalog.Exists(path))
         {
             throw new CommandException(
@@ -79,7 +81,8 @@ internal sealed class PythonStepGeneration(
         }
 
         var dataset = config.Dataset with { Name = KnownDataset.ImageFolder, Path = Path.GetFullPath(path) };
-        return new DataRows(DatasetCatalog.Open(config with { Dataset = dataset }, Split.Train, dataRoot: null));
+        var pack = DatasetCatalog.Open(config with { Dataset = dataset }, Split.Train, dataRoot: null);
+        return new DataRows(pack, inference.TrainingFields);
     }
 
     /// <summary>Returns the number of files written.</summary>
@@ -113,9 +116,8 @@ internal sealed class PythonStepGeneration(
         using var interrupted = inference.Abort.Register(() =>
             terminal.WriteRemark($"the samples so far are in {folder}")
         );
-        step.RowsPerBatch = IsScaled ? Probe.Rows : 1;
         var seed = arguments.GetValue(Seed) ?? Config.Seed;
-        var files = new PythonStepWriter(step, outputs, draws).Write(
+        var files = new PythonStepWriter(step, outputs, draws) { Tiled = _tiled }.Write(
             series,
             seed,
             folder,
@@ -152,11 +154,7 @@ internal sealed class PythonStepGeneration(
                 true,
                 "a step draws its own latents; remove the option, or load the networks into PyTorch (divco export)"
             ),
-            (
-                [Size],
-                Config.Task == Tasks.Tensors,
-                "only for images, but the trial's data are tensors; remove the option"
-            ),
+            ([Size, Tile, Overlap], Data.Count == 0, $"{reads}, so all samples have one size; remove the option"),
             ([Seed], !Probe.IsRandom, NotRandom),
             (
                 [Count],
@@ -219,7 +217,44 @@ internal sealed class PythonStepGeneration(
         var data = OpenRows(inference, arguments);
         var indexes =
             Conditions.Length == 0 || ReadsLabel ? data.ChooseShown() : ResolveConditions(names: null, data.Count);
-        return [.. indexes.Select(data.Get)];
+        return GetRows(data, indexes);
+    }
+
+    private List<DataRow> GetRows(DataRows data, IEnumerable<int> indexes)
+    {
+        ChooseTiles(data.Grid, data.Get(0));
+        return [.. indexes.Select(index => _tiled is null ? data.Get(index) : data.GetWhole(index))];
+    }
+
+    /// <summary>Decides whether the step gets whole rows.</summary>
+    /// <param name="grid">Null if all rows have the training's size.</param>
+    private void ChooseTiles(RowGrid? grid, DataRow example)
+    {
+        if (arguments.GetValue(Size) == "model")
+        {
+            return;
+        }
+
+        var options = ReadTileOptions(arguments);
+        var tiled = TiledSampler.Create(step, grid, example, options);
+        if (tiled?.FindErrors() is [_, ..] errors)
+        {
+            throw new CommandException(ExitCode.Usage, [.. errors]);
+        }
+
+        if (tiled?.Obstacle is { } obstacle)
+        {
+            terminal.WriteRemark($"warning: each input is cut or scaled to the training's size, because {obstacle}");
+            return;
+        }
+
+        if (tiled is null && options.Size.Count + options.Overlap.Count > 0)
+        {
+            terminal.WriteRemark("using no tiles, because the inputs don't differ from the training's rows in size");
+        }
+
+        _tiled = tiled;
+        _tiled?.Tiled = LimitRemarks(terminal);
     }
 
     private IEnumerable<int> ResolveConditions(IReadOnlyList<string>? names, int count) =>
@@ -259,8 +294,8 @@ internal sealed class PythonStepGeneration(
 
     private List<DataRow> ReadPack(string[] paths)
     {
-        var rows = OpenPack(paths, Config);
-        return [.. Enumerable.Range(0, rows.Count).Select(rows.Get)];
+        var rows = OpenPack(paths, inference);
+        return GetRows(rows, Enumerable.Range(0, rows.Count));
     }
 
     private List<DataRow> ReadImages(string[] paths)
@@ -270,11 +305,12 @@ internal sealed class PythonStepGeneration(
         var width = (int)Images[0].Shape[2];
         var height = (int)Images[0].Shape[1];
         var others = inputs.Images.Count(image => image.Size is { } own && own != (width, height));
-        if (IsScaled && others > 0)
+        var sized = Probe.Batch.Where(tensor => Probe.Sized.Contains(tensor.Name) && step.IsImage(tensor));
+        ChooseTiles(others > 0 ? RowGrid.ForImages([.. Images, .. sized]) : null, ChooseExample(inference, arguments));
+        var isScaled = _tiled is null;
+        if (others > 0 && (isScaled || !Config.Dataset.HasPatches))
         {
-            terminal.WriteRemark(
-                $"{DescribeScaling(Config)} {CountText.Format(others, "image")} to {width} x {height}, as in training; if the step takes any size, use --size input"
-            );
+            terminal.WriteRemark(DescribeSizes(others, new(height, width), Config, isScaled));
         }
 
         List<DataRow> rows = [];
@@ -283,7 +319,7 @@ internal sealed class PythonStepGeneration(
             inference.Abort.ThrowIfCancellationRequested();
             try
             {
-                rows.Add(DataRow.FromImage(image, Images, Config, IsScaled));
+                rows.Add(DataRow.FromImage(image, Images, Config, isScaled));
             }
             catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
             {

@@ -30,6 +30,9 @@ internal sealed class PythonStepInference : IDisposable
 
     public CancellationToken Abort { get; }
 
+    /// <inheritdoc cref="OfflinePythonStep.TrainingFields"/>
+    public IReadOnlyList<TensorField> TrainingFields => _step.Value.TrainingFields;
+
     /// <summary>Finds the step's code and the device that a command names, and calls <paramref name="use"/>.</summary>
     /// <exception cref="CommandException">The user doesn't trust the code, or it fails.</exception>
     public static void Run(
@@ -61,6 +64,14 @@ internal sealed class PythonStepInference : IDisposable
                 e.Fault is ChildFault.Shortage or ChildFault.Device && host.Gpu is not null
                     ? ["to compute without the GPU, use --devices cpu"]
                     : [];
+            if (
+                e.Fault is ChildFault.Shortage
+                && arguments.CommandResult.Command.Options.Contains(GenerateCommand.Tile)
+            )
+            {
+                advice = ["to translate large inputs with less memory, name a smaller --tile", .. advice];
+            }
+
             throw new CommandException(ExitCode.Failed, [e.Message, .. advice]);
         }
     }

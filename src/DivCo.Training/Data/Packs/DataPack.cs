@@ -44,7 +44,7 @@ internal sealed class DataPack : IImageSource
         {
             throw Refusal(
                 path,
-                $"has {DescribeStreams(_pack.Index)}, but {Train} has {DescribeStreams(_training)}; write both with the same arguments"
+                $"has {DescribeStreams(_pack.Index)}, but {Train} has {DescribeStreams(_training)}; write both with the same arguments. Metrics use held-out rows at their full size, whatever the crop"
             );
         }
 

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data.Folders;
 
@@ -108,12 +109,7 @@ internal sealed class PackedImages(
         Read(number, buffer.AsSpan(0, length));
         for (var part = 0; part < Form.Formats.Count; part++)
         {
-            var image = index.Description.Slice(buffer, row, part) with { Format = Form.Formats[part] };
-            if (!image.IsValid())
-            {
-                throw RefuseSample(number, "an unknown label, NaN or an infinite value");
-            }
-
+            var image = Slice(buffer, number, part);
             var values = part == 0 ? first : second;
             if (!values.IsEmpty)
             {
@@ -127,6 +123,34 @@ internal sealed class PackedImages(
         }
 
         ArrayPool<byte>.Shared.Return(buffer);
+    }
+
+    /// <inheritdoc cref="Dataset.ListWhole"/>
+    /// <param name="names">The name of each image of the sample.</param>
+    private IEnumerable<WholeTensor> ListWhole(int number, params string[] names)
+    {
+        var row = index.Rows[number];
+        return Form.Size is null ? names.Select(Describe) : [];
+
+        WholeTensor Describe(string name, int part)
+        {
+            var shape = row.Size.Multiply(Form.ScaleOf(part)).Shape(Form.Formats[part].ModelChannels);
+            return new(new(name, shape, IsInteger: false), () => ReadPart(part));
+        }
+
+        byte[] ReadPart(int part)
+        {
+            var sample = new byte[index.Description.BytesOf(row)];
+            Read(number, sample);
+            return MemoryMarshal.AsBytes(Slice(sample, number, part).ToValues().AsSpan()).ToArray();
+        }
+    }
+
+    /// <summary>Returns one image of a sample, whose bytes it shares.</summary>
+    private Pixels Slice(byte[] sample, int number, int part)
+    {
+        var image = index.Description.Slice(sample, index.Rows[number], part) with { Format = Form.Formats[part] };
+        return image.IsValid() ? image : throw RefuseSample(number, "an unknown label, NaN or an infinite value");
     }
 
     /// <summary>Copies the bytes of a sample.</summary>
@@ -169,6 +193,8 @@ internal sealed class PackedImages(
             return images.Index.Rows[index].Label;
         }
 
+        internal override IEnumerable<WholeTensor> ListWhole(int index) => images.ListWhole(index, "image");
+
         private protected override void Copy(int index, Augmentation augmentation, Span<float> chw) =>
             images.Copy(index, augmentation, chw);
     }
@@ -188,6 +214,9 @@ internal sealed class PackedImages(
         public override ImageSize InputSize => images.Form.Patch.Multiply(images.Form.ScaleOf(images.InputPart));
 
         private protected override PackedImages Packed => images;
+
+        internal override IEnumerable<WholeTensor> ListWhole(int index) =>
+            images.ListWhole(index, images.IsReversed ? ["target", "input"] : ["input", "target"]);
 
         private protected override void Copy(
             int index,
@@ -216,6 +245,11 @@ internal sealed class PackedImages(
 
         internal override string NameRow(int stream, int index) =>
             images.FindFile(_samples[stream][index]) ?? $"row {index} of {DomainNames[stream]}";
+
+        internal override IEnumerable<WholeTensor> ListWhole(int index) =>
+            images
+                .ListWhole(_samples[0][index % CountA], "a")
+                .Concat(images.ListWhole(_samples[1][index % CountB], "b"));
 
         private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) =>
             images.Copy(_samples[domain][index], augmentation, chw);

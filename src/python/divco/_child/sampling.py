@@ -12,8 +12,9 @@ import torch
 from torch import Tensor, nn
 
 from . import features, objects, tensors, trees
+from .costs import CostWatch
 from .data import Request, Rows
-from .errors import ChangedError, StepError, format_names
+from .errors import ChangedError, StepError, format_names, summarize
 from .gpu import Device
 from .optimizers import AVERAGE
 from .seeds import Generators
@@ -85,6 +86,7 @@ class Session:
 
     The methods take a batch in one of two ways. For the step's own Dataset, "rows" has the indexes, and "is_held_out"
     names the split. For the server's data, "tensors" has the name, type, shape and offset of each, in a file.
+    If the server has cut a row of the Dataset, "parts" names the tensors in the file that replace the row's own.
 
     Args:
         checkpoint: None for the weights that the step has now.
@@ -107,6 +109,7 @@ class Session:
         self._device = device
         self._switches = switches
         self._number = number
+        self._last_cut: tuple[Request, dict[str, Any]] | None = None
         self._generators = Generators({"step": step.module}, device.name)
         with contextlib.ExitStack() as undo:
             if checkpoint is None:
@@ -201,21 +204,85 @@ class Session:
                 rows[position].measures = self._call_measure(single, rows[position].tensors)
         return _write(results, rows[:count], names)
 
+    def test_sample(self, file: int, batch: Json) -> Json:
+        """Calls `sample` on a row whose size it may not take. Without that method, calls `measure`.
+
+        Returns:
+            "outputs": The name, type and shape of each tensor of the sample.
+            "failure": The first line of its exception, or None.
+            "largest", "attended": See `CostWatch`.
+        """
+        row = self._read(file, batch)
+        given = [value.numel() for value in row.values() if isinstance(value, Tensor)]
+        watch = CostWatch()
+        sample = {}
+        self._generators.seed("probe")
+        with self._catching() as failures, watch:
+            sample = self._split_samples(self._call_sample(create_batch(row, self._number)), 1)[0]
+            if not sample:
+                self._call_measure(row, sample)
+        return {
+            "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
+            "failure": failures[0] if failures else None,
+            "largest": max([watch.largest, *given]),
+            "attended": sorted(watch.attended),
+        }
+
+    def measure(self, file: int, results: int, batch: Json, sample: list[Json], position: int, is_test: bool) -> Json:
+        """Returns the "measures" of a row and its sample. With `is_test`, an exception becomes the "failure"."""
+        row = self._read(file, batch)
+        outputs = {entry["name"]: tensors.read(results, entry)[0].to(self._device.name) for entry in sample}
+        measures = {}
+        self._generators.seed("measure", position)
+        with self._catching() if is_test else contextlib.nullcontext([]) as failures:
+            measures = self._call_measure(row, outputs)
+        return {"measures": measures, "failure": failures[0] if failures else None}
+
+    @contextlib.contextmanager
+    def _catching(self) -> Iterator[list[str]]:
+        """Yields a list that gets the summary of an exception. Faults of the device say nothing about the step."""
+        failures = []
+        try:
+            yield failures
+        except Exception as error:
+            if self._device.explain(error):
+                raise
+            failures.append(summarize(error))
+
     def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
         if "tensors" in batch:
             host = {entry["name"]: tensors.read(file, entry) for entry in batch["tensors"]}
             return {name: torch.cat([tensor] * copies).to(self._device.name) for name, tensor in host.items()}
 
         request = Request(tuple((index, 0) for index in batch["rows"] * copies), is_held_out=batch["is_held_out"])
+        return self._read_cut(file, request, batch["parts"]) if batch.get("parts") else self._load(request)
+
+    def _load(self, request: Request) -> dict[str, Any]:
         try:
             return self._rows.loaders.get(request, self._device)
         finally:
             self._rows.loaders.forget(request)
 
+    def _read_cut(self, file: int, request: Request, parts: list[Json]) -> dict[str, Any]:
+        """Returns a row of the Dataset with the server's parts of its tensors. All tiles of a row read it only once."""
+        if self._last_cut is None or self._last_cut[0] != request:
+            self._last_cut = (request, self._load(request))
+        row = dict(self._last_cut[1])
+        for entry in parts:
+            whole = row[entry["name"]]
+            part = tensors.read(file, entry)
+            if whole.is_complex():
+                part = torch.view_as_complex(part)
+            if part.shape != whole.shape:
+                row[entry["name"]] = part.to(whole)
+        return _take_row(row, 0, 1)
+
     def _read_parts(self, file: int, batch: Json, count: int) -> list[tuple[dict[str, Any], int]]:
         """Returns a batch and its number of rows. If its rows can't be collated, returns each of the first `count`."""
         if "tensors" in batch:
             return [(self._read(file, batch), batch["size"])]
+        if batch.get("parts"):
+            return [(self._read(file, batch), 1)]
         for later in [batch["rows"], *batch["later"]]:
             self._rows.loaders.prefetch(Request(tuple((row, 0) for row in later), is_held_out=batch["is_held_out"]))
         with contextlib.suppress(StepError):  # any error but that of collating comes again below

@@ -155,8 +155,15 @@ class Worker:
         """Rehearses each update once. Returns their terms, what the user should know, and the rehearsal's checksums."""
         summary = self._summary
         training = self.training
+        row = []
+
+        def read() -> dict[str, Any]:
+            found = self.read_batch(batch)
+            row[:] = _describe_row(found)
+            return found
+
         with summary.watch_process_group():
-            plan = Plan(updates, None, lambda: self.read_batch(batch))
+            plan = Plan(updates, None, read)
             proof = self.auditor.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
         self.device.check()
         training.losses.learn_names(summary.outcomes)
@@ -167,6 +174,7 @@ class Worker:
             "summary": summary.describe(training),
             "warnings": [*self._bundle.list_warnings(), *summary.list_warnings(training)],
             "proof": proof,
+            "row": row,
         }
 
     def compute(
@@ -325,6 +333,14 @@ class Worker:
         with self._checking_device():
             return self._session.sample(file, results, **fields)
 
+    def test_sample(self, file: int, **fields: Any) -> Json:
+        with self._checking_device():
+            return self._session.test_sample(file, **fields)
+
+    def measure_sample(self, file: int, results: int, **fields: Any) -> Json:
+        with self._checking_device():
+            return self._session.measure(file, results, **fields)
+
     def end_sampling(self) -> None:
         self._session.close()
         del self._session
@@ -420,6 +436,16 @@ def _create(
         # Libraries report missing data in many ways, such as torchvision with a RuntimeError.
         message = f"load_data has failed with {summarize(error)}\n{format_traceback(error)}"
         raise explain_lack(error) or MissingError(message) from error
+
+
+def _describe_row(batch: Mapping[str, Any]) -> list[Json]:
+    """Returns the name, the type and the shape of one row, for each plain tensor of a batch."""
+    dense = {name: one for name, one in batch.items() if isinstance(one, Tensor) and one.layout == torch.strided}
+    return [
+        tensors.describe(str(name), tensor[0])
+        for name, tensor in dense.items()
+        if tensor.dtype in tensors.TYPES.values() and not tensor.is_nested and tensor.ndim > 0 and len(tensor) > 0
+    ]
 
 
 def _set_numbers(module: nn.Module, given: Mapping[str, float]) -> Json:

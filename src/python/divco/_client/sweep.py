@@ -276,7 +276,7 @@ class Trial:
     ) -> list[pathlib.Path]:
         """Writes the networks for PyTorch into a new or empty folder, and returns the files.
 
-        `divco.onnx.export` converts the folder to ONNX.
+        `divco.onnx.export(folder)` converts them to ONNX. For your own step, give it the step too.
         """
         options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
         return [pathlib.Path(file) for file in self._sweep._call("export", self._address(step), *options)["files"]]

@@ -1,0 +1,315 @@
+using DivCo.Protocol;
+using DivCo.Training.Evaluation.Metrics;
+using DivCo.Training.Export;
+using Measures = System.Collections.Generic.IReadOnlyDictionary<string, double>;
+
+namespace DivCo.Training.Evaluation;
+
+/// <summary>
+/// The samples of whole rows, for <c>measure</c> and the default metric. The rows are the first of a fixed random order, up to a number of pixels.
+/// The default metric compares windows of the training's size from all parts of them, because it needs many images of one size.
+/// </summary>
+/// <param name="megapixels">The limit for the rows. The first row may exceed it. 0 to use no whole rows.</param>
+internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double megapixels, CancellationToken abort)
+{
+    private const int MostWindows = 2 * ImageDistance.Samples;
+
+    private readonly Dictionary<(int Row, string Leader), int[]> _sizes = [];
+    private readonly Dictionary<string, DistanceJudge.Reference> _references = [];
+    private Sampler? _planned;
+    private (WholePlan? Plan, string? Obstacle) _plan;
+
+    /// <summary>Tries the sampler on other sizes than the training's, unless that was just done.</summary>
+    /// <returns>A plan, or the reason why there is none. Both are null if whole rows aren't wanted, or don't differ from the training's.</returns>
+    public (WholePlan? Plan, string? Obstacle) Plan(Sampler sampler)
+    {
+        if (sampler != _planned)
+        {
+            _plan = CreatePlan(sampler);
+            _planned = sampler;
+        }
+
+        return _plan;
+    }
+
+    private (WholePlan? Plan, string? Obstacle) CreatePlan(Sampler sampler)
+    {
+        if (megapixels == 0 || rows.Grid is null)
+        {
+            return default;
+        }
+
+        var tiled = TiledSampler.Create(sampler, rows.Grid, rows.Get(0), TileOptions.Default);
+        if (tiled is not { Obstacle: null })
+        {
+            return (null, tiled?.Obstacle ?? "samples don't depend on a tensor that varies in size");
+        }
+
+        // The method measure may call a network too, and it gets no tiles.
+        var plan = new WholePlan(sampler, tiled, rows);
+        var axes = plan.Rule.Axes;
+        if (TestMeasure(plan, [.. axes.Select(axis => axis.Crop + 1)]) is not { } failure)
+        {
+            return (plan, null);
+        }
+
+        var takesMultiples = TestMeasure(plan, [.. axes.Select(axis => axis.Crop + axis.Multiple)]) is null;
+        return takesMultiples
+            ? (plan with { HasMultiples = true }, null)
+            : (null, $"measure fails on a larger row ({failure})");
+    }
+
+    /// <summary>Describes the rows and the sizes that the metrics use, such as "12 of 100 test rows at their full size".</summary>
+    /// <param name="noun">The name of one row.</param>
+    public string Describe(WholePlan plan, int most, string noun)
+    {
+        var (leader, chosen) = ChooseDirections(plan, most)[0];
+        var count = rows.CountDifferent(leader);
+        var share = chosen.Count < count ? $"{chosen.Count} of " : "";
+        var text = $"{share}{CountText.Format(count, noun)} at their full size";
+        var largest = chosen.MaxBy(row => plan.Rule.Data.CountPixels(row.Size))!;
+        if (plan.HasMultiples)
+        {
+            text +=
+                $", cropped to multiples of {plan.Rule.Format(plan.Rule.Axes.Select(axis => axis.Multiple))} for measure";
+        }
+
+        if (plan.Rule.JoinObstacle is { } obstacle && chosen.Exists(row => IsTooLarge(_sizes[(row.Index, leader)])))
+        {
+            return $"{text}, but only the middle {plan.Rule.Format(largest.Size)} of the largest, because {obstacle}";
+        }
+
+        return plan.Tiled.Tiler.Describe(largest.Size) is { } tiles ? $"{text}, the largest in {tiles}" : text;
+
+        bool IsTooLarge(int[] size) =>
+            size.Zip(plan.Tiled.Tiler.ChooseTile(size)).Any(side => side.First > side.Second);
+    }
+
+    /// <summary>Makes a sample of each chosen row, measures it, and describes its windows.</summary>
+    /// <param name="most">The most rows.</param>
+    /// <returns>A function that computes the default metric, or null if the windows don't suit it; and the results of <c>measure</c> by row.</returns>
+    public (Func<MetricSet>? Judge, Dictionary<int, Measures> Measured) Prepare(WholePlan plan, ulong seed, int most)
+    {
+        var directions = ChooseDirections(plan, most);
+        var comparison = FindComparison(plan);
+        var windows = directions.ConvertAll(one => ChooseWindows(one.Rows, MostWindows / directions.Count, comparison));
+        Dictionary<int, Measures> measured = [];
+        if (comparison is null || windows.Exists(some => some.Count < ImageDistance.LeastHeldOut))
+        {
+            var count = plan.Sampler.Probe.Measures.Count > 0 ? directions[0].Rows.Count : 0;
+            for (var position = 0; position < count; position++)
+            {
+                Sample(direction: 0, position, names: null);
+            }
+
+            return (null, measured);
+        }
+
+        DistanceJudge.Direction[] generated = [.. comparison.Names.Select(Generate)];
+        return (distance.PrepareComparison(comparison, generated), measured);
+
+        DistanceJudge.Direction Generate(string name, int direction)
+        {
+            var (leader, chosen) = directions[direction];
+            var byRow = windows[direction].ToLookup(window => window.Row);
+            var images = chosen.SelectMany(
+                (row, position) => Cut(plan.Rule.Outputs, Sample(direction, position, [name]), name, byRow[row])
+            );
+            var described = distance.Describe(plan.Sampler, comparison, images);
+            var sources = GetReference(plan, comparison, comparison.GetSource(name), leader, windows[direction]);
+            return new(
+                described,
+                [.. sources.Rows.Select((row, window) => new DistanceJudge.Sample(row, Number: 0, window))],
+                sources,
+                comparison.Fit == FitKind.Input ? GetDomain(name) : sources
+            );
+        }
+
+        DistanceJudge.Reference GetDomain(string name)
+        {
+            var real = ChooseWindows(
+                Choose(plan, name, most, directions.Count),
+                MostWindows / directions.Count,
+                comparison
+            );
+            return GetReference(plan, comparison, name, leader: name, real);
+        }
+
+        IReadOnlyList<RowTensor> Sample(int direction, int position, string[]? names)
+        {
+            abort.ThrowIfCancellationRequested();
+            var (leader, chosen) = directions[direction];
+            var index = chosen[position].Index;
+            var row = plan.Read(index, leader, chosen[position].Size);
+            var measures = direction == 0 && plan.Sampler.Probe.Measures.Count > 0;
+            var request = new SampleRequest(seed, SampleRequest.Judged)
+            {
+                Names = measures ? null : names,
+                Position = position,
+            };
+            var draw = new Draw(row, (direction * rows.Count) + index, Number: 0);
+            var sample = plan.Tiled.Sample([draw], request).Single().Tensors;
+            if (measures)
+            {
+                measured[index] = plan.Sampler.Measure(row, sample, position);
+            }
+
+            return sample;
+        }
+    }
+
+    /// <summary>Returns the exception of <c>measure</c> for a row of this size. Null if there is none.</summary>
+    private static string? TestMeasure(WholePlan plan, int[] size)
+    {
+        if (plan.Sampler.Probe.Measures.Count == 0)
+        {
+            return null;
+        }
+
+        var row = plan.Read(index: 0, plan.Rule.Input.Field.Name, size);
+        var sample = plan.Tiled.Sample([new(row, Condition: 0, Number: 0)], new(Seed: 0, SampleRequest.Judged));
+        return plan.Sampler.TestMeasure(row, sample.Single().Tensors);
+    }
+
+    private static IEnumerable<float[]> Cut(
+        RowGrid grid,
+        IReadOnlyList<RowTensor> tensors,
+        string name,
+        IEnumerable<Window> windows
+    ) =>
+        windows.Select(window =>
+            grid.Cut(tensors.First(one => one.Field.Name == name), window.Start, grid.Crop).ToFloats()
+        );
+
+    /// <summary>Covers each row with windows, and returns a random choice of them, in the order of the rows.</summary>
+    private List<Window> ChooseWindows(List<Chosen> chosen, int most, Comparison? comparison)
+    {
+        if (comparison is null)
+        {
+            return [];
+        }
+
+        List<Window> all =
+        [
+            .. from row in chosen
+            from start in Tiler.Combine(row.Size.Zip(rows.Grid!.Crop, Spread))
+            select new Window(row, start),
+        ];
+        return [.. RealImages.Choose(all.Count, most, seed: 0).Select(number => all[number])];
+
+        static IEnumerable<int> Spread(int size, int crop)
+        {
+            var gaps = (size - 1) / crop;
+            return Enumerable
+                .Range(0, gaps + 1)
+                .Select(number => (int)((long)number * (size - crop) / Math.Max(1, gaps)));
+        }
+    }
+
+    /// <summary>Returns null unless the generated images and their real counterparts lie on the grid.</summary>
+    private Comparison? FindComparison(WholePlan plan)
+    {
+        var comparison = plan.Sampler.Probe.HasImage ? new Comparison(plan.Sampler.Probe, rows) : null;
+        var rule = plan.Rule;
+        return comparison is { Fit: FitKind.Target or FitKind.Input } && comparison.Names.All(IsOnGrid)
+            ? comparison
+            : null;
+
+        bool IsOnGrid(string name) =>
+            rule.Outputs.Find(name) is not null
+            && rule.Data.Find(name) is not null
+            && rule.Data.Find(comparison!.GetSource(name)) is not null;
+    }
+
+    /// <summary>Returns the rows for each direction of translation, with the tensor that decides their sizes.</summary>
+    private List<(string Leader, List<Chosen> Rows)> ChooseDirections(WholePlan plan, int most)
+    {
+        List<string> leaders = FindComparison(plan) is { Fit: FitKind.Input } comparison
+            ? [.. comparison.Names.Select(comparison.GetSource)]
+            : [plan.Rule.Input.Field.Name];
+        return leaders.ConvertAll(leader => (leader, Choose(plan, leader, most, leaders.Count)));
+    }
+
+    private List<Chosen> Choose(WholePlan plan, string leader, int most, int directions)
+    {
+        var grid = plan.Rule.Data;
+        var left = megapixels * 1e6 / directions;
+        List<Chosen> chosen = [];
+        foreach (var index in rows.Choose(rows.Count).Where(index => index < rows.CountDifferent(leader)).Take(most))
+        {
+            abort.ThrowIfCancellationRequested();
+            if (!_sizes.TryGetValue((index, leader), out var whole))
+            {
+                whole = _sizes[(index, leader)] = grid.Measure(rows.GetWhole(index).Read(), leader);
+            }
+
+            var size = plan.ChooseSize(whole);
+            left -= grid.CountPixels(size);
+            if (left < 0 && chosen.Count > 0)
+            {
+                break;
+            }
+
+            chosen.Add(new(index, size));
+        }
+
+        return chosen;
+    }
+
+    /// <summary>Describes the windows of real images, unless that was done before.</summary>
+    private DistanceJudge.Reference GetReference(
+        WholePlan plan,
+        Comparison comparison,
+        string name,
+        string leader,
+        List<Window> windows
+    )
+    {
+        var byRow = windows.GroupBy(window => window.Row).ToList();
+        var key =
+            $"{name} {string.Join(' ', byRow.Select(row => $"{row.Key.Index}:{plan.Rule.Format(row.Key.Size)}"))}";
+        if (!_references.TryGetValue(key, out var reference))
+        {
+            var images = byRow.SelectMany(row =>
+                Cut(plan.Rule.Data, plan.Read(row.Key.Index, leader, row.Key.Size).Read(), name, row)
+            );
+            var described = distance.Describe(plan.Sampler, comparison, images);
+            reference = _references[key] = new(
+                [.. windows.Select(window => window.Row.Index)],
+                described,
+                Labels: null
+            );
+        }
+
+        return reference;
+    }
+
+    /// <param name="Size">The size in which the row is used, in cells.</param>
+    private sealed record Chosen(int Index, int[] Size);
+
+    private sealed record Window(Chosen Row, int[] Start);
+}
+
+/// <summary>The way in which a sampler gets whole rows.</summary>
+internal sealed record WholePlan(Sampler Sampler, TiledSampler Tiled, DataRows Rows)
+{
+    /// <summary>True if <c>measure</c> only takes the sizes that <c>sample</c> takes without padding.</summary>
+    public bool HasMultiples { get; init; }
+
+    public SizeRule Rule => Tiled.Tiler.Rule;
+
+    /// <summary>Returns the size in which a row is used. It's the row's own, unless that can't be measured or doesn't fit.</summary>
+    public int[] ChooseSize(int[] whole)
+    {
+        int[] size = Rule.JoinObstacle is null ? whole : [.. whole.Zip(Tiled.Tiler.ChooseTile(whole), Math.Min)];
+        return HasMultiples ? [.. size.Zip(Rule.Axes, (side, axis) => axis.RoundDown(side))] : size;
+    }
+
+    /// <summary>Reads the middle part of a row. Tensors of unrelated sizes, such as the image of the other domain, are cut or mirrored to it.</summary>
+    /// <param name="leader">The tensor whose middle counts.</param>
+    public DataRow Read(int index, string leader, int[] size)
+    {
+        var row = Rows.GetWhole(index);
+        return row.WithTensors(Rule.Data.CutMiddle(row.Read(), leader, size));
+    }
+}

@@ -1,0 +1,296 @@
+"""Tests metrics and `divco generate` on whole photos, clips and volumes. PythonFullSizeTests runs each class; by hand:
+
+PYTHONPATH=src/python python tests/python/test_full_size.py Photos
+"""
+
+import pathlib
+import unittest
+
+import divco
+import numpy as np
+import PIL.Image
+import torch
+from divco import _program, models, recipes
+from test_run import InFolder
+from test_step_results import command, read_image, run
+from torch import nn
+from torch.nn import functional as F
+
+ONCE = {"steps": 2, "checkpoint": {"every": 2}, "shards": {"data": 1}}
+PATCHES = {"dataset": {"crop": "random"}, "model": {"image_size": 32}}
+
+
+class Regression(nn.Module):
+    """Predicts y from all other tensors."""
+
+    goal = {"error": "minimize"}
+
+    def __init__(self, network):
+        super().__init__()
+        self.G = network
+
+    @divco.update("G")
+    def g(self, batch):
+        return (self.sample(batch)["y"] - batch["y"]).square()
+
+    def sample(self, batch):
+        return {"y": self.G(*(batch[name] for name in ("x", "pitch") if name in batch))}
+
+    def measure(self, batch, sample):
+        return {"error": (sample["y"] - batch["y"]).square()}
+
+
+class Strided(nn.Module):
+    """Takes multiples of 4 along 1 to 3 axes, and reaches 6 values. With a factor of 2, its result is half as large."""
+
+    def __init__(self, axes, shrink=1):
+        super().__init__()
+        down = getattr(nn, f"Conv{axes}d")
+        up = getattr(nn, f"ConvTranspose{axes}d")
+        self.inner = nn.Sequential(down(1, 2, 4, 2, 1), nn.Tanh(), down(2, 2, 4, 2, 1), up(2, 1, 4, 4))
+        self.last = down(1, 1, shrink, shrink)
+
+    def forward(self, x):
+        return self.last(x + self.inner(x))
+
+
+class Singer(nn.Module):
+    """Makes 12 values from a frame of x and 3 values of pitch. It takes any length, but has a stride of 2."""
+
+    def __init__(self):
+        super().__init__()
+        self.down = nn.Conv1d(5, 4, 3, 2, 1)
+        self.up = nn.ConvTranspose1d(4, 1, 24, 24)
+
+    def forward(self, x, pitch):
+        frames = torch.cat([x, F.avg_pool1d(pitch, 3)], 1)
+        return self.up(self.down(frames).tanh())[..., : 12 * x.shape[2]]
+
+
+class Positioned(nn.Module):
+    """Takes only 16 x 16 pixels, but treats all alike."""
+
+    def __init__(self):
+        super().__init__()
+        self.layer = nn.Conv2d(1, 1, 3, padding=1)
+
+    def forward(self, x):
+        return self.layer(x) * torch.ones(16, 16, device=x.device)
+
+
+class Attending(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.layer = nn.MultiheadAttention(1, 1, batch_first=True)
+
+    def forward(self, x):
+        return self.layer(x.mT, x.mT, x.mT, need_weights=False)[0].mT
+
+
+class Copying(nn.Module):
+    """Returns its inputs as their translations."""
+
+    def __init__(self, sources):
+        super().__init__()
+        self.G = nn.Linear(1, 1)
+        self.sources = sources
+
+    @divco.update("G")
+    def g(self, batch):
+        return self.G.weight.square() + self.G.bias
+
+    def sample(self, batch):
+        return {name: batch[source] + 0 for name, source in self.sources.items()}
+
+
+def write_photos(folder, scale=2, change=lambda image: image):
+    """Writes pairs of different sizes. The middle of each large photo is flat, like the sky."""
+    for split, count in {"train": 6, "test": 5}.items():
+        for number in range(count):
+            width, height = 45 + 3 * number, 50 - 2 * number
+            image = F.interpolate(torch.rand(1, 3, 16, 16), (scale * height, scale * width), mode="bilinear")[0]
+            image[:, scale * height // 2 - 18 :, scale * width // 2 - 18 :][:, :36, :36] = number / count
+            large = PIL.Image.fromarray((255 * image).byte().permute(1, 2, 0).numpy())
+            for side, picture in {"A": change(large.resize((width, height))), "B": large}.items():
+                pathlib.Path(folder, split + side).mkdir(parents=True, exist_ok=True)
+                picture.save(f"{folder}/{split}{side}/photo{number}.png")
+    return folder
+
+
+def create_upscaler():
+    generator = models.Upscaler(scale=2, width=4, blocks=1)
+    nn.init.normal_(generator.detail.weight, std=0.1)
+    return recipes.SuperResolution(generator)
+
+
+def mirror(tensor, multiple):
+    """Extends the axes after the channels to multiples."""
+    ends = [(0, 0)] + [(0, -side % multiple) for side in tensor.shape[1:]]
+    return torch.tensor(np.pad(tensor, ends, mode="symmetric"))
+
+
+def train(data, network, **settings):
+    """Returns the trial, and gives the network its weights."""
+    best = run(data, Regression(network), **ONCE | settings).best
+    best.load_into(G=network)
+    network.eval().requires_grad_(False)
+    return best
+
+
+def generate(trial, folder, *options):
+    """Returns the first result y, and all that the command has printed."""
+    printed = command("generate", trial.id, "--output-dir", folder, *options)
+    return torch.tensor(np.load(min(pathlib.Path(folder, "y").iterdir()))), printed
+
+
+class Photos(InFolder):
+    def test_super_resolution_is_measured_and_generated_at_full_size(self):
+        step = create_upscaler()
+        best = run(write_photos("photos"), step, model={"image_size": 32}, **ONCE).best
+        best.load_into(step)
+        small = sorted(pathlib.Path("photos/testA").iterdir())
+        results = [step.sample({"input": read_image(file)})["target"].detach() for file in small]
+        errors = [F.mse_loss(one, read_image(f"photos/testB/{file.name}")) for file, one in zip(small, results)]
+        self.assertAlmostEqual(best.value, np.mean([10 * np.log10(4 / error.item()) for error in errors]), places=3)
+
+        printed = command("generate", best.id, "--input", "photos/testA", "--output-dir", "out", "--tile", "32")
+        self.assertRegex(printed, "photo0.* 4 tiles")
+        best.generate("whole", input=small[1])
+        for folder in ("out", "whole"):
+            torch.testing.assert_close(read_image(f"{folder}/target/photo1.png"), results[1], atol=0.004, rtol=0)
+
+
+class Images(InFolder):
+    def test_image_distance_sees_the_borders_of_as_many_photos_as_the_limit_allows(self):
+        def spoil_borders(photo):
+            spoilt = photo.rotate(180)
+            spoilt.paste(photo.crop((5, 4, photo.width - 5, photo.height - 4)), (5, 4))
+            return spoilt
+
+        write_photos("photos", scale=1, change=spoil_borders)
+        step = Copying({"target": "input"})
+        best = run("photos", step, held_out_megapixels=0.008, **ONCE | PATCHES).best
+        self.assertGreater(best.metrics["fit_gap"], 0.02)
+        answer = _program.call("evaluate", best.id, "--metrics", "fit_gap")
+        self.assertEqual(answer["figures"]["image_distance"], best.metrics["image_distance"])
+        self.assertRegex(answer["sets"][0]["against"], "3 of 5 test rows")
+        answer = _program.call("evaluate", best.id, "--metrics", "fit_gap", "--samples", "100")
+        self.assertRegex(answer["sets"][0]["against"], "windows of 5 test rows")
+
+        cropped = run("photos", step, held_out_megapixels=0, **ONCE | PATCHES).best
+        self.assertLess(cropped.metrics["fit_gap"], 1e-4)
+
+    def test_two_domains_keep_their_own_sizes(self):
+        best = run(write_photos("photos"), Copying({"b": "a", "a": "b"}), task="unpaired", **ONCE | PATCHES).best
+        self.assertRegex(command("evaluate", best.id, "--metrics", "fit_gap"), "windows of 5 test rows")
+        best.generate("out", input="photos/testB/photo1.png", tile=40, **{"from": "B"})
+        torch.testing.assert_close(read_image("out/a/photo1.png"), read_image("photos/testB/photo1.png"))
+
+    def test_built_in_tasks(self):
+        write_photos("photos", scale=1)
+        for task in ("paired", "unpaired"):
+            settings = ONCE | PATCHES | {"model": {"image_size": 32, "width": 4}, "batch_size": 2, "objective": "none"}
+            best = divco.run("photos", task=task, devices="cpu:1", progress=False, **settings).best
+            answer = _program.call("evaluate", best.id, "--metrics", "fit_gap")
+            self.assertEqual(answer["figures"]["image_distance"], best.metrics["image_distance"])
+            self.assertRegex(answer["sets"][0]["against"], "windows of 5 test rows")
+            printed = command("generate", best.id, "--input", "photos/testA", "--output-dir", task, "--tile", "32")
+            self.assertRegex(printed, "photo0 in 4 tiles")
+            self.assertEqual(read_image(f"{task}/photo0.png").shape, (1, 3, 50, 45))
+
+
+class Tiles(InFolder):
+    def assert_equal(self, found, expected):
+        torch.testing.assert_close(found, expected, atol=1e-6, rtol=0)
+        print(f"{self.id()}: largest difference {(found - expected).abs().max():.1e}")
+
+    def test_a_strided_network_with_a_smaller_result(self):
+        rows = [{"x": torch.randn(1, 2 * side, 38), "y": torch.randn(1, side, 19)} for side in (8, 9, 20, 35, 13, 15)]
+        crop = {"x": (16, 16), "y": (8, 8)}
+        divco.write_tensor_pack("maps/train.pack", rows, crop=crop)
+        divco.write_tensor_pack("maps/test.pack", rows[3:], crop=crop)
+        network = Strided(axes=2, shrink=2)
+        best = train("maps", network)
+
+        def translate(x):
+            return network(mirror(x, 4)[None])[0, :, : (x.shape[1] + 1) // 2, : (x.shape[2] + 1) // 2]
+
+        self.assertAlmostEqual(best.value, np.mean([F.mse_loss(translate(r["x"]), r["y"]) for r in rows[3:]]), places=5)
+        x = torch.randn(1, 71, 53)
+        divco.write_tensor_pack("new.pack", [{"x": x}])
+        found, printed = generate(best, "out", "--input", "new.pack", "--tile", "24", "32", "--overlap", "6")
+        self.assertRegex(printed, r"\d+ tiles")
+        self.assert_equal(found, translate(x))
+        found, _ = generate(best, "seams", "--input", "new.pack", "--tile", "24", "--overlap", "0")
+        self.assertGreater((found - translate(x)).abs().max(), 1e-3)
+        self.assertRaisesRegex(
+            ValueError, "--overlap 12.*at most 10", best.generate, input="new.pack", tile=24, overlap=12
+        )
+
+    def test_sound_from_two_inputs_with_different_rates(self):
+        def create(frames):
+            return {"x": torch.randn(4, frames), "pitch": torch.randn(1, 3 * frames), "y": torch.randn(1, 12 * frames)}
+
+        rows = [create(frames) for frames in (101, 10, 37, 64)]
+        for name in ("train", "test"):
+            divco.write_tensor_pack(f"clips/{name}.pack", rows, crop={"x": 10, "pitch": 30, "y": 120})
+        network = Singer()
+        best = train("clips", network)
+        results = [network(row["x"][None], row["pitch"][None])[0] for row in rows]
+        self.assertAlmostEqual(best.value, np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, rows)]), places=5)
+        found, printed = generate(best, "out", "--condition", "0", "--tile", "17", "--overlap", "2")
+        self.assertRegex(printed, r"\d+ tiles")
+        self.assert_equal(found, results[0])
+
+    def test_volumes_of_a_dataset(self):
+        def create(*size):
+            return {"x": torch.randn(1, *size), "y": torch.randn(1, *size), "text": "scan"}
+
+        whole = [create(27, 9, 34), create(8, 13, 6)]
+        network = Strided(axes=3)
+        best = train(divco.Data([create(8, 8, 8) for _ in range(4)], held_out=whole), network)
+        results = [network(mirror(row["x"], 4)[None])[0][tuple(map(slice, row["x"].shape))] for row in whole]
+        self.assertAlmostEqual(best.value, np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, whole)]), places=5)
+        found, printed = generate(best, "out", "--condition", "0", "--tile", "20", "--overlap", "6")
+        self.assertRegex(printed, r"\d+ tiles")
+        self.assert_equal(found, results[0])
+
+    def test_a_network_that_takes_only_its_training_size(self):
+        def create(*size):
+            return {"x": torch.randn(1, *size), "y": torch.randn(1, *size)}
+
+        whole = create(41, 23)
+        network = Positioned()
+        best = train(divco.Data([create(16, 16) for _ in range(4)], held_out=[whole]), network)
+        expected = network.layer(whole["x"])
+        self.assertAlmostEqual(best.value, F.mse_loss(expected, whole["y"]).item(), places=5)
+        found, printed = generate(best, "out")
+        self.assertRegex(printed, "16 x 16.*fails on a larger row")
+        self.assert_equal(found, expected)
+
+    def test_attention_gets_tiles_of_the_training_size(self):
+        rows = [{"x": torch.randn(1, 100), "y": torch.randn(1, 100)} for _ in range(8)]
+        divco.write_tensor_pack("clips", rows, crop={"x": 16, "y": 16}, held_out=2)
+        found, printed = generate(train("clips", Attending()), "out")
+        self.assertRegex(printed, "up to 16 .*attention")
+        self.assertEqual(found.shape, (1, 100))
+
+
+class Onnx(InFolder):
+    def test_the_export_of_a_step_takes_any_size(self):
+        import divco.onnx
+        import onnxruntime
+
+        step = create_upscaler()
+        best = run(write_photos("photos"), step, model={"image_size": 32}, **ONCE).best
+        best.export("exported")
+        self.assertRaisesRegex(ValueError, "onnx.export.*step", divco.onnx.export, "exported")
+        [file] = divco.onnx.export("exported", create_upscaler())
+        photo = read_image("photos/testA/photo1.png")
+        [found] = onnxruntime.InferenceSession(file).run(None, {"images": photo.numpy()})
+        best.load_into(step)
+        torch.testing.assert_close(torch.tensor(found), step.G(photo), atol=1e-4, rtol=0)
+
+
+if __name__ == "__main__":
+    unittest.main()
