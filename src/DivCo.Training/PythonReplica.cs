@@ -42,7 +42,10 @@ public sealed class PythonReplica : Replica
     public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
 
     /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
-    public IReadOnlyList<string> Warnings => _state.Probe.Warnings;
+    public IReadOnlyList<string> Warnings => [.. _state.Data.Warnings, .. _state.Probe.Warnings];
+
+    /// <inheritdoc cref="PythonStepData.Survey"/>
+    public DataSurvey? Survey => _state.Data.Survey;
 
     /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(PythonStepLosses.NameMetric)];
@@ -76,7 +79,7 @@ public sealed class PythonReplica : Replica
     private protected override long TensorBytes => _state.Files.Bytes;
 
     /// <summary>
-    /// Keeps the state after a <see cref="ChildFault.Shortage"/>, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
+    /// Keeps the state after a <see cref="ChildFault.Shortage"/> or a bad row, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
     /// without a proof.
     /// </summary>
     /// <returns>False if the state is lost, because the memory ran out while it changed.</returns>

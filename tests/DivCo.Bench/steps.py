@@ -52,13 +52,17 @@ def create_unet():
     return Pairs(*networks, latent_dim=8, adversarial="lsgan")
 
 
+def draw_image(side):
+    return 2 * torch.rand(3, side, side) - 1
+
+
 def draw_pair(input_side, target_side):
-    return {"input": torch.rand(3, input_side, input_side), "target": torch.rand(3, target_side, target_side)}
+    return {"input": draw_image(input_side), "target": draw_image(target_side)}
 
 
 CASES = {
     "own": (create_own, 4, lambda _: draw_pair(32, 128)),
-    "residual": (create_residual, 16, lambda row: {"image": torch.rand(3, 32, 32), "label": row % 10}),
+    "residual": (create_residual, 16, lambda row: {"image": draw_image(32), "label": row % 10}),
     "unet": (create_unet, 1, lambda _: draw_pair(256, 256)),
 }
 

@@ -38,7 +38,7 @@ public sealed class LabelTests : IDisposable
         Assert.True(call.Code == 0, call.Error);
         var warnings = JsonSerializer
             .Deserialize<JsonElement>(call.LastLine)
-            .GetProperty("images")[0]
+            .GetProperty("data")[0]
             .GetProperty("warnings");
         var ours = warnings
             .EnumerateArray()

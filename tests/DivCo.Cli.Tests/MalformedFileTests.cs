@@ -116,7 +116,7 @@ public sealed class MalformedFileTests : IDisposable
     [InlineData(
         0,
         """
-            {"kind": "tensors", "names": [], "parts": [], "streams": [{"crop": [2], "sizes": [[4]], "tensors": [
+            {"kind": "tensors", "names": [], "parts": [], "row_names": ["a.wav", "b.wav"], "streams": [{"crop": [2], "sizes": [[4]], "tensors": [
               {"name": "a", "type": "uint8", "shape": [1, 2], "cropped": [1], "mirrored": [1], "range": [0, 9]},
               {"name": "b", "type": "int16", "shape": [4], "cropped": [0], "mirrored": [0]}]}]}
             """

@@ -184,7 +184,7 @@ public sealed class OwnImagesTests : IDisposable
     {
         var call = await Divco.RunAsync([.. arguments, "-o", "json"]);
         Assert.True(call.Code == 0, call.Out + call.Error);
-        return JsonSerializer.Deserialize<JsonElement>(call.LastLine).GetProperty("images")[0];
+        return JsonSerializer.Deserialize<JsonElement>(call.LastLine).GetProperty("data")[0];
     }
 
     private Task<JsonElement> Validate(string trial)

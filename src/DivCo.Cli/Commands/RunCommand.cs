@@ -54,12 +54,15 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         var named = arguments.GetValue(Arguments.Id) ?? createId(file.Spec.Name);
         _start = await RecomputedStart.FindAsync(sweeps, file.Spec, named, arguments, terminal, cancel);
-        var id = await source.FindIdAsync(file, sweeps, _start, cancel) ?? named;
+        file = await MendedData.ContinueAsync(file, FindIdAsync, sweeps, terminal);
+        var id = await FindIdAsync(file) ?? named;
         var stored = new ResultsLayout(results).GetSweep(id).SpecPath;
         var spec = File.Exists(stored)
             ? source.Continue(file, SweepFile.Read(stored).Spec)
             : await source.BeginAsync(file, trainsHere: true, terminal, cancel);
         return (spec, id);
+
+        Task<string?> FindIdAsync(SweepFile version) => source.FindIdAsync(version, sweeps, _start, cancel);
     }
 
     private async Task<SweepFile> CheckAsync(SweepFile written)
@@ -68,7 +71,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var code = CheckCodeAsync(written);
         var hasImages =
             written.HasUsableDataset
-            && await ImageCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, printsAfter: code)
+            && await DataCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, stepCheck: code)
                 is (ExitCode.Ok, _);
         var file = await code;
         return hasImages && file.Errors.Count == 0 ? file : throw new CommandException(ExitCode.Usage);

@@ -20,12 +20,23 @@ internal static class SweepCommands
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var file = source.Resolve();
+        file = file.Errors.Count == 0 ? await PythonStepCheck.CheckDatasetAsync(file, cancel) : file;
         var name = SpecInput.Read(file, terminal).Name;
         using var connection = NearestServer.Connect(arguments, cancel);
+        if (file.DatasetSurvey is { } survey)
+        {
+            DataReport.Create(survey).Write(terminal);
+        }
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
         var named = arguments.GetValue(Arguments.Id);
         var start = await RecomputedStart.FindAsync(connection, file.Spec, named, arguments, terminal, cancel);
+        file = await MendedData.ContinueAsync(
+            file,
+            version => source.FindIdAsync(version, connection, start, cancel),
+            connection,
+            terminal
+        );
         var chosen = await source.FindIdAsync(file, connection, start, cancel);
         var id = chosen ?? SweepId.Create(name);
         var spec =
@@ -38,7 +49,7 @@ internal static class SweepCommands
         IReadOnlyList<Sweep> earlierSweeps = mustBeFresh && !wantsFresh ? await connection.ListSweeps() : [];
         var request = new SubmitRequest
         {
-            Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel),
+            Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel, isNew: true),
             Id = id,
             Fresh = wantsFresh || mustBeFresh,
             SourceManifest = await new Transfer(connection, terminal, cancel).UploadSourceAsync(start),

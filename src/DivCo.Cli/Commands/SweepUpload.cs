@@ -14,25 +14,29 @@ namespace DivCo.Cli.Commands;
 internal static class SweepUpload
 {
     /// <summary>Sends the code and the weights, and the images at absolute paths that only this machine has.</summary>
+    /// <param name="isNew">True to also report on the images that the cluster has already, if this machine sees them too.</param>
     /// <returns>The spec with the names under which the cluster has the files.</returns>
     /// <exception cref="CommandException">A file can't be used, or the cluster refuses it.</exception>
     public static async Task<SweepSpec> SendAsync(
         ClusterConnection connection,
         SweepSpec spec,
         Terminal terminal,
-        CancellationToken cancel
+        CancellationToken cancel,
+        bool isNew = false
     )
     {
         // The address says nothing: a forwarded port looks like this machine.
         List<string> own = [];
         var paths = DatasetFields.PathsIn(spec).Select(one => one.Path).Distinct();
-        foreach (var path in paths.Where(Path.IsPathRooted).Where(DatasetCatalog.Exists))
+        var visible = paths.Where(Path.IsPathRooted).Where(DatasetCatalog.Exists).ToList();
+        foreach (var path in visible)
         {
             var probe = new FindProbeRequest { Path = path, Version = UploadedImages.VersionOf(path) };
             own.AddRange((await connection.Cluster.FindProbeAsync(probe, connection.Deadline)).Found ? [] : [path]);
         }
 
-        if (own.Count > 0 && await ImageCheck.RunAsync(spec, terminal, cancel) is (not ExitCode.Ok and var code, _))
+        var needsCheck = own.Count > 0 || (isNew && visible.Count > 0);
+        if (needsCheck && await DataCheck.RunAsync(spec, terminal, cancel) is (not ExitCode.Ok and var code, _))
         {
             throw new CommandException(code);
         }

@@ -3,6 +3,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Spec;
@@ -24,6 +25,9 @@ internal sealed record SweepFile(
 
     /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
+
+    /// <summary>A sample of the own Dataset of the sweep's step. Null if it has none, and until a child has read it.</summary>
+    public DataSurvey? DatasetSurvey { get; init; }
 
     internal const string ApiVersion = "divco/v1";
     internal const string Kind = "Sweep";

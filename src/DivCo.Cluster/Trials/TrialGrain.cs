@@ -1,6 +1,7 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using TrialEvent = DivCo.Protocol.V1.TrialEvent;
 using TrialSkip = DivCo.Protocol.V1.TrialSkip;
@@ -278,6 +279,13 @@ internal sealed class TrialGrain(
             var state = State;
             var view = await _environment.Observe(State, found);
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
+            if (decision.Cause == QuorumCause.Refused && PythonStepData.IsBadRow(decision.State.Reason))
+            {
+                // The worker has saved its last good step without a report. Users need that checkpoint even if the trial never goes on.
+                await ReadFolder();
+                decision = TrialLifecycle.Next(State, view, QuorumTimeouts.Default);
+            }
+
             UpdateStatus(decision, _writeObstacle);
             if (view.Reused is { } reused)
             {

@@ -55,6 +55,10 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>Text that changes with every setting that gives other pixels, except for the model's size and channels.</summary>
     internal string Form => $"{Packed?.Form}";
 
+    /// <summary>Mean size of a stored row. Each read checks all of it. 0 for data sets that compute their images.</summary>
+    internal double MeanRowBytes =>
+        Packed?.Index is { } index ? index.Rows.Average(row => index.Description.BytesOf(row)) : 0;
+
     /// <summary>The stored images. Null for data sets that compute their images.</summary>
     private protected virtual PackedImages? Packed => null;
 
@@ -63,13 +67,34 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     internal T As<T>(string task)
         where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(this, task);
 
-    /// <summary>Returns the name of a row for users: its file below the data set's folder, or otherwise its number, as in "row 1844".</summary>
+    /// <summary>Returns the name of a row for users: its file below the data set's folder, its name in a pack, or otherwise its number, as in "row 1844".</summary>
     /// <param name="stream">0, except for domain B and for the further streams of a pack.</param>
     internal virtual string NameRow(int stream, int index) => Packed?.FindFile(index) ?? $"row {index}";
 
     /// <summary>Returns the tensors of a row that training crops at their own scale, without that crop. Resized images aren't among them.</summary>
     /// <param name="index">A row of the <see cref="BatchSource"/>.</param>
     internal virtual IEnumerable<WholeTensor> ListWhole(int index) => [];
+
+    /// <summary>Returns true if divco itself scales a tensor of the batch to [-1, 1], so that its values needn't show their range.</summary>
+    internal virtual bool IsScaled(string tensor)
+    {
+        var format = tensor == "input" ? Preparation?.InputFormat : Preparation?.Format;
+        return format is not { Type: PixelFormat.Floats, Range: null };
+    }
+
+    /// <summary>Returns a line for each held-out row that equals one of these rows. It compares all rows.</summary>
+    internal IEnumerable<string> FindRepeatedRows(Dataset heldOut)
+    {
+        if (Packed is not { } own || heldOut.Packed is not { } other)
+        {
+            return [];
+        }
+
+        return from pair in own.FindEqualSamples(other)
+            select $"held-out {NameSample(other, pair.Other)} is training {NameSample(own, pair.Own)}";
+
+        static string NameSample(PackedImages images, int number) => images.FindFile(number) ?? $"row {number}";
+    }
 
     /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
     internal abstract void CopyCondition(int condition, Span<float> values);

@@ -32,7 +32,8 @@ public sealed class TensorRows : Dataset
     private protected override PackedImages Packed { get; }
 
     /// <summary>Returns a line for each stream, and below it one for each tensor, with everything that training does to it.</summary>
-    public IEnumerable<string> Describe()
+    /// <param name="survey">Has the values of the tensors.</param>
+    public IEnumerable<string> Describe(SplitSurvey survey)
     {
         foreach (var (number, stream) in _streams.Index())
         {
@@ -40,13 +41,21 @@ public sealed class TensorRows : Dataset
             yield return number == 0 ? $"{rows} to train on:" : $"{rows}, drawn independently:";
             foreach (var tensor in stream.Tensors)
             {
-                yield return $"  {tensor}{DescribeAxes("cropped", tensor.Cropped)}{DescribeAxes("mirrored", tensor.Mirrored)}";
+                var found = survey.Tensors.Single(one => one.Name == tensor.Name);
+                var range = tensor.Range is [var low, var high] ? $" (stored as {low} to {high})" : "";
+                yield return $"  {found}{range}{DescribeAxes("cropped", tensor.Cropped)}{DescribeAxes("mirrored", tensor.Mirrored)}";
             }
         }
 
         static string DescribeAxes(string change, int[] axes) =>
             axes.Length == 0 ? "" : $", {change} at random along axis {string.Join(" and ", axes)}";
     }
+
+    internal override string NameRow(int stream, int index) =>
+        Packed.FindFile(_samples[stream][index]) ?? $"row {index}";
+
+    internal override bool IsScaled(string tensor) =>
+        _streams.SelectMany(stream => stream.Tensors).Any(one => one.Name == tensor && one.Range is not null);
 
     internal BatchSource ToBatchSource() => new Source(this);
 

@@ -10,6 +10,9 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
     public bool IsMissing { get; init; }
 
+    /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is mended.</summary>
+    public bool IsBadRow { get; init; }
+
     /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
     public static ChildException Missing(string message, Exception? inner = null) =>
         new(ChildFault.Refused, message, inner) { IsMissing = true };

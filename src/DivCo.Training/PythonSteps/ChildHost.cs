@@ -13,6 +13,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int Loaders { get; init; } = 1;
 
+    /// <summary>The sample of the step's own Dataset for the report on the data. Null for no report.</summary>
+    public SurveyLimit? Survey { get; init; }
+
     /// <summary>The name of the child in error messages.</summary>
     public string Title { get; init; } = "the step's Python";
 

@@ -111,13 +111,14 @@ internal sealed class PythonChild : IDisposable
         Exchange<object>(kind, fields, files);
 
     /// <summary>
-    /// Allows further messages if the last one ran out of memory and has left the state intact. Only use them to save that state, because a GPU
+    /// Allows further messages if the last one ran out of memory or met a bad row, and has left the state intact. Only use them to save that state, because a GPU
     /// may compute other bits from now on.
     /// </summary>
-    public bool TryForgetShortage()
+    public bool TryForgetFailure()
     {
         var isIntact =
-            _failure is { Fault: ChildFault.Shortage } && _lastKind is "compute" or "audit" or "prove" or "examine";
+            _failure is { Fault: ChildFault.Shortage } or { IsBadRow: true }
+            && _lastKind is "compute" or "audit" or "prove" or "examine";
         _failure = isIntact ? null : _failure;
         return isIntact;
     }
@@ -269,7 +270,11 @@ internal sealed class PythonChild : IDisposable
         ComputeCounter.Add();
         if (answer.Error is { } error)
         {
-            throw _failure = new(error.Kind, Shorten(error.Message)) { IsMissing = error.IsMissing };
+            throw _failure = new(error.Kind, Shorten(error.Message))
+            {
+                IsMissing = error.IsMissing,
+                IsBadRow = error.IsBadRow,
+            };
         }
 
         return answer.Result;
@@ -306,5 +311,5 @@ internal sealed class PythonChild : IDisposable
         public Error? Error { get; init; }
     }
 
-    private sealed record Error(ChildFault Kind, string Message, bool IsMissing = false);
+    private sealed record Error(ChildFault Kind, string Message, bool IsMissing = false, bool IsBadRow = false);
 }

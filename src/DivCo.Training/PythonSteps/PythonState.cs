@@ -37,6 +37,7 @@ internal sealed class PythonState : IDisposable
         {
             Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
             using var onCancel = cancel.Register(Python.Child.Kill);
+            Data = PythonStepData.Check(Python, config, dataset, host.Survey);
             Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
@@ -58,6 +59,8 @@ internal sealed class PythonState : IDisposable
     public PythonStep Python { get; }
 
     public PythonStepDefinition Definition => Python.Definition;
+
+    public PythonStepData Data { get; }
 
     public PythonStepSchedule Schedule { get; private set; }
 
@@ -196,10 +199,10 @@ internal sealed class PythonState : IDisposable
         return (files.Share(), outline);
     }
 
-    /// <summary>Copies the state to the host and ends the child, after it has run out of memory. Returns false if the state is lost.</summary>
+    /// <summary>Copies the state to the host and ends the child, after it has run out of memory or met a bad row. Returns false if the state is lost.</summary>
     public bool TryPark()
     {
-        if (!Python.Child.TryForgetShortage())
+        if (!Python.Child.TryForgetFailure())
         {
             return false;
         }

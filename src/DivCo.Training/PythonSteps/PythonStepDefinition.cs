@@ -26,6 +26,9 @@ internal sealed record PythonStepDefinition(
     /// <summary>The longest sum that workers can exchange.</summary>
     private const long MaxLength = int.MaxValue - (1 << 20);
 
+    /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
+    public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
+
     /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
     public string DescribeVersions()
     {

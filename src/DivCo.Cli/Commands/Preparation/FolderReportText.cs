@@ -47,12 +47,31 @@ internal sealed class FolderReportText(TrialSpec trial)
     }
 
     /// <param name="purpose">Use of the images, such as "to train on".</param>
-    public IEnumerable<string> Lines(string purpose, FolderReport report, Split split = Split.Train)
+    /// <param name="withDetails">False to leave out the sizes of the images, and how training changes them.</param>
+    public IEnumerable<string> Lines(
+        string purpose,
+        FolderReport report,
+        Split split = Split.Train,
+        bool withDetails = true
+    )
     {
         var images = CountText.Format(report.Count, IsPaired ? "pair" : "image");
         var folders = report.Folders.Select(folder => $"{folder.Value} in {Place(folder.Key)}").ToList();
-        yield return $"{images} {purpose}: {CountText.List(folders)}";
+        var details = withDetails ? DescribeDetails(report, split) : [];
+        return
+        [
+            $"{images} {purpose}: {CountText.List(folders)}",
+            .. details.Select(line => $"  {line}"),
+            .. DescribeSkipped(report),
+        ];
+    }
 
+    /// <summary>Returns a line for each file that can't be read, and for each kind of file that isn't used.</summary>
+    public static IEnumerable<string> DescribeSkipped(FolderReport report) =>
+        report.Skipped.Concat(report.LeftOut.Select(files => $"{files}")).Select(files => $"  left out: {files}");
+
+    private IEnumerable<string> DescribeDetails(FolderReport report, Split split)
+    {
         var sizes = report.Sizes.Take(MostSizes).Select(size => $"{size.Value} of {size.Key}").ToList();
         var others = report.Sizes.Skip(MostSizes).Sum(size => size.Value);
         if (others > 0)
@@ -60,16 +79,9 @@ internal sealed class FolderReportText(TrialSpec trial)
             sizes.Add(CountText.Format(others, "other"));
         }
 
-        yield return $"  sizes (width x height): {string.Join(", ", sizes)}";
         var changes = new ImageChanges(DatasetRequest.For(trial, split, dataRoot: null), report).Describe();
-        foreach (var line in changes.Concat(DescribeNames(report)).Concat(DescribeSkipped(report)))
-        {
-            yield return $"  {line}";
-        }
+        return [$"sizes (width x height): {string.Join(", ", sizes)}", .. changes, .. DescribeNames(report)];
     }
-
-    private static IEnumerable<string> DescribeSkipped(FolderReport report) =>
-        report.Skipped.Concat(report.LeftOut.Select(files => $"{files}")).Select(files => $"left out: {files}");
 
     private string Place(string folder) => folder == "." ? trial.Dataset.Path : folder;
 

@@ -130,6 +130,8 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
             { Type: PixelFormat.Words } when format is { Type: PixelFormat.Bytes, Range: null } =>
                 $"the {name} have 16 bits, but only the upper 8 are used: {range}",
             { IsIndexed: true } => null,
+            { Min: >= 0, Max: > 0 and <= 1 } when format is { Type: PixelFormat.Floats, Range: null } =>
+                $"the {name} seem to be in [0, 1], but the networks work in [-1, 1]; set dataset.{prefix}range: [0, 1]",
             { Clipped: > 0.5 } => $"{values.Clipped:0%} of the {name}' values are outside {low} to {high}: {range}",
             _ when used < LeastUsed && values.Max > values.Min =>
                 $"the {name} use only {used:0.#%} of the range from {low} to {high}: {range}",

@@ -99,7 +99,7 @@ internal static class InitCommand
             );
         }
 
-        var (code, images) = await ImageCheck.RunAsync(sweep.Spec, terminal, cancel);
+        var (code, images) = await DataCheck.RunAsync(sweep.Spec, terminal, cancel, withDetails: true);
         if (code != ExitCode.Ok)
         {
             return code;
@@ -114,7 +114,7 @@ internal static class InitCommand
         await System.IO.File.WriteAllTextAsync(file, proposal.Write(path), cancel);
         if (terminal.Json)
         {
-            terminal.WriteJson(new JsonObject { ["file"] = file, ["images"] = images });
+            terminal.WriteJson(new JsonObject { ["file"] = file, ["data"] = images });
             return ExitCode.Ok;
         }
 

@@ -24,6 +24,9 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 {
     private const int ShownLines = 30;
 
+    /// <summary>The time for a child that only reads a sample of the Dataset. It must also construct the step.</summary>
+    private static readonly TimeSpan _datasetDeadline = TimeSpan.FromMinutes(5);
+
     /// <summary>
     /// True to always start a child, and to show what it prints. Otherwise a check that has passed before is skipped, and the output only appears
     /// after an error, because the training will print it again.
@@ -62,6 +65,81 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         file = PythonStepFields.HasStep(file.Spec) ? await CheckStepsAsync(file) : file;
         return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
+    }
+
+    /// <summary>Checks only the own Dataset of a sweep's step, because a cluster will run the step. Anything else that fails here is a warning.</summary>
+    /// <param name="file">A sweep without errors.</param>
+    public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
+    {
+        var trial = PythonStepFields.HasStep(file.Spec)
+            ? CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First()
+            : null;
+        if (trial is null || !PythonStepFields.HasPythonData(trial) || file.FindUntrustedCode().Any())
+        {
+            return file;
+        }
+
+        var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(_datasetDeadline);
+        try
+        {
+            var data = await Computation.RunAsync(() => ReadDataset(trial, deadline.Token, cancel), cancel);
+            return file.With([], data.Warnings.Select(warning => new Violation(field, warning))) with
+            {
+                DatasetSurvey = data.Survey,
+            };
+        }
+        catch (ChildException e) when (e.IsBadRow)
+        {
+            return file.With([new(field, e.Message)], []);
+        }
+        catch (ChildException e)
+        {
+            return file.With(
+                [],
+                [new(field, $"its Dataset wasn't checked on this machine: {e.Message.Split('\n')[0]}")]
+            );
+        }
+        catch (TrainingConfigException e)
+        {
+            return file.With(SplitErrors(e, field), []);
+        }
+    }
+
+    private static PythonStepData ReadDataset(TrialSpec trial, CancellationToken kill, CancellationToken cancel)
+    {
+        var key = $"dataset {TrialHash.CanonicalText(trial)} {typeof(PythonReplica).Module.ModuleVersionId}";
+        if (CheckCache.Read<PythonStepData>(key) is { } earlier)
+        {
+            return earlier;
+        }
+
+        var host = new ChildHost(HardwareClass: "")
+        {
+            Loaders = 0,
+            Survey = SurveyLimit.Quick,
+            Kill = kill,
+        };
+        var data = PythonStepData.Check(Parse(trial), host, cancel);
+        CheckCache.Write(key, data);
+        return data;
+    }
+
+    private static IEnumerable<Violation> SplitErrors(TrainingConfigException errors, string field) =>
+        errors.Message.Split('\n').Select(line => CodePacker.SplitField(line.TrimEnd('.'), field));
+
+    /// <summary>Returns a line that says why a step misses a tensor of a folder's batch. Empty for other errors.</summary>
+    private static string ExplainMissingTensor(ChildException error, TrialSpec trial)
+    {
+        string[] ofTwoFolders = ["input", "target", "a", "b"];
+        var isMissing = ofTwoFolders.Any(name =>
+            error.Message.StartsWith($"KeyError: '{name}'", StringComparison.Ordinal)
+        );
+        return isMissing && trial.Dataset.Name == KnownDataset.ImageFolder && trial.Task != Tasks.Tensors
+            ? $"\n{trial.Dataset.Path} was read for task {trial.Task}. For input and target, name its folders trainA and trainB (and testA and testB), "
+                + "and give the two files of a pair the same name. For a and b, use these folders, and set task: unpaired"
+            : "";
     }
 
     private async Task<SweepFile> CheckStepsAsync(SweepFile file)
@@ -126,10 +204,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         ConcurrentQueue<string> printed = [];
         try
         {
-            var host = CreateHost(gpu) with { Printed = IsThorough ? terminal.WriteRemark : Keep };
+            var limit = IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
+            var host = CreateHost(gpu) with { Printed = IsThorough ? terminal.WriteRemark : Keep, Survey = limit };
             var rehearsal = Rehearse(trial, host);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
+            file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
@@ -148,11 +228,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             // The message of a crash has the last lines already.
             printed.Where(_ => e.Fault != ChildFault.Crash).ToList().ForEach(terminal.WriteRemark);
-            return file.With([CodePacker.SplitField(e.Message, field)], []);
+            return file.With([CodePacker.SplitField(e.Message + ExplainMissingTensor(e, trial), field)], []);
         }
         catch (TrainingConfigException e)
         {
-            return file.With(e.Message.Split('\n').Select(line => CodePacker.SplitField(line.TrimEnd('.'), field)), []);
+            return file.With(SplitErrors(e, field), []);
         }
         catch (DatasetException)
         {
@@ -191,7 +271,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var rehearsal = new Rehearsal(
             [.. replica.Summary, .. samples.Remarks],
             [.. replica.Warnings, .. samples.Warnings],
-            [.. samples.Metrics, .. replica.LossNames]
+            [.. samples.Metrics, .. replica.LossNames],
+            replica.Survey
         );
         CheckCache.Write(key, rehearsal);
         return rehearsal;
@@ -219,6 +300,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
-        IReadOnlyList<string> Metrics
+        IReadOnlyList<string> Metrics,
+        DataSurvey? Survey
     );
 }

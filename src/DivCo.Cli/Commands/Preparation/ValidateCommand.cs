@@ -43,13 +43,15 @@ internal static class ValidateCommand
         // Check the images even if the code has errors, to show all errors at once.
         var preview = arguments.GetValue(Preview) ? Path.GetFullPath($"{file.Spec.Name}-preview.png") : null;
         var (imageCheckCode, images) = written.HasUsableDataset
-            ? await ImageCheck.RunAsync(
+            ? await DataCheck.RunAsync(
                 written.Spec,
                 terminal,
                 cancel,
                 preview,
                 withNamed: !SpecInput.NamesOtherMachine(arguments),
-                withPixels: true
+                withPixels: true,
+                withDetails: true,
+                stepCheck: Task.FromResult(file)
             )
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
@@ -68,7 +70,7 @@ internal static class ValidateCommand
                     errors = file.With(ofImages, []).Errors.Select(ToJson),
                     warnings = file.Warnings.Select(ToJson),
                     spec = complete is null ? null : JsonOutput.ToJson(complete),
-                    images,
+                    data = images,
                     start,
                     step = file.StepSummary,
                     least_memory_bytes = memory is null

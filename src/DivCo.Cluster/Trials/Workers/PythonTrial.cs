@@ -132,6 +132,18 @@ internal sealed class PythonTrial(
 
             throw new MemoryShortageException(ReportShortage(e.Message));
         }
+        catch (ChildException e) when (e.IsBadRow)
+        {
+            // A held-out row fails right after a checkpoint, so there is little to save if the state can't be parked.
+            if (Replica.TryPark())
+            {
+                GetLastCommit();
+                Save();
+            }
+
+            reports.Flush(abort);
+            throw;
+        }
     }
 
     protected override void SaveNewestStep(uint epoch)
@@ -153,6 +165,8 @@ internal sealed class PythonTrial(
 
         switch (failure)
         {
+            case ChildException { IsBadRow: true } badRow:
+                return (QuorumExit.Refused, PythonStepData.DescribeBadRow(badRow));
             case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, failure.Message);
             case ChildException { Fault: ChildFault.Shortage }:

@@ -142,6 +142,13 @@ internal abstract class WorkerTrial(
     protected virtual (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         (QuorumExit.Failed, failure.Message);
 
+    /// <summary>Updates <see cref="Held"/> and returns it. Updates since the previous call belong to the current quorum epoch.</summary>
+    protected QuorumCommit? GetLastCommit() =>
+        Held =
+            Held is { } before && before.Updates != Updates
+                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256()) { MayDiffer = IsInexact }
+                : Held;
+
     /// <summary>Runs an action, and handles the exceptions after which the worker still has its state.</summary>
     private DeviceExit RunUntilInterrupted(
         QuorumAction action,
@@ -192,13 +199,6 @@ internal abstract class WorkerTrial(
             ? new DeviceExit(QuorumExit.Stopped, GetLastCommit(), $"stopped as requested, after step {step}")
             : new DeviceExit(QuorumExit.Completed, GetLastCommit(), $"finished {CountText.Format(step, "step")}");
     }
-
-    /// <summary>Updates <see cref="Held"/> and returns it. Updates since the previous call belong to the current quorum epoch.</summary>
-    private QuorumCommit? GetLastCommit() =>
-        Held =
-            Held is { } before && before.Updates != Updates
-                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256()) { MayDiffer = IsInexact }
-                : Held;
 }
 
 /// <summary>

@@ -48,9 +48,10 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
         var areClasses = task == TaskNames.ClassConditional;
         var domains = areClasses ? null : Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
         var asPairs = request with { Kind = DatasetKind.ImagePairs };
-        if (task == TaskNames.Paired)
+        var hasResolutions = !areClasses && new LayoutReader(root, asPairs).HasResolutions();
+        if (task == TaskNames.Paired || hasResolutions)
         {
-            return Create(root, asPairs) with { AreHalves = domains is null };
+            return Create(root, asPairs) with { AreHalves = domains is null && !hasResolutions };
         }
 
         if (domains is null && TableLayout.Guess(root) is { } labels)

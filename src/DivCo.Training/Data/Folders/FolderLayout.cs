@@ -90,7 +90,8 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         if (training.Count == 0)
         {
             throw Refusal(
-                $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class, {FileKinds.OrPack}."
+                OtherFormats.Advise(train)
+                    ?? $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class, {FileKinds.OrPack}."
             );
         }
 
@@ -114,12 +115,17 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             : throw Missing($"{split.Path} has no images that dataset.labels: {labels.Table} labels.");
     }
 
-    /// <summary>Finds files that hold both images side by side, or folders A and B whose files have the same names.</summary>
+    /// <summary>Finds files that hold both images side by side, or folders A and B, or LR and HR, whose files have the same names.</summary>
     public FolderPart FindPairs()
     {
         if (FindSide("A") is { } a && FindSide("B") is { } b)
         {
             return Match(a, b);
+        }
+
+        if (FindResolution(PairNames.Low) is { } low && FindResolution(PairNames.High) is { } high)
+        {
+            return Match(low, high);
         }
 
         return FindSplit(request.Split) is { } split && split.Images.Count > 0
@@ -135,6 +141,9 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             : throw Missing(
                 $"{root.Path} has no folder {UsualSplitName}A; put the images into two folders, {UsualSplitName}A and {UsualSplitName}B."
             );
+
+    /// <summary>Returns true if the folders of a split are named LR and HR, so that they can only be pairs.</summary>
+    public bool HasResolutions() => ListResolutions(PairNames.Low).Any() && ListResolutions(PairNames.High).Any();
 
     private static string[] NamesOf(Split split) => split == Split.Train ? _trainNames : _testNames;
 
@@ -163,6 +172,43 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         return FindFolder(root, splits.Select(split => split + side))
             ?? FindFolder(FindFolder(root, side), splits)
             ?? FindFolder(FindSplit(request.Split), side);
+    }
+
+    /// <summary>Returns the folder with the images LR or HR. Null if there is none.</summary>
+    /// <exception cref="DatasetException">There are several, such as one for each scale.</exception>
+    private FolderTree? FindResolution(string side)
+    {
+        List<FolderTree> found =
+        [
+            .. ListResolutions(side)
+                .SelectMany(folder => request.Subfolders || folder.Images.Count > 0 ? [folder] : folder.Folders)
+                .Where(HoldsImages),
+        ];
+        return found.Count <= 1
+            ? found.FirstOrDefault()
+            : throw Refusal(
+                $"{root.Path} has several folders of {side} images: {string.Join(", ", found.Select(PlaceOf))}; choose with two links in it, "
+                    + $"{UsualSplitName}A to the {PairNames.Low} images and {UsualSplitName}B to the {PairNames.High} images: ln -s FOLDER {root.Path}/{UsualSplitName}A."
+            );
+    }
+
+    /// <summary>Returns the folders of the split whose names have the word LR or HR, such as DIV2K_train_HR, train/HR, HR/train or just HR.</summary>
+    private IEnumerable<FolderTree> ListResolutions(string side)
+    {
+        var splits = NamesOf(request.Split);
+        var named = root.Folders.Where(folder => PairNames.HasWord(folder.Name, side)).ToList();
+        var plain = named.FindAll(folder => !_trainNames.Concat(_testNames).Any(split => Has(folder, split)));
+        var inSplit = FindSplit(request.Split) is { } own && own != root ? own.Folders : [];
+        List<FolderTree>[] choices =
+        [
+            .. splits.Select(split => named.FindAll(folder => Has(folder, split))),
+            [.. plain.Select(folder => FindFolder(folder, splits)).OfType<FolderTree>()],
+            [.. inSplit.Where(folder => Has(folder, side))],
+            request.Split == Split.Train ? plain : [],
+        ];
+        return Array.Find(choices, folders => folders.Count > 0) ?? [];
+
+        static bool Has(FolderTree folder, string word) => PairNames.HasWord(folder.Name, word);
     }
 
     private List<FolderPart> FindTestClasses(List<string> training)
@@ -210,16 +256,11 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     {
         var inputs = ImagesByName(a);
         var targets = ImagesByName(b);
-        ImageFile[] pairs =
-        [
-            .. from input in inputs
-            where targets.ContainsKey(input.Key)
-            select new ImageFile(input.Value, targets[input.Key]),
-        ];
+        var pairs = PairNames.Match(inputs, targets);
         return pairs.Length > 0
             ? new FolderPart("pairs", $"{PlaceOf(a)} and {PlaceOf(b)}", pairs)
             : throw Refusal(
-                $"{a.Path} and {b.Path} have no file name in common: {Path.GetFileName(inputs.First().Value)} and {Path.GetFileName(targets.First().Value)}, for example, differ; give both images of a pair the same name."
+                $"{a.Path} and {b.Path} have no file name in common: {Path.GetFileName(inputs.First().Value)} and {Path.GetFileName(targets.First().Value)}, for example, differ; give both images of a pair the same name, except for an ending such as x2, _LR or _HR."
             );
     }
 
@@ -276,7 +317,8 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         throw Refusal(
             folder.Folders.FirstOrDefault(HoldsImages) is { } deeper
                 ? $"{folder.Path} has no images itself, but its subfolder {deeper.Name} has; set dataset.subfolders: true to include subfolders, or use {folder.Path} as the data set's folder."
-                : $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it, {FileKinds.OrPack}."
+                : OtherFormats.Advise(folder)
+                    ?? $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it, {FileKinds.OrPack}."
         );
     }
 

@@ -142,6 +142,13 @@ internal sealed class FolderSource : CachedSource
         return NameOf(_files[position].Path);
     }
 
+    /// <summary>Returns the files of the pack's samples.</summary>
+    public ImageFile[] FindUsable(IReadOnlyList<SkippedFile> skipped)
+    {
+        var numbers = skipped.Select(file => file.Number).ToHashSet();
+        return [.. _files.Where((_, number) => !numbers.Contains(number))];
+    }
+
     /// <summary>Also tries the skipped files again, because an error of the disk or the network may have gone.</summary>
     protected override bool IsCurrent(CacheEntry entry) =>
         base.IsCurrent(entry)
@@ -226,13 +233,14 @@ internal sealed class FolderSource : CachedSource
 
     private static string Hash(UInt128[] stamps) => $"{Digest.Of(MemoryMarshal.AsBytes(stamps.AsSpan()))}";
 
-    private static string Named(List<SkippedFile> faulty) =>
-        faulty.Count > ImageLimits.NamedFiles && faulty.DistinctBy(file => file.Fault).Count() == 1
-            ? $"each {faulty[0].Fault}"
-            : CountText.List(
-                [.. faulty.OrderBy(file => file.Name, StringComparer.Ordinal).Select(file => $"{file}")],
-                ImageLimits.NamedFiles
-            );
+    private static string Named(List<SkippedFile> faulty)
+    {
+        const int MostNamed = 100;
+        var sorted = faulty.OrderBy(file => file.Name, StringComparer.Ordinal).ToList();
+        return faulty.Count > ImageLimits.NamedFiles && faulty.DistinctBy(file => file.Fault).Count() == 1
+            ? $"each {faulty[0].Fault}; they are {CountText.List(sorted.ConvertAll(file => file.Name), MostNamed)}"
+            : CountText.List(sorted.ConvertAll(file => $"{file}"), MostNamed);
+    }
 
     private FolderLayout? FindLayout(Split split) => FolderLayout.Find(_root, Request with { Split = split });
 
@@ -331,13 +339,6 @@ internal sealed class FolderSource : CachedSource
         }
 
         return Convert.ToHexStringLower(hash.GetHashAndReset());
-    }
-
-    /// <summary>Returns the files of the pack's samples.</summary>
-    private ImageFile[] FindUsable(IReadOnlyList<SkippedFile> skipped)
-    {
-        var numbers = skipped.Select(file => file.Number).ToHashSet();
-        return [.. _files.Where((_, number) => !numbers.Contains(number))];
     }
 
     /// <summary>Returns a path relative to the data set's folder, such as <c>train/cat/1.png</c>.</summary>

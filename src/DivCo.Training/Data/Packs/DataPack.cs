@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
 
@@ -176,12 +177,23 @@ internal sealed class DataPack : IImageSource
 
     private static void CheckSamples(Pack pack)
     {
-        foreach (var (number, row) in pack.Index.Rows.Index())
+        var (rows, description, _) = pack.Index;
+        List<string> damaged = [];
+        foreach (var (number, row) in rows.Index())
         {
-            if (!pack.TryRead(row, new byte[pack.Index.Description.BytesOf(row)]))
+            if (!pack.TryRead(row, new byte[description.BytesOf(row)]))
             {
-                throw Refusal(pack.Path, $"is damaged in sample {number}; restore the file from a copy");
+                var name = description.RowNames is { } names ? $" ({PackedImages.CleanName(names[number])})" : "";
+                damaged.Add($"sample {number}{name}");
             }
+        }
+
+        if (damaged.Count > 0)
+        {
+            throw Refusal(
+                pack.Path,
+                $"is damaged in {CountText.List(damaged, RowList.MostLines)}; restore the file from a copy"
+            );
         }
     }
 

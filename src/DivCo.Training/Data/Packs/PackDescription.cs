@@ -12,6 +12,7 @@ namespace DivCo.Training.Data.Packs;
 /// <param name="Vectors">The different vectors of attributes, the most common first. Null without attributes.</param>
 /// <param name="Scales">Null unless the images of a pair differ in size. A row then has the smaller size.</param>
 /// <param name="Streams">Null unless the pack has tensors.</param>
+/// <param name="RowNames">The name of each sample for users, such as its file. Null if samples have only their numbers.</param>
 internal sealed record PackDescription(
     DatasetKind Kind,
     IReadOnlyList<string> Names,
@@ -19,7 +20,8 @@ internal sealed record PackDescription(
     IReadOnlyList<string>? Attributes = null,
     IReadOnlyList<float[]>? Vectors = null,
     PairScales? Scales = null,
-    IReadOnlyList<PackStream>? Streams = null
+    IReadOnlyList<PackStream>? Streams = null,
+    IReadOnlyList<string>? RowNames = null
 )
 {
     /// <summary>Names of the elements of a condition: the attributes, or the classes.</summary>

@@ -64,6 +64,10 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
             description.Streams is null || rows.DistinctBy(row => row.Label).Count() == description.Streams.Count,
             "has a stream without rows"
         );
+        Require(
+            description.RowNames is null || description.RowNames.Count == rows.Length,
+            $"has {description.RowNames?.Count} row_names for {rows.Length} rows"
+        );
         return new PackIndex(rows, description, footer.Sha256);
     }
 

@@ -23,6 +23,9 @@ internal sealed class PackedImages(
 
     public DatasetRequest Request => request;
 
+    /// <summary>The name of each sample, unless the samples come from a folder on this machine. Null if they have only their numbers.</summary>
+    public IReadOnlyList<string>? RowNames { get; init; } = index.Description.RowNames;
+
     public PackIndex Index => index;
 
     public SourceFacts Facts => facts;
@@ -55,6 +58,8 @@ internal sealed class PackedImages(
     /// <inheritdoc cref="Dataset.Warning"/>
     public string? Warning { get; set; }
 
+    private CachedSource? Source => source;
+
     private bool IsReversed => request.IsReversed && facts.ReversedSha256 is not null;
 
     private int InputPart => request.IsReversed ? 1 : 0;
@@ -71,8 +76,38 @@ internal sealed class PackedImages(
             _ => new Labelled(this),
         };
 
-    /// <summary>Returns the file of a sample, below the data set's folder. Null unless the samples come from a folder on this machine.</summary>
-    public string? FindFile(int number) => source?.FindFile(facts, number);
+    /// <summary>Returns the name of a sample: its file below the data set's folder, or the name that its pack has for it. Null if it has none.</summary>
+    public string? FindFile(int number) =>
+        source?.FindFile(facts, number) ?? (RowNames is null ? null : CleanName(RowNames[number]));
+
+    /// <summary>Returns a pack's name for a sample as one line, which is short enough for messages. The pack may come from a stranger.</summary>
+    public static string CleanName(string name)
+    {
+        const int MaxLength = 200;
+        var end = name.Length <= MaxLength ? name : $"...{name[^MaxLength..]}";
+        return HiddenCharacters.Reveal(end.ReplaceLineEndings(" "));
+    }
+
+    /// <summary>Returns each sample of <paramref name="other"/> that is also one of these, with the number of the first such sample here.</summary>
+    public IEnumerable<(int Other, int Own)> FindEqualSamples(PackedImages other)
+    {
+        // Equal files give other samples if the two splits are resized differently.
+        if (Form.Size != other.Form.Size && (source, other.Source) is (FolderSource own, FolderSource theirs))
+        {
+            return EqualFiles.Find(own.FindUsable(facts.Skipped), theirs.FindUsable(other.Facts.Skipped));
+        }
+
+        var wanted = other.Index.Rows.Select(row => row.Sha256).ToHashSet();
+        Dictionary<Digest, int> first = [];
+        foreach (var (number, row) in index.Rows.Index().Where(row => wanted.Contains(row.Item.Sha256)))
+        {
+            first.TryAdd(row.Sha256, number);
+        }
+
+        return from row in other.Index.Rows.Index()
+            where first.ContainsKey(row.Item.Sha256)
+            select (row.Index, first[row.Item.Sha256]);
+    }
 
     /// <summary>Returns the error for a sample that matches its checksum, but has values that no writer may store.</summary>
     public DatasetException RefuseSample(int number, string values) =>

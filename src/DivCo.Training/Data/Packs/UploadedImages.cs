@@ -17,6 +17,9 @@ public static class UploadedImages
 
     public const int MaxBytes = 64 << 20;
 
+    /// <summary>The most bytes of file names in a list. A split with more is sent without them, so its rows have numbers.</summary>
+    private const int MaxNameBytes = MaxBytes / 4;
+
     /// <summary>Returns a text that two machines get for a path only if they see the very same folder or file.</summary>
     public static string VersionOf(string path) => $"{FileVersion.Of(path)}";
 
@@ -27,6 +30,8 @@ public static class UploadedImages
     {
         SortedDictionary<string, Entry> entries = new(StringComparer.Ordinal);
         Dictionary<string, string> packs = [];
+        HashSet<string> named = [];
+        var room = MaxNameBytes;
         foreach (var request in training.SelectMany(one => new[] { one, one with { Split = Split.Test } }))
         {
             try
@@ -46,8 +51,17 @@ public static class UploadedImages
 
                 // Users of a checkpoint ask for the cropping and the formats that were chosen for it.
                 var chosen = request with { Crop = crop, Format = format, InputFormat = inputFormat };
-                entries[PackKey.For(request)] = entry;
-                entries[PackKey.For(chosen)] = entry;
+                entries.TryAdd(PackKey.For(request), entry);
+                entries.TryAdd(PackKey.For(chosen), entry);
+
+                // Entries with the same identity have the same files, so one of them names the rows of all.
+                var names = named.Add(entry.Sha256) ? ListFiles(images) : null;
+                var bytes = JsonSerializer.SerializeToUtf8Bytes(names).Length;
+                if (names is not null && bytes <= room)
+                {
+                    entries[PackKey.For(request)] = entry with { RowNames = names };
+                    room -= bytes;
+                }
             }
             catch (DatasetException e) when (e.IsWithoutTestImages) { }
         }
@@ -66,11 +80,21 @@ public static class UploadedImages
     {
         try
         {
-            var entry = FindEntry(Read(list), request);
+            var entries = Read(list);
+            var entry = FindEntry(entries, request);
             var pack = OpenPack(Path.Combine(Path.GetDirectoryName(list)!, entry.Pack + Pack.Ending));
-            return pack.Index.Rows.Length > 0 && pack.Index.Description.Kind == (request.Kind ?? default)
-                ? new Source(new PackedImages(request, pack.Index, pack, entry.ToFacts(pack.Index), source: null))
-                : throw new InvalidDataException("lists a pack that is empty or for another task");
+            var rows = pack.Index.Rows.Length;
+            if (rows == 0 || pack.Index.Description.Kind != (request.Kind ?? default))
+            {
+                throw new InvalidDataException("lists a pack that is empty or for another task");
+            }
+
+            var named = entries.Values.FirstOrDefault(one => one.Sha256 == entry.Sha256 && one.RowNames?.Count == rows);
+            var images = new PackedImages(request, pack.Index, pack, entry.ToFacts(pack.Index), source: null)
+            {
+                RowNames = named?.RowNames ?? pack.Index.Description.RowNames,
+            };
+            return new Source(images);
         }
         catch (StoredFileException e)
         {
@@ -81,6 +105,12 @@ public static class UploadedImages
             throw new DatasetException($"dataset.path: cannot use the upload {list}: {e.Message}", e);
         }
     }
+
+    /// <summary>Returns the file of each sample. Null if the samples come from a pack, which has its own names.</summary>
+    private static List<string>? ListFiles(PackedImages images) =>
+        images.RowNames is null && images.FindFile(0) is not null
+            ? [.. Enumerable.Range(0, images.Index.Rows.Length).Select(number => images.FindFile(number)!)]
+            : null;
 
     private static Entry FindEntry(Dictionary<string, Entry> entries, DatasetRequest request)
     {
@@ -144,12 +174,15 @@ public static class UploadedImages
     /// <summary>A pack, and what only the sender knows about it. Running sweeps have these names in their lists, so don't change them.</summary>
     /// <param name="Sha256">See <see cref="SourceFacts.Sha256"/>.</param>
     /// <param name="Skipped">See <see cref="FolderReport.Skipped"/>.</param>
+    /// <param name="RowNames">The file of each sample. Null if another entry has them, or if they are too many.</param>
     private sealed record Entry(
         [property: JsonPropertyName("pack")] string Pack,
         [property: JsonPropertyName("sha256")] string Sha256,
         [property: JsonPropertyName("reversed_sha256")] string? ReversedSha256,
         [property: JsonPropertyName("crop")] bool Crop,
-        [property: JsonPropertyName("skipped")] IReadOnlyList<string> Skipped
+        [property: JsonPropertyName("skipped")] IReadOnlyList<string> Skipped,
+        [property: JsonPropertyName("row_names"), JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+            IReadOnlyList<string>? RowNames = null
     )
     {
         public bool HasHashes() =>

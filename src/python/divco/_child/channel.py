@@ -5,7 +5,7 @@ import os
 import socket
 from typing import Any
 
-from .errors import MissingError, StepError
+from .errors import MissingError, RowError, StepError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
@@ -44,7 +44,8 @@ def refuse(connection: socket.socket, reason: str) -> None:
 
 
 def _describe(error: StepError) -> dict[str, Any]:
-    return {"error": {"kind": error.kind, "message": str(error), "is_missing": isinstance(error, MissingError)}}
+    causes = {"is_missing": isinstance(error, MissingError), "is_bad_row": isinstance(error, RowError)}
+    return {"error": {"kind": error.kind, "message": str(error), **causes}}
 
 
 def _receive(connection: socket.socket) -> tuple[list[Any], list[int]] | None:

@@ -2,7 +2,7 @@
 
 import contextlib
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import torch
@@ -12,10 +12,19 @@ from torch.utils.data import DataLoader, IterableDataset, default_collate
 
 from ..data import Data
 from . import objects, tensors
-from .errors import MissingError, StepError, explain_lack, format_names, format_traceback
+from .errors import (
+    MissingError,
+    MissingRowError,
+    RowError,
+    StepError,
+    explain_lack,
+    format_names,
+    format_traceback,
+    summarize,
+)
 from .gpu import Device
 from .loaders import Loaders
-from .row_names import find_batch_names, find_listed_name
+from .row_names import describe_row, find_batch_names, find_listed_name
 from .seeds import Generators
 
 _FIXED_ROWS = 8
@@ -76,14 +85,31 @@ class Rows:
         indexes = [index for index, _ in request.rows]
         names = [None] * len(indexes)
         with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
-            dataset = self._data.held_out if request.is_held_out else self._data.train
+            dataset = self.get_dataset(request.is_held_out)
             names = [find_listed_name(dataset, index) for index in indexes]
             if not any(names) and may_read and self._may_have_names:
                 found = find_batch_names(self.loaders.get(request, _HOST), len(indexes))
                 self.loaders.forget(request)
                 self._may_have_names = found is not None or request.is_held_out
                 names = found or names
-        return [f"row {index} ({name})" if name else f"row {index}" for index, name in zip(indexes, names)]
+        return list(map(describe_row, indexes, names))
+
+    def get_dataset(self, is_held_out: bool) -> Any:
+        return self._data.held_out if is_held_out else self._data.train
+
+    def get_collate_fn(self, is_held_out: bool) -> Callable[[list[Any]], Any] | None:
+        """Returns the user's own function. None if PyTorch's stacks the rows."""
+        return self._data.collate_fn or getattr(self.get_dataset(is_held_out), "collate_fn", None)
+
+    def read_row(self, request: Request, index: int, draw: int) -> Any:
+        """Returns one row of a request, as the Dataset gives it. Raises the Dataset's own exception."""
+        self._generators.seed(request.seed, "row", index, draw)
+        return self.get_dataset(request.is_held_out)[index]
+
+    def collate(self, request: Request, rows: list[Any]) -> dict[str, Any]:
+        self._generators.seed(request.seed, "collate", request.rows)
+        collate = self.get_collate_fn(request.is_held_out) or _collate
+        return _name(collate(rows))
 
     def _read_in_new_process(self, requests: list[Request]) -> list[str]:
         loaders = Loaders(self._read, 1)
@@ -106,20 +132,26 @@ class Rows:
         )
 
     def _read(self, request: Request) -> dict[str, Any]:
-        dataset = self._data.held_out if request.is_held_out else self._data.train
         rows = []
         for index, draw in request.rows:
-            self._generators.seed(request.seed, "row", index, draw)
             try:
-                rows.append(dataset[index])
+                rows.append(self.read_row(request, index, draw))
             except Exception as error:
-                start = f"row {index} of the Dataset can't be read"
+                [name] = self.name(dataclasses.replace(request, rows=((index, draw),)), may_read=False)
+                start = f"{'held-out ' * request.is_held_out}{name} of the Dataset can't be read"
                 if lack := explain_lack(error):
-                    raise MissingError(f"{start}: {lack}") from None
-                raise StepError(f"{start}:\n{format_traceback(error)}") from None
-        self._generators.seed(request.seed, "collate", request.rows)
-        collate = self._data.collate_fn or getattr(dataset, "collate_fn", None) or _collate
-        return _name(collate(rows))
+                    raise MissingRowError(f"{start}: {lack}") from None
+                raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}") from None
+        try:
+            return self.collate(request, rows)
+        except StepError:
+            raise
+        except Exception as error:
+            names = ", ".join(self.name(request, may_read=False))
+            raise RowError(
+                f"rows of the Dataset can't be joined into a batch: {summarize(error)}\n"
+                f"its entries are {names}\n{format_traceback(error)}"
+            ) from None
 
 
 def _collate(rows: list[Any]) -> Any:

@@ -20,6 +20,14 @@ class MissingError(StepError):
     """A package or a file that this machine lacks. Another machine may have it."""
 
 
+class RowError(StepError):
+    """Rows that the step's Dataset can't give. The trial can go on once their files are mended."""
+
+
+class MissingRowError(RowError, MissingError):
+    """A row whose file or package this machine lacks."""
+
+
 class ChangedError(StepError):
     """A checkpoint that belongs to other weights than the step has now."""
 

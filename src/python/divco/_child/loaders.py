@@ -18,7 +18,7 @@ import torch
 from torch import Tensor
 
 from . import tensors
-from .errors import StepError, format_traceback
+from .errors import RowError, StepError, format_traceback
 from .gpu import Device
 
 _NUMBER = struct.Struct("<Q")
@@ -168,7 +168,7 @@ class Loaders:
         request = loader.requests[0]
         self._crashes[request] += 1
         if self._crashes[request] >= _MOST_CRASHES:
-            raise StepError(
+            raise RowError(
                 f"{_MOST_CRASHES} loader processes ended with {ending} while they read {request}; "
                 "check these rows, and the machine's memory"
             )
@@ -180,14 +180,26 @@ class Loaders:
 
     def _start(self) -> _Loader:
         own, other = socket.socketpair()
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", DeprecationWarning)  # about threads; PyTorch's loaders fork too
-            process = os.fork()
+        process = fork()
         if process == 0:
             own.close()
             _serve(other, self._read)
         other.close()
         return _Loader(process, own)
+
+
+def fork() -> int:
+    """Returns the id of a copy of this process, and 0 in that copy."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)  # about threads; PyTorch's loaders fork too
+        return os.fork()
+
+
+def kill(process: int) -> str:
+    """Ends a forked process, and returns its signal or its exit code."""
+    os.kill(process, signal.SIGKILL)
+    code = os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])
+    return signal.Signals(-code).name if code < 0 else f"exit code {code}"
 
 
 def _send(loader: _Loader, request: Hashable) -> None:
@@ -200,9 +212,7 @@ def _send(loader: _Loader, request: Hashable) -> None:
 def _stop(loader: _Loader) -> str:
     """Ends a loader, and returns its signal or its exit code."""
     loader.connection.close()
-    os.kill(loader.process, signal.SIGKILL)
-    code = os.waitstatus_to_exitcode(os.waitpid(loader.process, 0)[1])
-    return signal.Signals(-code).name if code < 0 else f"exit code {code}"
+    return kill(loader.process)
 
 
 def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
@@ -211,7 +221,7 @@ def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
     except StepError as error:
         return PackedBatch.pack(Failure(error))
     except (Exception, SystemExit) as error:
-        return PackedBatch.pack(Failure(StepError(f"reading {request} has failed:\n{format_traceback(error)}")))
+        return PackedBatch.pack(Failure(RowError(f"reading {request} has failed:\n{format_traceback(error)}")))
 
 
 def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:

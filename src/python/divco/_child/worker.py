@@ -1,7 +1,7 @@
 """The messages of the server. Each is a method, whose first arguments are the open files that the message carries.
 
 Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child. If another
-message has run out of memory, the server first saves the state.
+message has run out of memory or met a bad row, the server first saves the state.
 """
 
 import contextlib
@@ -21,7 +21,7 @@ from . import bundle, objects, tensors
 from .audit import Auditor, Plan
 from .buffers import BufferChanges
 from .data import Request, Rows
-from .errors import LostStateError, MissingError, StepError, explain_lack, format_traceback, summarize
+from .errors import LostStateError, MissingError, RowError, StepError, explain_lack, format_traceback, summarize
 from .examination import StateWatch, examine_shard
 from .gpu import Device
 from .losses import Losses
@@ -34,6 +34,7 @@ from .state import Source, State, StoredFile
 from .step import Step
 from .summary import Summary
 from .sums import Slots
+from .survey import survey
 from .switches import Switches
 from .training import Computed, Pairs, Places, Record, Training
 
@@ -55,6 +56,7 @@ class Worker:
         self._files: tuple[dict[str, Tensor], ...] = ()
         self._data_seconds = 0.0
         self._watch: StateWatch | None = None
+        self._bad_row: RowError | None = None
 
     def open(
         self,
@@ -96,6 +98,7 @@ class Worker:
             "own_optimizers": self.optimizers.own_networks,
             "defaults": defaults,
             "rows": rows,
+            "ranges": _read_ranges(module),
             "versions": _list_versions(module, data),
         }
 
@@ -121,6 +124,10 @@ class Worker:
     def measure_rows(self, file: int, *, entries: list[Json]) -> list[float]:
         return self._module.measure_rows(file, entries)
 
+    def survey_rows(self, *, rows: int, seconds: float) -> Json:
+        """Describes a sample of the own Dataset. Needs only `open` before it."""
+        return survey(self.rows, rows, seconds)
+
     def write_row_weights(self, file: int) -> None:
         """Writes the weight of each row of the Dataset, as float64."""
         tensors.write(file, 0, self.rows.weights)
@@ -133,6 +140,8 @@ class Worker:
 
     def configure(self, sums: int, batches: int, *, slot_length: int, weights: Json, optimizers: Json) -> None:
         """Takes the shared files, the weights of the terms, and the settings of each network's optimizer."""
+        if self._bad_row:
+            raise self._bad_row
         self._batches = os.dup(batches)
         self.optimizers.configure(optimizers)
         roots = {"step": self.step.module, "optimizers": [entry.optimizer for entry in self.optimizers.entries]}
@@ -383,11 +392,16 @@ class Worker:
         return bundle.load(open(os.dup(file), "rb"))
 
     def _describe_rows(self) -> Json | None:
+        try:
+            fingerprint = self.rows.fingerprint(self.is_exact)
+        except RowError as error:
+            self._bad_row = error  # it waits for `configure`, so that a survey can name all such rows first
+            fingerprint = "unreadable"
         return {
             "count": self.rows.count,
             "held_out": self.rows.held_out_count,
             "is_weighted": self.rows.weights is not None,
-            "fingerprint": self.rows.fingerprint(self.is_exact),
+            "fingerprint": fingerprint,
         }
 
     def _to_request(self, batch: Json) -> Request:
@@ -475,6 +489,26 @@ def _read_defaults(module: nn.Module) -> Json:
         if isinstance(getattr(module, group, None), Mapping):  # the module may use the name for something else
             add(group, getattr(module, group))
     return defaults
+
+
+def _read_ranges(module: nn.Module) -> dict[str, list[float]]:
+    """Returns the attribute `ranges`: the lowest and the highest value that the step expects in tensors of its data."""
+    given = getattr(module, "ranges", None)
+    if not isinstance(given, Mapping):  # the module may use the name for something else
+        return {}
+    ranges = {}
+    for name, limits in given.items():
+        try:
+            low, high = map(float, limits)
+        except (TypeError, ValueError):
+            low = high = math.nan
+        if not -math.inf < low < high < math.inf:
+            raise StepError(
+                f"{type(module).__name__}.ranges has {limits!r:.60} for {name}; "
+                'expected two numbers, the lower one first, as in {"image": (-1, 1)}'
+            )
+        ranges[str(name)] = [low, high]
+    return ranges
 
 
 def _list_versions(*roots: object) -> dict[str, str]:

@@ -38,13 +38,16 @@ from .._child.variables import describe_variables
 from .._program import Json
 from ..data import Data
 from ..steps import Update
-from .identity import Identity, list_hooks, stamp_files
+from .identity import Identity, find_files, list_hooks, stamp_files
 from .own_modules import OwnModules, read_version
+from .versions import note_version
 
 _MAX_BYTES = 4 << 30  # UploadFields.MaxFileBytes
 _COMPARED_ROWS = 32
 _REPEATED_ROWS = 8
 _STARTED = time.time()
+_DATA_FILES = "the files of the data"
+_DATA_ROWS = "the rows of the data"
 
 # These say where a training runs. A job that continues it has other values.
 _PLACE_VARIABLES = ("CUDA_", "DIVCO_", "HOSTNAME", "LOCAL_RANK", "MASTER_", "RANK", "SLURM_", "TMPDIR", "WORLD_SIZE")
@@ -105,11 +108,14 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             step = bundle.construct(target, request.arguments, name)
             data = _find_data(request, step, name)
             identity = Identity(is_volatile=functools.partial(_is_volatile, began, _read_clocks()))
-            parts = _describe(identity, request, target, step, data)
+            identity.add("data", data)
+            files = find_files(identity.texts)
+            parts = {_DATA_FILES: stamp_files(files)} | _describe_step(identity, request, target, step)
             variables = describe_variables(
                 {*_list_own_modules()} - {"__main__"}, identity.names
             )  # before rows fill any cache
-            parts |= _describe_data(data, is_callers=request.data is not None or step is request.step)
+            lengths, rows = _describe_data(data, is_callers=request.data is not None or step is request.step)
+            parts |= lengths | {_DATA_ROWS: _hash(rows)}
 
         own = OwnModules()
         loaded = _list_own_modules() if imported_files is not None else []
@@ -137,6 +143,9 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     write = functools.partial(_write, description, contents, own, identity.code_files, objects)
 
     sha256 = store.find(description["identity"]) or store.add(description["identity"], write)
+    if data is not None:
+        others = {part: digest for part, digest in parts.items() if part not in (_DATA_FILES, _DATA_ROWS)}
+        note_version(store.folder, _hash([bundle.VERSION, name, others]), description["identity"], sha256, rows, files)
     script = getattr(sys.modules["__main__"], "__file__", None) if module is None else None
     before = store.exchange_parts(_hash([name, folder, script, step is target, request.arguments]), parts)
     return Packed(f"{name}@sha256:{sha256}", _describe_changes(name, target, before, parts))
@@ -216,25 +225,25 @@ def _find_data(request: Request, step: nn.Module, name: str) -> Any:
     return (copy.copy(step) if is_callers else step).load_data()
 
 
-def _describe(identity: Identity, request: Request, target: Any, step: nn.Module, data: Any) -> dict[str, str]:
-    """Returns the parts of the identity that come from objects."""
-    identity.add("data", data)
-    parts = {"the files of the data": stamp_files(identity.texts)}
-    parts["the files that arguments name"] = stamp_files(request.named_files)
+def _describe_step(identity: Identity, request: Request, target: Any, step: nn.Module) -> dict[str, str]:
+    """Adds the step, and returns the parts of the identity that come from objects."""
+    parts = {"the files that arguments name": stamp_files(find_files(request.named_files))}
     identity.add("step", step)
     identity.add("step", target)
     return parts | identity.parts
 
 
-def _describe_data(data: Any, is_callers: bool) -> dict[str, str]:
-    """Returns the parts of the identity that come from rows."""
-    parts = {}
+def _describe_data(data: Any, is_callers: bool) -> tuple[dict[str, str], list[str | None]]:
+    """Returns the parts of the identity that have the numbers of rows, and the digests of some rows."""
+    lengths = {}
+    rows = []
     data = copy.deepcopy(data) if is_callers else data  # reading may change a Dataset, for example fill its cache
     splits = {"training": data.train, "held-out": data.held_out} if isinstance(data, Data) else {"training": data}
     for split, dataset in splits.items():
         if hasattr(dataset, "__len__") and not isinstance(dataset, torch.utils.data.IterableDataset):
-            parts[f"the {split} rows"] = _describe_rows(dataset)
-    return parts
+            lengths[f"the number of {split} rows"] = str(len(dataset))
+            rows += _describe_rows(dataset)
+    return lengths, rows
 
 
 def _describe_environment(texts: Iterable[str]) -> dict[str, str]:
@@ -247,22 +256,26 @@ def _describe_environment(texts: Iterable[str]) -> dict[str, str]:
     }
 
 
-def _describe_rows(dataset: Any) -> str:
-    """Returns the length and a digest of some rows. Leaves the rows out if they differ each time that they are read."""
+def _describe_rows(dataset: Any) -> list[str | None]:
+    """Returns the digests of some rows, with None for those that can't be read, or that differ each time."""
     length = len(dataset)
     rows = sorted({index * (length - 1) // (_COMPARED_ROWS - 1) for index in range(_COMPARED_ROWS)}) if length else []
     found = Identity()
     found.add("data", dataset)
 
-    def read(row: int) -> dict[str, str]:
+    def read(row: int) -> str | None:
         with _fixed_randomness(row, found.generators):
+            try:
+                values = dataset[row]
+            except Exception:
+                return None  # the report on the data names all such rows
             identity = Identity()
-            identity.add("row", dataset[row])
-            return identity.parts
+            identity.add("row", values)
+            return _hash(identity.parts)
 
     digests = [read(row) for row in rows]
     is_repeatable = [read(row) for row in rows[:_REPEATED_ROWS]] == digests[:_REPEATED_ROWS]
-    return _hash([length, digests if is_repeatable else None])
+    return digests if is_repeatable else [None] * len(rows)
 
 
 @contextlib.contextmanager
@@ -424,11 +437,11 @@ class _Store:
     def __init__(self) -> None:
         data = os.environ.get("XDG_DATA_HOME", "")
         data = data if os.path.isabs(data) else os.path.expanduser("~/.local/share")
-        self._folder = pathlib.Path(os.path.abspath(os.environ.get("DIVCO_STEPS") or f"{data}/divco/steps"))
+        self.folder = pathlib.Path(os.path.abspath(os.environ.get("DIVCO_STEPS") or f"{data}/divco/steps"))
 
     def find(self, identity: str) -> str | None:
         """Returns the SHA-256 of the bundle with an identity. None if there is none, or if it's damaged."""
-        link = self._folder / f"{identity}.identity"
+        link = self.folder / f"{identity}.identity"
         with contextlib.suppress(OSError), link.open("rb") as file:
             sha256 = _hash_file(file)
             if os.readlink(link) == f"{sha256}.zip":
@@ -438,22 +451,22 @@ class _Store:
     def add(self, identity: str, write: Callable[[IO[bytes]], None]) -> str:
         """Stores the bundle that a function writes. Returns its SHA-256, or that of another process's equal one."""
         try:
-            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with tempfile.TemporaryDirectory(dir=self._folder) as folder:
+            self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with tempfile.TemporaryDirectory(dir=self.folder) as folder:
                 unfinished = pathlib.Path(folder, "bundle")
                 with unfinished.open("w+b") as file:
                     write(file)
                     sha256 = _hash_file(file)
-                unfinished.replace(self._folder / f"{sha256}.zip")
+                unfinished.replace(self.folder / f"{sha256}.zip")
             return self._link(identity, sha256)
         except OSError as error:
             raise StepError(
-                f"can't keep the step in {self._folder}: {error}; make room there, or set DIVCO_STEPS to another folder"
+                f"can't keep the step in {self.folder}: {error}; make room there, or set DIVCO_STEPS to another folder"
             ) from error
 
     def exchange_parts(self, key: str, parts: Mapping[str, str]) -> dict[str, str] | None:
         """Remembers the parts of a step's identity. Returns those that the key had before, or None."""
-        file = self._folder / f"{key}.json"
+        file = self.folder / f"{key}.json"
         before = None
         with contextlib.suppress(OSError, ValueError):
             before = dict(json.loads(file.read_bytes()))
@@ -462,7 +475,7 @@ class _Store:
         return before
 
     def _link(self, identity: str, sha256: str) -> str:
-        link = self._folder / f"{identity}.identity"
+        link = self.folder / f"{identity}.identity"
         try:
             link.symlink_to(f"{sha256}.zip")
         except FileExistsError:

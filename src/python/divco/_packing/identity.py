@@ -16,7 +16,7 @@ import random
 import sys
 import types
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -214,13 +214,14 @@ def list_hooks(tensor: Tensor) -> list[Any]:
     return [hook for table in tables for hook in (table or {}).values()]
 
 
-def stamp_files(texts: Iterable[str]) -> str:
-    """Returns a digest of the files that some of the texts name, and of all files in the folders that they name.
+def find_files(texts: Iterable[str]) -> dict[str, os.stat_result]:
+    """Returns the files that some of the texts name, and all files in the folders that they name, sorted."""
+    return {file: os.stat(file) for file in sorted({file for text in texts for file in _list_files(text)})}
 
-    The content counts. If that would take long, the size and the time of the last change do.
-    """
-    files = sorted({file for text in texts for file in _list_files(text)})
-    stamps = [os.stat(file) for file in files]
+
+def stamp_files(files: Mapping[str, os.stat_result]) -> str:
+    """Returns a digest of files. Their content counts, or else, if that would take long, their sizes and times."""
+    stamps = files.values()
     is_small = len(files) <= _MOST_HASHED_FILES and sum(stamp.st_size for stamp in stamps) <= _MOST_HASHED_BYTES
     digest = hashlib.sha256()
     for file, stamp in zip(files, stamps):

@@ -17,7 +17,8 @@ import re
 import numpy as np
 
 from ._file import PackFile, check_floats, check_range
-from ._tensors import Rows, write_tensors
+from ._rows import BadRows, Rows, check_readable
+from ._tensors import write_tensors
 
 __all__ = ["write_pack", "write_tensor_pack"]
 
@@ -37,6 +38,7 @@ def write_pack(
     attributes=None,
     domains=None,
     names=None,
+    row_names=None,
     range=None,
     label_map=None,
     input_range=None,
@@ -61,13 +63,15 @@ def write_pack(
         names: All classes or domains, in the model's order. By default, those that occur, sorted.
             Give it if a test pack lacks some classes.
             With attributes, their names; by default a0, a1 and so on.
+        row_names: The name of each image for messages and pictures, such as its file.
+            By default, those that a Dataset lists.
         range: The two values of images that become -1 and 1. dataset.range in a sweep file overrides it.
         label_map: Makes images label maps, and lists the values that they can have, such as [0, 1, 7].
         input_range, input_label_map: The same for inputs.
         channels_last: True if the arrays are [height, width, channels].
 
     Raises:
-        ValueError: An argument or an array can't be used. The message names it, and says what to do.
+        ValueError: An argument or some arrays can't be used. The message names them all, and says what to do.
     """
     path = pathlib.Path(path)
     given = {
@@ -90,14 +94,25 @@ def write_pack(
     with PackFile(path) as pack:
         sizes = []
         labels = []
+        titles = [] if row_names is None else list(map(str, row_names))
+        bad_rows = BadRows()
         for number, (image, other) in enumerate(_zip(images, given)):
-            sizes.append(_write_sample(pack, number, parts, [image] if inputs is None else [other, image]))
+            if row_names is None:
+                titles.append(images.find_name(number))
+            title = titles[number] if number < len(titles) else None
+            place = f"[{number}] ({title})" if title else f"[{number}]"
+            with bad_rows.collect():
+                check_readable(f"images{place}", image)
+                sizes.append(_write_sample(pack, place, parts, [image] if inputs is None else [other, image]))
             if attributes is not None:
                 labels.append(np.asarray(other, np.float32).tobytes())
             else:
                 labels.append(_name_of(other) if inputs is None else None)
+        bad_rows.raise_if_any()
         if not sizes:
             raise ValueError("images has 0 arrays; give at least one")
+        if len(titles) != len(sizes):
+            raise ValueError(f"row_names has {len(titles)} names, but there are {len(sizes)} images; give one for each")
 
         kind = {"inputs": "pairs", "domains": "domains"}.get(next(iter(given), None), "classes")
         if attributes is not None:
@@ -109,7 +124,8 @@ def write_pack(
             meaning = {"names": names}
         positions = {name: position for position, name in enumerate(names)}
         rows = [(*size, positions.get(label, 0)) for size, label in zip(sizes, labels)]
-        return pack.finish(rows, {"kind": kind, **meaning, "parts": [part.description for part in parts]})
+        description = {"kind": kind, **meaning, "parts": [part.description for part in parts]}
+        return pack.finish(rows, description, titles if all(titles) else None)
 
 
 def write_tensor_pack(path, rows, *, names=None, crop=None, mirror=None, range=None, independent=None, held_out=None):
@@ -120,6 +136,7 @@ def write_tensor_pack(path, rows, *, names=None, crop=None, mirror=None, range=N
     Args:
         path: File to write or replace. Its name ends with .pack.
         rows: Any `Dataset` or iterable of dictionaries, tuples or arrays.
+            A text such as "file" or "name" becomes the row's name, as do the files that a `Dataset` lists.
         names: The names of the elements of tuples. By default "image", "image" and "label", or "input" and "target".
         crop: The size of each tensor's random crop along its last axes, such as {"wave": 8192, "mel": 32} or
             {"video": (8, None, 64, 64)}. None keeps an axis whole.
@@ -131,7 +148,7 @@ def write_tensor_pack(path, rows, *, names=None, crop=None, mirror=None, range=N
             `path` is then a folder, which gets train.pack and test.pack. The result is the hash of train.pack.
 
     Raises:
-        ValueError: An argument or a row can't be used. The message names it, and says what to do.
+        ValueError: An argument or some rows can't be used. The message names them all, and says what to do.
     """
     if not isinstance(independent, (list, tuple, type(None))):
         raise ValueError(
@@ -165,9 +182,9 @@ class _Part:
                 )
             self.description["labels"] = [str(int(label)) for label in self.labels]
 
-    def convert(self, number, image):
+    def convert(self, place, image):
         """Returns an image as the pack stores it, [channels, height, width]."""
-        name = f"{self.name}[{number}]"
+        name = f"{self.name}{place}"
         array = np.asarray(image)
         shape = list(array.shape)
         if array.ndim not in (2, 3):
@@ -189,7 +206,7 @@ class _Part:
         for key, found in (("channels", len(array)), ("type", array.dtype.name)):
             if self.description.setdefault(key, found) != found:
                 raise ValueError(
-                    f"{name} has {key} {found}, but {self.name}[0] has {self.description[key]}; convert all to the same"
+                    f"{name} has {key} {found}, but the first has {self.description[key]}; convert all to the same"
                 )
         return array
 
@@ -227,17 +244,17 @@ def _zip(images, given):
         yield image, other
 
 
-def _write_sample(pack, number, parts, images):
+def _write_sample(pack, place, parts, images):
     """Writes a sample, and returns its height and width."""
-    arrays = [part.convert(number, image) for part, image in zip(parts, images)]
+    arrays = [part.convert(place, image) for part, image in zip(parts, images)]
     first = list(arrays[0].shape[1:])
     last = list(arrays[-1].shape[1:])
     if first != last:
         raise ValueError(
-            f"inputs[{number}] has height and width {first}, but images[{number}] has {last}; resize one of them, "
+            f"inputs{place} has height and width {first}, but images{place} has {last}; resize one of them, "
             "or call divco.write_tensor_pack for your own step"
         )
-    pack.append(f"images[{number}]", arrays)
+    pack.append(f"images{place}", arrays)
     return first
 
 

@@ -6,12 +6,14 @@ import math
 import os
 import struct
 import uuid
+import warnings
 import zlib
 
 import numpy as np
 
 _MAX_SAMPLE_BYTES = 1 << 30
 _MAX_SAMPLES = 30_000_000
+_MAX_DESCRIPTION_BYTES = 256 << 20
 
 
 class PackFile:
@@ -48,17 +50,36 @@ class PackFile:
         self._samples.append((self._file.tell(), zlib.crc32(sample), hashlib.sha256(sample).digest()))
         self._file.write(sample)
 
-    def finish(self, rows, description):
-        """Writes the index, and returns the pack's hash. `rows` has the height, width and label of each sample."""
+    def list_hashes(self):
+        """Returns the SHA-256 of each sample so far."""
+        return [sha256 for _, _, sha256 in self._samples]
+
+    def finish(self, rows, description, names):
+        """Writes the index, and returns the pack's hash.
+
+        Args:
+            rows: The height, width and label of each sample.
+            names: The name of each sample. None if they have only their numbers.
+        """
         index = b"".join(
             struct.pack("<qiiiI32s", offset, *row, *hashes) for (offset, *hashes), row in zip(self._samples, rows)
         )
         text = json.dumps(description).encode()
+        if names is not None:
+            named = json.dumps(description | {"row_names": list(map(_to_printable, names))}).encode()
+            if len(named) <= _MAX_DESCRIPTION_BYTES:
+                text = named
+            else:
+                warnings.warn(f"{self._path} leaves out the names of its rows, which need over 256 MiB", stacklevel=2)
         identity = hashlib.sha256(index + text).digest()
         self._file.write(index + text + struct.pack("<qq", len(rows), len(text)) + identity + b"DIVCOPK1")
         self._file.flush()
         os.fsync(self._file.fileno())
         return identity.hex()
+
+
+def _to_printable(name):
+    return name if name.isprintable() else ascii(name)[1:-1]
 
 
 def check_range(name, limits):

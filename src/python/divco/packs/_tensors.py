@@ -7,13 +7,15 @@ import math
 import numbers
 import os
 import re
-import sys
 import warnings
-from collections.abc import Iterable, Mapping, Sized
+from collections.abc import Iterable, Mapping
 
 import numpy as np
 
+from .._child.errors import format_names
+from .._child.row_names import describe_row, find_batch_names, find_name_key
 from ._file import PackFile, check_floats, check_range
+from ._rows import BadRows, check_readable, is_tuple
 
 _TYPES = ("uint8", "int8", "uint16", "int16", "int32", "int64", "float16", "float32")
 _STORED_AS = {"bool": "uint8", "uint32": "int64", "float64": "float32"}
@@ -23,38 +25,17 @@ _MAX_VALUES = 1 << 27
 _FILES = ("train.pack", "test.pack")
 
 
-class Rows:
-    """One pass over a `Dataset` or an iterable. `first` lists its first row, if any; `count` is None if unknown."""
-
-    def __init__(self, source):
-        if isinstance(source, (Mapping, str)) or not (isinstance(source, Iterable) or hasattr(source, "__getitem__")):
-            raise ValueError(f"expected a Dataset or an iterable of rows, found a {type(source).__name__}")
-        loaders = sys.modules.get("torch.utils.data")
-        if loaders and isinstance(source, loaders.DataLoader) and source.batch_sampler is not None:
-            raise ValueError("this DataLoader gives batches, not rows; pass its dataset, or set batch_size=None")
-        self.count = len(source) if isinstance(source, Sized) else None
-
-        # Many a Dataset never raises IndexError, so a plain loop over it wouldn't end.
-        is_indexed = self.count is not None and not isinstance(source, Iterable)
-        self._rest = (source[number] for number in range(self.count)) if is_indexed else iter(source)
-        self.first = list(itertools.islice(self._rest, 1))
-
-    def __iter__(self):
-        return itertools.chain(self.first, self._rest)
-
-    def have_names(self):
-        """Returns true if the rows have several tensors or named ones, and aren't just arrays."""
-        return any(isinstance(row, Mapping) or _is_tuple(row) for row in self.first)
-
-
 def write_tensors(path, sources, *, names=None, crop=None, mirror=None, ranges=None, held_out=None):
     """Writes a stream for each `Rows` in `sources`, and returns the hashes of the packs. See `write_tensor_pack`."""
     if held_out is not None and path.suffix == ".pack":
         raise ValueError(f"path is {path}, but held_out writes {' and '.join(_FILES)}; give a folder")
+    _check_first_rows(sources)
     keys = _name_streams(sources, names)
-    firsts = [_to_arrays("row 0", rows.first[0], own) for rows, own in zip(sources, keys)]
+    values = [_to_values("the first row", rows.first[0], own) for rows, own in zip(sources, keys)]
+    firsts = [_to_arrays("the first row", first) for first in values]
     known = [name for first in firsts for name in first]
-    if texts := [name for name in itertools.chain(*keys) if name not in known]:
+    kept = [*known, *(find_name_key(_to_batch(first), 1) for first in values)]
+    if texts := [name for name in itertools.chain(*keys) if name not in kept]:
         warnings.warn(f"the pack leaves out {texts}, because a step can't get text", stacklevel=3)
     _check_names(firsts)
     options = [_check_option(*option, known) for option in (("crop", crop), ("mirror", mirror), ("range", ranges))]
@@ -63,13 +44,19 @@ def write_tensors(path, sources, *, names=None, crop=None, mirror=None, ranges=N
     with contextlib.ExitStack() as stack:
         paths = [path] if held_out is None else [path / name for name in _FILES]
         splits = [_Split(stack.enter_context(PackFile(one)), streams) for one in paths]
+        bad_rows = BadRows()
         for position, rows in enumerate(sources):
             is_held_out = _choose_held_out(held_out, rows.count)
             for number, row in enumerate(rows):
-                place = f"row {number}"
                 split = splits[1] if is_held_out(number) else splits[0]
-                split.append(place, position, _to_arrays(place, row, keys[position]))
-        return [split.finish() for split in splits]
+                with bad_rows.collect():
+                    name = rows.find_name(number)
+                    named = _to_values(describe_row(number, name), row, keys[position])
+                    split.append(number, name or _find_name(named), position, named)
+        bad_rows.raise_if_any()
+        if held_out is not None:
+            _warn_of_repeats(*splits)
+        return [split.finish(keeps_numbers=held_out is not None) for split in splits]
 
 
 class _Split:
@@ -80,21 +67,33 @@ class _Split:
         self._streams = streams
         self._sizes = [{} for _ in streams]
         self._rows = []
+        self._names = []
+        self._has_names = False
 
-    def append(self, place, stream, arrays):
-        size, stored = self._streams[stream].align(place, arrays)
+    def append(self, number, name, stream, values):
+        place = describe_row(number, name)
+        size, stored = self._streams[stream].align(place, _to_arrays(place, values))
         self._file.append(place, stored)
         sizes = self._sizes[stream]
         self._rows.append((sizes.setdefault(size, len(sizes)), 0, stream))
+        self._names.append(name or place)
+        self._has_names |= bool(name)
 
-    def finish(self):
+    def list_contents(self):
+        """Returns each row's name, and a value that only equal rows share."""
+        streams = (stream for _, _, stream in self._rows)
+        return zip(self._names, zip(streams, self._file.list_hashes()))
+
+    def finish(self, keeps_numbers):
+        """`keeps_numbers` names rows without a name by their numbers in the source, which a split has changed."""
         if not all(self._sizes):
             raise ValueError("all rows of a data set are held out; lower held_out, or add rows")
         streams = [
             {"tensors": [tensor.describe() for tensor in stream.tensors], "crop": stream.crop, "sizes": list(sizes)}
             for stream, sizes in zip(self._streams, self._sizes)
         ]
-        return self._file.finish(self._rows, {"kind": "tensors", "names": [], "parts": [], "streams": streams})
+        description = {"kind": "tensors", "names": [], "parts": [], "streams": streams}
+        return self._file.finish(self._rows, description, self._names if self._has_names or keeps_numbers else None)
 
 
 class _Stream:
@@ -119,7 +118,9 @@ class _Stream:
     def align(self, place, arrays):
         """Returns a row's size in cells, and its arrays without the ends that only some of them have."""
         if sorted(arrays) != [tensor.name for tensor in self.tensors]:
-            raise ValueError(f"{place} has numbers in {sorted(arrays)}, unlike row 0; give all rows the same tensors")
+            raise ValueError(
+                f"{place} has numbers in {sorted(arrays)}, unlike the first row; give all rows the same tensors"
+            )
         for tensor in self.tensors:
             tensor.check(place, arrays[tensor.name])
 
@@ -130,7 +131,7 @@ class _Stream:
             crops = {tensor.name: tensor.shape for tensor in self._cropped}
             raise ValueError(
                 f"{place} has the shapes {found}, which aren't in the proportion of the crops {crops}; "
-                "change crop, or cut the tensors so that they show the same"
+                "change crop, which counts from the last axis, or cut the tensors so that they show the same"
             )
         size = tuple(int(min(cells)) for cells in axes)
         return size, [tensor.trim(arrays[tensor.name], self.crop, size) for tensor in self.tensors]
@@ -168,15 +169,18 @@ class _Tensor:
         name = f"{self.name} of {place}"
         shape = list(array.shape)
         if array.dtype.name != self._type:
-            raise ValueError(f"{name} has type {array.dtype.name}, but row 0 has {self._type}; convert all to the same")
+            raise ValueError(
+                f"{name} has type {array.dtype.name}, but the first row has {self._type}; convert all to the same"
+            )
         whole = set(range(array.ndim)) - set(self.cropped)
         if array.ndim != len(self.shape) or any(shape[axis] != self.shape[axis] for axis in whole):
             raise ValueError(
-                f"{name} has shape {shape}, but row 0 has {self._first_shape}; "
+                f"{name} has shape {shape}, but the first row has {self._first_shape}; "
                 "pad it, or use divco.write_tensor_pack with crop= for the axes that differ"
             )
         if any(shape[axis] < self.shape[axis] for axis in self.cropped):
             raise ValueError(f"{name} has shape {shape}, less than its crop {self.shape}; pad it, or leave the row out")
+        check_floats(name, array)
 
     def count_cells(self, array, crop):
         return [array.shape[axis] * cells / self.shape[axis] for axis, cells in zip(self.cropped, crop)]
@@ -186,13 +190,33 @@ class _Tensor:
         return array[(..., *(slice(ends.get(axis)) for axis in range(array.ndim)))]
 
 
+def _check_first_rows(sources):
+    """Raises ValueError unless each source has a row that can be read."""
+    for rows in sources:
+        if not rows.first:
+            bad_rows = BadRows()
+            for number, row in enumerate(rows):
+                with bad_rows.collect():
+                    check_readable(describe_row(number, rows.find_name(number)), row)
+            bad_rows.raise_if_any()
+            raise ValueError("a data set has 0 rows; give at least one")
+
+
+def _warn_of_repeats(training, held_out):
+    trained = {content for _, content in training.list_contents()}
+    if repeated := [name for name, content in held_out.list_contents() if content in trained]:
+        warnings.warn(
+            f"held_out has put equal rows on both sides, so metrics will look too good: {format_names(repeated)}; "
+            "remove the repeats, or write train.pack and test.pack with two calls",
+            stacklevel=4,
+        )
+
+
 def _name_streams(sources, names):
     """Returns the names of the values in each source's rows. Plain tuples take the next ones of `names`."""
     unused = iter(names or ())
     keys = []
     for rows in sources:
-        if not rows.first:
-            raise ValueError("a data set has 0 rows; give at least one")
         [row] = rows.first
         if isinstance(row, Mapping) or hasattr(row, "_fields"):
             keys.append(list(getattr(row, "_fields", row)))
@@ -212,7 +236,7 @@ def _choose_names(values):
         is_label = np.ndim(values[1]) <= 1 and np.ndim(values[1]) < np.ndim(values[0])
         return ["image", "label"] if is_label else ["input", "target"]
     raise ValueError(
-        f"row 0 is a tuple of {len(values)}; return dictionaries, or use divco.write_tensor_pack with names="
+        f"the first row is a tuple of {len(values)}; return dictionaries, or use divco.write_tensor_pack with names="
     )
 
 
@@ -254,23 +278,48 @@ def _choose_held_out(held_out, count):
     return lambda number: number in chosen
 
 
-def _to_arrays(place, row, names):
+def _to_values(place, row, names):
+    """Returns the values of a row by name."""
+    check_readable(place, row)
+    if isinstance(row, Mapping):
+        return row
+    if isinstance(row, list) and any(isinstance(part, Mapping) for part in row):
+        raise ValueError(
+            f"{place} is a list of {len(row)} rows; give each as a row of its own, for example with "
+            "itertools.chain.from_iterable, or give the whole array and let crop= take its parts"
+        )
+    values = _list_values(row)
+    if len(values) != len(names):
+        raise ValueError(f"{place} has {len(values)} values, but the names are {names}; give one for each name")
+    return dict(zip(names, values))
+
+
+def _to_batch(values):
+    return {name: [value] for name, value in values.items()}
+
+
+def _find_name(values):
+    """Returns the text that names a row, such as its file. None if it has none."""
+    [name] = find_batch_names(_to_batch(values), 1) or [None]
+    return name
+
+
+def _to_arrays(place, values):
     """Returns the tensors of a row by name, in the types that a pack stores. Leaves out text."""
-    if not isinstance(row, Mapping):
-        values = _list_values(row)
-        if len(values) != len(names):
-            raise ValueError(f"{place} has {len(values)} values, but the names are {names}; give one for each name")
-        row = dict(zip(names, values))
     return {
         name: _to_array(f"{name} of {place}", value)
-        for name, value in row.items()
+        for name, value in values.items()
         if not isinstance(value, (str, os.PathLike))
     }
 
 
 def _to_array(name, value):
     if hasattr(value, "getbands"):
-        raise ValueError(f"{name} is a PIL image; convert it to a tensor, for example with torchvision's ToTensor")
+        raise ValueError(
+            f"{name} is a PIL image; convert it with torchvision's pil_to_tensor, and give it the range (0, 255)"
+        )
+    if isinstance(value, Mapping):
+        raise ValueError(f"{name} is a dictionary with {list(value)}; move the arrays that you need up into the row")
     if hasattr(value, "detach"):
         value = value.detach().cpu()
         value = value.float() if str(value.dtype) == "torch.bfloat16" else value
@@ -281,16 +330,11 @@ def _to_array(name, value):
     stored = _STORED_AS.get(array.dtype.name, array.dtype.name)
     if stored not in _TYPES:
         raise ValueError(f"{name} has type {array.dtype}; remove it, or convert it to one of {', '.join(_TYPES)}")
-    return check_floats(name, array.astype(stored, copy=False))
-
-
-def _is_tuple(row):
-    """A DataLoader turns tuples into lists of tensors. Other lists are arrays."""
-    return isinstance(row, tuple) or (isinstance(row, list) and any(hasattr(value, "detach") for value in row))
+    return array.astype(stored, copy=False)
 
 
 def _list_values(row):
-    return list(row) if _is_tuple(row) else [row]
+    return list(row) if is_tuple(row) else [row]
 
 
 def _to_list(value):

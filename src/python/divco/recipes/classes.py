@@ -19,6 +19,7 @@ class Classes(Gan):
         options: Those of `Gan`. Your `losses` get generated images, and real ones of the same classes.
     """
 
+    ranges = {"image": (-1, 1)}
     optimizers = {"G": {"average": 0.999}}
 
     def __init__(self, generator, discriminator, classes, *, latent_dim=100, adversarial="hinge", **options):

@@ -25,6 +25,7 @@ class Cycle(Gan):
         options: Those of `Gan`. Your `losses` get translations and their sources.
     """
 
+    ranges = {"a": (-1, 1), "b": (-1, 1)}
     weights = {"real": 0.5, "fake": 0.5, "cycle": 10}
     own_terms = ("cycle", "identity")
     network_names = ("G.a_to_b", "G.b_to_a", "D.a", "D.b")

@@ -23,6 +23,7 @@ class FlowMatching(nn.Module):
         label_dropout: The share of the rows that train without their class, which guidance needs.
     """
 
+    ranges = {"image": (-1, 1)}
     optimizers = {"G": {"lr": 1e-3, "beta1": 0.9, "beta2": 0.99, "warmup": 100, "clip": 1, "average": 0.999}}
 
     def __init__(self, network, classes=0, *, sampling_steps=16, guidance=2.0, label_dropout=0.1):

@@ -20,6 +20,7 @@ class Pairs(Gan):
         options: Those of `Gan`. Your `losses` get generated images and their targets.
     """
 
+    ranges = {"target": (-1, 1)}
     weights = {"l1": 100}
     own_terms = ("l1",)
 

@@ -19,6 +19,7 @@ class R3GAN(nn.Module):
         gamma: The weight of both penalties. Larger images need more.
     """
 
+    ranges = {"image": (-1, 1)}
     optimizers = {"G": {"beta1": 0, "beta2": 0.9, "average": 0.999}, "D": {"beta1": 0, "beta2": 0.9}}
 
     def __init__(self, generator, discriminator, classes=0, *, latent_dim=64, gamma=0.05):

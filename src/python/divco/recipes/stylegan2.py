@@ -32,6 +32,7 @@ class StyleGAN2(nn.Module):
         ada: False to train without augmentation.
     """
 
+    ranges = {"image": (-1, 1)}
     optimizers = {"G": lazy_adam(PATH_EVERY) | {"average": 0.999}, "D": lazy_adam(R1_EVERY)}
 
     def __init__(self, generator, discriminator, classes=0, *, latent_dim=64, gamma=1.0, ada=True):

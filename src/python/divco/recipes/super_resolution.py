@@ -18,6 +18,7 @@ class SuperResolution(nn.Module):
         losses: More terms of the generator, by name. Each takes generated images and their targets.
     """
 
+    ranges = {"input": (-1, 1), "target": (-1, 1)}
     optimizers = {"G": {"beta1": 0.9, "beta2": 0.99, "average": 0.999}}
     goal = {"psnr": "maximize"}
 

@@ -20,6 +20,7 @@ class Tokenizer(nn.Module):
         losses: More terms of encoder and decoder, by name. Each takes reconstructions and their originals.
     """
 
+    ranges = {"image": (-1, 1)}
     goal = {"psnr": "maximize"}
 
     def __init__(self, encoder, decoder, discriminator=None, *, codes=512, code_dim=8, losses=None):

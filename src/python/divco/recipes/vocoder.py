@@ -26,6 +26,7 @@ class Vocoder(nn.Module):
         losses: More terms of the generator, by name. Each takes generated and real waves [rows, 1, samples].
     """
 
+    ranges = {"wave": (-1, 1)}
     goal = {"mel_error": "minimize"}
 
     def __init__(self, generator, discriminator=None, *, sample_rate, bands=80, window=1024, hop=256, losses=None):

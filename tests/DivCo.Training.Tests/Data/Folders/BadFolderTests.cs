@@ -27,7 +27,7 @@ public sealed class BadFolderTests : IDisposable
             "trainA/empty.png has 0 bytes",
             "trainA/photo.heic is not PNG, JPEG or WebP",
             "trainA/text0.jpg is not an image",
-            "and 6 more"
+            "trainA/text7.jpg is not an image"
         );
     }
 

@@ -189,6 +189,36 @@ public sealed class TensorPackTests : IDisposable
             """
         );
 
+    [Fact]
+    public void Rows_keep_their_names_or_their_numbers_in_the_source()
+    {
+        Write(
+            """
+            clips = [{"wave": [number, 0.5], "file": f"take-{number}.wav"} for number in range(3)]
+            divco.write_tensor_pack(".", clips, independent=[[{"other": number} for number in range(3)]], held_out=1)
+            divco.write_pack("images.pack", np.zeros((2, 4, 4), "uint8"), row_names=["first.tif", "sec\nond.tif"])
+            """
+        );
+        var rows = DatasetCatalog.Open(Request);
+        Assert.Equal(("take-2.wav", "row 1"), (rows.NameRow(0, 1), rows.NameRow(1, 0)));
+        var images = new DatasetRequest("image-folder", Split.Train, 4, 1, DataRoot: null)
+        {
+            Path = _folder.File("images.pack"),
+        };
+        Assert.Equal(@"sec\nond.tif", DatasetCatalog.Open(images).NameRow(0, 1));
+    }
+
+    [Theory]
+    [InlineData(2, false)]
+    [InlineData(180, true)]
+    public void Rows_that_are_much_longer_than_their_crop_get_a_warning(int seconds, bool hasWarning)
+    {
+        Write(
+            $$"""divco.write_tensor_pack("train.pack", [{"wave": np.zeros(16000 * {{seconds}})}], crop={"wave": 8192})"""
+        );
+        Assert.Equal(hasWarning, DataSurvey.FindLongRows(DatasetCatalog.Open(Request)) is not null);
+    }
+
     private BatchSource Write(string code)
     {
         Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");

@@ -9,10 +9,10 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// Checks the images of a sweep on this machine, and prints their number, their sizes and the files that are left out. <c>divco validate</c> and
-/// <c>divco run</c> use this class, so they accept the same images. It leaves their packs in the cache, where the servers find them.
+/// Checks the data of a sweep on this machine, and prints a <see cref="DataReport"/>. <c>divco validate</c>, <c>run</c> and <c>submit</c> use this
+/// class, so they accept the same data. It leaves the packs of folders in the cache, where the servers find them.
 /// </summary>
-internal static class ImageCheck
+internal static class DataCheck
 {
     private static readonly string[] _fields =
     [
@@ -44,7 +44,8 @@ internal static class ImageCheck
     /// True to also check that this machine has data sets such as fashion-mnist. False if the sweep is for another machine.
     /// </param>
     /// <param name="withPixels">True to read all of a pack that has no source files. Otherwise, training finds its damaged images.</param>
-    /// <param name="printsAfter">Another check that runs meanwhile, and whose results come first. Null if there is none.</param>
+    /// <param name="withDetails">True to also say how training changes the images.</param>
+    /// <param name="stepCheck">The check of the sweep's step, whose results come first. It has read the step's own Dataset. Null if there is none.</param>
     public static async Task<(ExitCode Code, JsonArray? Found)> RunAsync(
         SweepSpec spec,
         Terminal terminal,
@@ -52,7 +53,8 @@ internal static class ImageCheck
         string? preview = null,
         bool withNamed = false,
         bool withPixels = false,
-        Task? printsAfter = null
+        bool withDetails = false,
+        Task<SweepFile>? stepCheck = null
     )
     {
         var found = new JsonArray();
@@ -80,13 +82,13 @@ internal static class ImageCheck
             }
 
             var picture = preview is null || number == 0 ? preview : Numbered(preview, number);
-            var reading = Task.Run(() => ImageReport.Create(trial, needsTest, picture, withPixels), cancel);
-            if (printsAfter is not null)
+            var reading = Task.Run(() => DataReport.Create(trial, needsTest, picture, withPixels, withDetails), cancel);
+            if (stepCheck is not null)
             {
-                await printsAfter;
+                await stepCheck;
             }
 
-            ImageReport? report;
+            DataReport? report;
             try
             {
                 report = await reading.WaitAsync(cancel);
@@ -101,21 +103,20 @@ internal static class ImageCheck
             if (report is not null)
             {
                 found.Add(report.Json);
-                if (!terminal.Json)
-                {
-                    terminal.Out.WriteLine(string.Join('\n', report.Lines));
-                }
-
-                foreach (var warning in terminal.MessageFormat == OutputFormat.Json ? report.Warnings : [])
-                {
-                    terminal.Write(new Message(MessageKind.Warning, warning));
-                }
+                report.Write(terminal);
             }
 
             if (picture is not null)
             {
                 terminal.WriteInfo($"preview of the first training images: {Display.FormatPath(picture)}");
             }
+        }
+
+        if (stepCheck is not null && (await stepCheck).DatasetSurvey is { } survey)
+        {
+            var report = DataReport.Create(survey);
+            found.Add(report.Json);
+            report.Write(terminal);
         }
 
         return (code, found);

@@ -6,7 +6,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Cli.Tests;
 
 /// <summary>Checks of an image folder before a server starts.</summary>
-public sealed class ImageCheckTests : IDisposable
+public sealed class DataCheckTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 
@@ -77,7 +77,7 @@ public sealed class ImageCheckTests : IDisposable
         }
 
         Write("a", parameters: "{dataset.path: {values: [a, b]}}");
-        var (code, _) = await ImageCheck.RunAsync(
+        var (code, _) = await DataCheck.RunAsync(
             SweepDefaults.Apply(SweepFile.Read(Sweep).Spec),
             new Terminal(TextWriter.Null, TextWriter.Null, live: false),
             TestContext.Current.CancellationToken,
