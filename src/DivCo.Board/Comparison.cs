@@ -46,7 +46,7 @@ internal static class Comparison
                 .Select(async id => new ComparedTrial(
                     await cluster.GetSweep(TrialId.Parse(id).Sweep),
                     await cluster.GetTrial(id),
-                    [.. (await cluster.ListSamples(id)).Select(sample => sample.Name)]
+                    await TrialEndpoints.Steps(cluster, id)
                 ))
         );
 

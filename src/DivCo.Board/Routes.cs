@@ -10,7 +10,7 @@ public static class Routes
 {
     /// <summary>Content security policy: pages can only load the board's own files, can't run inline scripts, and can't be embedded in other pages.</summary>
     private const string Policy =
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'self'; frame-ancestors 'none'";
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'self'; frame-ancestors 'none'";
 
     /// <summary>Maximum size of a form, in bytes.</summary>
     private const int MaxForm = 64 << 10;
@@ -69,7 +69,10 @@ public static class Routes
         trial.MapGet("", TrialEndpoints.Page);
         trial.MapGet("live", TrialEndpoints.Updates);
         trial.MapGet("history", TrialEndpoints.History);
-        trial.MapGet("samples/{step}", TrialEndpoints.Sample);
+        trial.MapGet("samples/{step}", TrialEndpoints.Picture);
+        trial.MapGet("samples/{step}/thumbnail", TrialEndpoints.Thumbnail);
+        trial.MapGet("samples/{step}/rows", TrialEndpoints.Rows);
+        trial.MapGet("samples/{step}/sounds/{sound:int}", TrialEndpoints.Sound);
         trial.MapGet("log", TrialEndpoints.Log);
         trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.Stop($"{id}/{trial}")));
         trial.MapPost("resume", (Api cluster, string id, int trial) => Act(trial, cluster.Resume($"{id}/{trial}")));

@@ -82,37 +82,30 @@ internal static class TrialEndpoints
             History(await cluster.GetHistory($"{id}/{trial}"), await cluster.GetTrial($"{id}/{trial}"))
         );
 
-    /// <param name="step">Step of the picture, or <c>last</c>. If this step has no picture, returns the previous picture.</param>
-    /// <param name="small">True for a thumbnail.</param>
-    public static async Task<IResult> Sample(
-        HttpContext call,
-        Api cluster,
-        string id,
-        int trial,
-        string step,
-        bool small = false
-    )
-    {
-        var name = "";
-        if (int.TryParse(step, out var wanted))
-        {
-            var samples = await cluster.ListSamples($"{id}/{trial}");
-            name = (samples.LastOrDefault(sample => StepOf(sample) <= wanted) ?? samples.FirstOrDefault())?.Name ?? "";
-        }
+    public static Task<IResult> Picture(HttpContext call, Api cluster, string id, int trial, string step) =>
+        SendSample(call, cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Picture }, step, "image/png");
 
+    public static Task<IResult> Thumbnail(HttpContext call, Api cluster, string id, int trial, string step) =>
+        SendSample(call, cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Thumbnail }, step, "image/webp");
+
+    public static Task<IResult> Rows(HttpContext call, Api cluster, string id, int trial, string step) =>
+        SendSample(
+            call,
+            cluster,
+            new() { TrialId = $"{id}/{trial}", Part = SamplePart.Rows },
+            step,
+            "application/json"
+        );
+
+    public static Task<IResult> Sound(HttpContext call, Api cluster, string id, int trial, string step, int sound)
+    {
         var request = new DownloadSampleRequest
         {
             TrialId = $"{id}/{trial}",
-            Name = name,
-            Small = small,
+            Part = SamplePart.Sound,
+            Sound = sound,
         };
-        var picture = await cluster.Checkpoints.DownloadSampleAsync(request, cluster.Deadline);
-
-        // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
-        var isForEver = name != "" && StepOf(name) == wanted;
-        call.Response.Headers.CacheControl = isForEver ? "private, max-age=31536000, immutable" : "private, max-age=5";
-        var type = picture.File.EndsWith(".webp", StringComparison.Ordinal) ? "image/webp" : "image/png";
-        return Results.Bytes(picture.Data.Memory, type);
+        return SendSample(call, cluster, request, step, "audio/wav");
     }
 
     public static async Task Log(HttpContext call, Api cluster, string id, int trial)
@@ -128,6 +121,36 @@ internal static class TrialEndpoints
         }
     }
 
+    /// <summary>Returns the steps that have a picture.</summary>
+    public static async Task<IReadOnlyList<int>> Steps(Api cluster, string trial) =>
+        [.. (await cluster.ListSamples(trial)).Select(StepOf)];
+
+    /// <param name="step">Step of the picture, or <c>last</c>. If this step has no picture, sends the previous picture.</param>
+    private static async Task<IResult> SendSample(
+        HttpContext call,
+        Api cluster,
+        DownloadSampleRequest request,
+        string step,
+        string type
+    )
+    {
+        if (int.TryParse(step, out var wanted))
+        {
+            var samples = await cluster.ListSamples(request.TrialId);
+            request.Name = (samples.LastOrDefault(one => StepOf(one) <= wanted) ?? samples.FirstOrDefault())?.Name
+                ?? "";
+        }
+
+        var part = await cluster.Checkpoints.DownloadSampleAsync(request, cluster.Deadline);
+
+        // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
+        var isForEver = request.Name != "" && StepOf(request.Name) == wanted;
+        call.Response.Headers.CacheControl = isForEver ? "private, max-age=31536000, immutable" : "private, max-age=5";
+
+        // Without ranges, Safari plays no sound, and other browsers can't seek in it.
+        return Results.Bytes(part.Data.Memory, type, enableRangeProcessing: true);
+    }
+
     private static object History(IReadOnlyList<MetricsReport> reports, Trial trial) =>
         new
         {
@@ -139,9 +162,6 @@ internal static class TrialEndpoints
                 .Select(one => new { step = one.Step, workers = one.Workers }),
             skips = trial.Skips.Select(skip => skip.Step).Distinct(),
         };
-
-    private static async Task<IReadOnlyList<int>> Steps(Api cluster, string trial) =>
-        [.. (await cluster.ListSamples(trial)).Select(StepOf)];
 
     private static int StepOf(Sample sample) => StepOf(sample.Name);
 

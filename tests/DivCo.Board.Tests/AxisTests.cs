@@ -59,6 +59,27 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
         }
     }
 
+    /// <summary>With one report, each metric is constant, so its axis has labels below the lowest value.</summary>
+    [Fact]
+    public async Task The_labels_of_a_constant_metric_have_places_of_their_own()
+    {
+        await using var page = await Open("login");
+        const string History = """[{"points": [{"step": 1, "metrics": {"psnr": 22.8}}]}]""";
+        await page.Page.RouteAsync(
+            url => url.Contains("/history?", StringComparison.Ordinal),
+            route => route.FulfillAsync(new() { Body = History })
+        );
+        await page.Page.AddInitScriptAsync(
+            "window.places = {}; CanvasRenderingContext2D.prototype.fillText = (text, x, y) => { places[text] = y; };"
+        );
+        await page.Go($"{Address}/compare?trials=first/0");
+        await page.Page.WaitForFunctionAsync("() => '20' in places");
+        var places = await page.Page.EvaluateAsync<double[]>("[places['20'], places['30']]");
+
+        // The axis spans 22.8 on 136 pixels.
+        Assert.Equal(10 / 22.8 * 136, places[0] - places[1], tolerance: 2);
+    }
+
     [Fact]
     public async Task Compared_figures_can_have_a_logarithmic_axis()
     {

@@ -85,9 +85,14 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
         string? board = null
     ) => browser.Open(path, board ?? Address, width, theme);
 
-    /// <summary>The pictures of the sweep "first" have fewer rows than those of other sweeps.</summary>
+    /// <summary>The pictures of the sweep "first" have fewer rows than those of other sweeps. None has a layout; see <see cref="RowTests"/>.</summary>
     internal static FileChunk ReadPicture(DownloadSampleRequest request)
     {
+        if (request.Part == SamplePart.Rows)
+        {
+            return new FileChunk { Data = ByteString.CopyFromUtf8("[]") };
+        }
+
         var name = request.TrialId.StartsWith("first/", StringComparison.Ordinal) ? "pairs.png" : "samples.png";
         var picture = File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, name));
         return new FileChunk { File = request.Name, Data = ByteString.CopyFrom(picture) };

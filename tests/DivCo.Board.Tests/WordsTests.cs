@@ -15,6 +15,37 @@ public sealed class WordsTests
     public void An_image_distance_has_two_decimals_and_zero_has_no_sign(double value, string expected) =>
         Assert.Equal(expected, DisplayText.Metric(value, "image_distance"));
 
+    [Fact]
+    public void A_step_on_own_files_is_described_by_their_names()
+    {
+        var trial = new TrialSpec
+        {
+            Dataset = new() { Name = KnownDataset.ImageFolder, Path = "/data/voices/" },
+            Step = $"train.py:Vocoder@sha256:{new string('a', 64)}",
+        };
+        Assert.Equal(["voices", "train.py:Vocoder"], DisplayText.About(new Sweep { Spec = new() { Trial = trial } }));
+    }
+
+    [Theory]
+    [InlineData(State.Running, 1)]
+    [InlineData(State.Succeeded, 2)]
+    public void A_search_over_two_values_has_two_trials(State state, int total)
+    {
+        var spec = new SweepSpec
+        {
+            Name = "x",
+            Method = "random",
+            Limits = new() { MaxTrials = 10 },
+            Parameters = { ["tau"] = new() { Values = { Value.ForNumber(0.1), Value.ForNumber(1) } } },
+        };
+        var status = new SweepStatus
+        {
+            State = state,
+            Counts = new() { Total = total },
+        };
+        Assert.Equal(2, DisplayText.CountPlanned(new Sweep { Spec = SweepDefaults.Apply(spec), Status = status }));
+    }
+
     /// <summary>The default data set depends on the task, so this spec doesn't name one.</summary>
     [Fact]
     public void A_sweep_over_tasks_is_described_without_a_data_set()

@@ -3,15 +3,19 @@
 PYTHONPATH=src/python python tests/python/test_step_results.py FirstStep
 """
 
+import base64
 import contextlib
+import importlib.util
 import io
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
 import unittest
 import warnings
+import wave
 
 import divco
 import numpy as np
@@ -120,6 +124,23 @@ class Vocoder(nn.Module):
         return {"error": (sample["wave"] - batch["wave"]).abs()}
 
 
+class Amplifier(nn.Module):
+    """Swaps the channels of a sound, and doubles it."""
+
+    sample_rate = 8000
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Conv1d(2, 2, 1)
+
+    @divco.update("G")
+    def g(self, batch):
+        return self.G(batch["wave"]).abs()
+
+    def sample(self, batch):
+        return {"wave": 2 * batch["wave"].flip(1)}
+
+
 class Adapter(nn.Module):
     def __init__(self, base):
         super().__init__()
@@ -181,6 +202,19 @@ def command(*arguments):
 
 def read_image(path):
     return torch.tensor(np.array(PIL.Image.open(path))).permute(2, 0, 1)[None] / 127.5 - 1
+
+
+def read_sound(file):
+    """Returns the sample rate of a WAV file, and its values as [channels, length]."""
+    with wave.open(file) as sound:
+        frames = np.frombuffer(sound.readframes(sound.getnframes()), "<i2").reshape(-1, sound.getnchannels())
+        return sound.getframerate(), frames.T.tolist()
+
+
+def write_sound(path, rate, frames):
+    with wave.open(path, "wb") as sound:
+        sound.setparams((2, 2, rate, 0, "NONE", ""))
+        sound.writeframes(np.array(frames, "<i2").tobytes())
 
 
 def list_files(folder):
@@ -323,6 +357,49 @@ class Commands(InFolder):
         self.assertGreater(plan["disk_bytes"], 0)
         self.assertNotIn("shards", str(plan["recommended"]))
         command("verify", sweep, "--kill", "--workers=2", "--devices=cpu:1")
+
+
+class Sounds(InFolder):
+    def test_sounds_play_in_a_notebook_and_in_tensorboard_and_generate_translates_files(self):
+        row = {"wave": torch.tensor([[0.25], [-0.125]]).repeat(1, 50), "file": "take.wav"}
+        whole = {"wave": row["wave"].repeat(1, 3), "file": "<new>.wav"}
+        sweep = run(divco.Data([row] * 4, held_out=[whole]), Amplifier)
+        real = (8000, [[8192] * 150, [-4096] * 150])
+        generated = (8000, [[-8192] * 150, [16384] * 150])
+
+        picture = sweep.best.picture()
+        PIL.Image.open(io.BytesIO(picture.png)).verify()
+        clips = re.findall(r'<audio [^>]*src="data:audio/wav;base64,([^"]+)"', picture._repr_html_())
+        self.assertEqual([read_sound(io.BytesIO(base64.b64decode(clip))) for clip in clips], [real, generated])
+        self.assertIn("row 0 &lt;new&gt;.wav", picture._repr_html_())
+
+        os.makedirs("in/day")
+        write_sound("in/day/short.wav", 8000, [[1, 2], [3, 4]])
+        write_sound("in/loud.WAV", 8000, [[30000, 0]] * 3)
+        write_sound("in/fast.wav", 44100, [[1, 2]])
+        printed = command("generate", sweep.best.id, "--input", "in", "--output-dir", "out")
+        self.assertEqual(list_files("out"), ["wave/day/short.wav", "wave/loud.wav"])
+        self.assertEqual(read_sound("out/wave/day/short.wav"), (8000, [[4, 8], [2, 6]]))
+        self.assertRegex(printed, "(?s)fast.wav has 44100 Hz.*8000 Hz.*clipped 1 sound")
+
+        if importlib.util.find_spec("tensorboard"):
+            from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
+
+            events = EventAccumulator(f"results/{sweep.id}/tensorboard/0/samples").Reload()
+            heard = [
+                (tag.partition("/")[2], clip.step, read_sound(io.BytesIO(clip.encoded_audio_string)))
+                for tag in events.Tags()["audio"]
+                for clip in events.Audio(tag)
+            ]
+            self.assertEqual(
+                heard, [("wave data", 2, real), ("wave sample 0", 2, generated), ("wave sample 0", 4, generated)]
+            )
+
+    def test_a_wrong_name_is_refused_before_the_training(self):
+        step = Amplifier()
+        step.sample_rate = {"audio": 8000}
+        rows = [{"wave": torch.zeros(2, 50)}] * 4
+        self.assertRaisesRegex(ValueError, "sample_rate.*'audio'.*wave", run, divco.Data(rows), step)
 
 
 class Searches(InFolder):

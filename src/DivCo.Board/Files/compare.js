@@ -1,8 +1,9 @@
-// The comparison page. Each chart shows a metric of all trials, with one colour per trial. If the user enlarges a picture, all pictures are enlarged.
+// The comparison page. Each chart shows a metric of all trials, with one colour per trial. One row of the data is shown with the samples of all trials.
 import { listen, load } from './live.js';
 import { colours, course, element, floor, frame, gutter, scale, short, surface } from './draw.js';
+import { rowCard } from './rows.js';
 
-const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'], BOTTOM = 22, ZOOM = 3.5, DECADES = 1e6;
+const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'], BOTTOM = 22, DECADES = 1e6;
 const list = document.getElementById('compared');
 
 async function compare() {
@@ -21,17 +22,17 @@ async function compare() {
     const draw = surface(box, (pen, width, height, colour) => {
       // A logarithmic axis covers at most six powers of ten. Otherwise, a loss that fell to 1e-30 would squeeze all other lines together.
       const isLog = log.checked && least > 0, low = isLog ? Math.max(least, most / DECADES) : floor(name, values);
-      const along = scale(low, most, height - BOTTOM - 4, 8, isLog), y = Object.assign(value => along(Math.max(low, value)), along);
+      const y = scale(low, most, height - BOTTOM - 4, 8, isLog), clamped = value => y(Math.max(low, value));
       const left = gutter(pen, y, 3);
       x = scale(0, last, left + 6, width - 8);
       frame(pen, colour, { x, y, width, height, left, bottom: BOTTOM - 2, rows: 3, whole: true });
       lines.forEach((line, i) => {
         Object.assign(pen, { strokeStyle: colour[HUES[i]], fillStyle: colour[HUES[i]], lineWidth: 1.7, lineJoin: 'round' });
-        course(pen, name, line.map(([step, value]) => [x(step), y(value)]));
+        course(pen, name, line.map(([step, value]) => [x(step), clamped(value)]));
         const at = pointed === null ? line.at(-1) : line.findLast(([step]) => step <= pointed);
         if (!at) return;
         pen.beginPath();
-        pen.arc(x(at[0]), y(at[1]), 3, 0, 7);
+        pen.arc(x(at[0]), clamped(at[1]), 3, 0, 7);
         pen.fill();
       });
       if (pointed === null) return;
@@ -63,32 +64,22 @@ if (list) {
   wear();
   addEventListener('theme', wear);
   const pictures = [...list.querySelectorAll('img')], step = document.getElementById('step'), steps = +step.dataset.steps;
-  const lasts = pictures.map(picture => picture.src);
-  step.oninput = () => {
-    const isLast = step.value === step.max, at = Math.round(steps * step.value / step.max);
-    step.nextElementSibling.value = isLast ? 'the latest step' : `step ${at}`;
-    pictures.forEach((picture, i) => { picture.src = isLast ? lasts[i] : `sweeps/${picture.dataset.trial}/samples/${at}`; });
-  };
-  // All pictures of a sweep have the same rows of the data. So the same position in two pictures shows the same condition and draw.
-  const follow = event => {
-    const frame = event.target.closest('.frame');
-    if (!frame) return;
-    const box = frame.getBoundingClientRect(), places = [(event.clientX - box.left) / box.width, (event.clientY - box.top) / box.height];
-    // Move the point under the pointer to the centre, but don't move the picture beyond its edges.
-    const [x, y] = places.map(place => 100 * Math.max(0, Math.min(ZOOM - 1, ZOOM * place - 0.5)));
-    for (const picture of pictures) Object.assign(picture.style, { transformOrigin: '0 0', transform: `translate(${-x}%, ${-y}%) scale(${ZOOM})` });
-  };
-  const leave = () => { for (const picture of pictures) picture.style.transform = ''; };
-  // With a mouse, the pictures are enlarged while the pointer is over one of them.
-  // On a touchscreen, the first tap enlarges the pictures, dragging moves them, and the second tap makes them small again.
-  const isMouse = event => event.pointerType === 'mouse', isEnlarged = () => list.classList.contains('enlarged');
-  list.addEventListener('pointermove', event => { if (isMouse(event) || isEnlarged()) follow(event); });
-  list.addEventListener('pointerleave', event => { if (isMouse(event)) leave(); });
-  list.addEventListener('click', event => {
-    if (isMouse(event) || !event.target.closest('.frame')) return;
-    if (list.classList.toggle('enlarged')) follow(event);
-    else leave();
+  const isOneSweep = new Set(pictures.map(picture => picture.dataset.trial.split('/')[0])).size === 1;
+  const panels = pictures.map(({ dataset }) => {
+    const own = dataset.steps.split(',').map(Number), title = isOneSweep ? `trial ${dataset.trial.split('/')[1]}` : dataset.trial;
+    return { trial: dataset.trial, title, steps: own, step: own.at(-1) };
   });
+  const card = rowCard(panels);
+  step.oninput = () => {
+    const isLast = step.value === step.max, at = isLast ? Infinity : Math.round(steps * step.value / step.max);
+    step.nextElementSibling.value = isLast ? 'the latest step' : `step ${at}`;
+    panels.forEach((panel, i) => {
+      panel.step = panel.steps.findLast(own => own <= at) ?? panel.steps[0];
+      pictures[i].src = `sweeps/${panel.trial}/samples/${panel.step}/thumbnail`;
+    });
+    card.draw();
+  };
+  await card.draw();
   await compare();
 }
 listen();

@@ -68,7 +68,7 @@ function pictures() {
   const isLast = step.value === step.max;
   step.nextElementSibling.value = isLast ? 'the latest step' : `step ${step.value}`;
   for (const picture of document.querySelectorAll('.bests img')) {
-    const source = isLast ? picture.dataset.last : `sweeps/${picture.dataset.trial}/samples/${step.value}?small=true`;
+    const source = isLast ? picture.dataset.last : `sweeps/${picture.dataset.trial}/samples/${step.value}/thumbnail`;
     if (picture.getAttribute('src') !== source) picture.src = source;
   }
 }

@@ -1,18 +1,22 @@
 // The page of a trial: its sample pictures, and charts of its metrics. All charts show the values at the step under the pointer.
 import { listen, load, on } from './live.js';
 import { colours, course, element, floor, frame, gutter, hues, scale, short, surface, trace } from './draw.js';
+import { rowCard } from './rows.js';
 
 const find = id => document.getElementById(id), here = location.pathname.replace(/\/$/, '');
 const place = find('training'), { metric } = place.dataset, workers = +place.dataset.workers;
 const { points, events, skips } = await load(`${here}/history`);
-const BOTTOM = 22, MOST_LINES = 4, SPIKE = 30, NEAR = 4;
+const BOTTOM = 22, MOST_LINES = 4, SPIKE = 30, APART = 10, NEAR = 4;
 let plots = [], plotted = '', pointed = null;
 
 /** Groups metrics into charts: the sweep's metric, the two losses together, each other metric and gradient norm, the rates, the scales, the speed. */
 function groups() {
   const names = new Set(points.flatMap(point => Object.keys(point.metrics))), all = [...names].sort();
   const starting = prefix => all.filter(name => name.startsWith(prefix)), alone = name => [name];
-  const first = [[metric], ['loss_d', 'loss_g'].filter(name => name !== metric)];
+  // On one axis, a much larger loss would flatten the other.
+  const losses = ['loss_d', 'loss_g'].filter(name => name !== metric), start = points.find(point => 'loss_g' in point.metrics)?.metrics ?? {};
+  const sizes = losses.map(name => Math.abs(start[name])), areApart = Math.max(...sizes) > APART * Math.min(...sizes);
+  const first = [[metric], ...areApart ? losses.map(alone) : [losses]];
   const last = [...starting('grad_norm/').map(alone), ...chunks(starting('lr/')), ...chunks(starting('scale/')), ['samples_per_s']];
   const taken = [...first.flat(), ...last.flat(), 'skipped_updates'];
   const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step)\//.test(name));
@@ -112,12 +116,19 @@ function point(step) {
 // Sample pictures, from the first checkpoint to the last.
 const slider = find('step'), picture = find('sample'), view = picture.closest('.view'), samples = find('samples');
 let steps = samples.dataset.steps.split(',').filter(Boolean).map(Number), playing;
+
+// The card below the picture compares the first step, or one that the user chooses, with the step of the slider.
+const trial = here.split('/').slice(-2).join('/');
+const [earlier, current] = [{ trial, title: 'compared with', steps, step: steps[0] }, { trial, title: 'samples at', steps, step: steps.at(-1) }];
+const card = rowCard([current, earlier]);
 function show(i) {
   if (i < 0 || !steps.length) return;
   slider.value = i;
   slider.nextElementSibling.value = `step ${steps[i]}`;
   picture.src = picture.parentElement.href = `${here}/samples/${steps[i]}`;
   picture.alt = `Samples after step ${steps[i]}`;
+  current.step = steps[i];
+  card.draw();
 }
 slider.oninput = () => { clearInterval(playing); show(+slider.value); if (points.length) point(steps[+slider.value]); };
 slider.onchange = () => point(null);
@@ -130,37 +141,25 @@ find('play').onclick = async () => {
   playing = setInterval(() => ++i < steps.length ? show(i) : clearInterval(playing), 450);
 };
 
-// A picture is as wide as the page. On a phone, the images in a row would be too small then, so the picture is wider than the page, and the
-// user can scroll.
-const READABLE = 1100, LARGER = 2;
-let isLarge = false;
-function fit() {
-  const width = Math.max(view.clientWidth, Math.min(READABLE, picture.naturalWidth));
-  picture.style.width = `${isLarge ? LARGER * width : width}px`;
-}
-function enlarge(event) {
+picture.parentElement.onclick = event => {
   if (event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
   const box = picture.getBoundingClientRect(), isKey = event.detail === 0;
-  const [across, down] = isKey ? [0, 0] : [(event.clientX - box.left) / box.width, (event.clientY - box.top) / box.height];
-  isLarge = !isLarge;
-  fit();
-  // Scroll the clicked point to the middle.
-  view.scrollTo(across * picture.offsetWidth - view.clientWidth / 2, down * picture.offsetHeight - view.clientHeight / 2);
-}
-picture.addEventListener('load', fit);
-new ResizeObserver(fit).observe(view);
-picture.parentElement.onclick = enlarge;
+  card.open(isKey ? 0 : (event.clientY - box.top) / box.height * picture.naturalHeight);
+};
 
 on('samples', now => {
   const wasLast = +slider.value === steps.length - 1 || !steps.length;
-  steps = now;
+  steps = earlier.steps = current.steps = now;
+  earlier.step ??= steps[0];
   slider.max = steps.length - 1;
   slider.parentElement.hidden = steps.length < 2;
   view.hidden = steps.length === 0;
   samples.hidden &&= steps.length === 0;
   samples.lastElementChild.hidden = steps.length > 0;
-  if (wasLast) show(steps.length - 1);
+  // A new checkpoint must not interrupt a sound.
+  if (wasLast && !card.isPlaying()) show(steps.length - 1);
+  else card.draw();
 });
 on('history', more => {
   events.splice(0, Infinity, ...more.events);
@@ -179,4 +178,5 @@ on('history', more => {
 if (points.length) build();
 addEventListener('theme', colours);
 listen(() => `${here}/live?after=${points.findLast(point => metric in point.metrics)?.step ?? 0}`);
+await card.draw();
 document.body.dataset.ready = '';

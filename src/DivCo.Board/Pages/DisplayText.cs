@@ -9,6 +9,9 @@ namespace DivCo.Board.Pages;
 /// <summary>Formats numbers, times, states and addresses for the pages.</summary>
 internal static class DisplayText
 {
+    /// <summary>Counting the different trials of a larger search would slow down every update of a page.</summary>
+    private const int MostCountedCombinations = 1000;
+
     /// <summary>Formats a number with three significant digits.</summary>
     public static string Number(double? value) =>
         value switch
@@ -157,14 +160,38 @@ internal static class DisplayText
     /// pages load the new picture.
     /// </summary>
     public static string Picture(string trial, double? value, bool isSmall = true) =>
-        $"sweeps/{trial}/samples/last?{(isSmall ? "small=true&" : "")}of={value?.ToString("R")}";
+        $"sweeps/{trial}/samples/last{(isSmall ? "/thumbnail" : "")}?of={value?.ToString("R")}";
 
-    /// <summary>Returns a sweep's data set, objective and search method. Leaves out the data set or objective if trials can have different ones.</summary>
+    /// <summary>Returns a sweep's data, its step or objective, and its search method. Leaves out what differs between its trials.</summary>
     public static IEnumerable<string> About(Sweep sweep)
     {
         var trial = sweep.Spec.Trial;
-        string[] words = [trial.Dataset?.Name ?? "", trial.Objective, $"{sweep.Spec.Method} search"];
+        var data = trial.Dataset?.Name switch
+        {
+            KnownDataset.ImageFolder => NameFile(trial.Dataset.Path),
+            KnownDataset.Python => "Dataset in Python",
+            var name => name ?? "",
+        };
+        var method = sweep.Spec.Parameters.Count > 0 ? $"{sweep.Spec.Method} search" : "";
+        string[] words = [data, trial.HasStep ? NameFile(trial.Step) : trial.Objective, method];
         return words.Where(word => word.Length > 0);
+
+        static string NameFile(string path) => Path.GetFileName(UploadName.Split(path).Name.TrimEnd('/'));
+    }
+
+    /// <summary>Returns the number of trials that a sweep will have at its end. A search over a few values ends before its limit.</summary>
+    public static int CountPlanned(Sweep sweep)
+    {
+        var (spec, total) = (sweep.Spec, sweep.Status.Counts?.Total ?? 0);
+        if (sweep.Status.State == Protocol.V1.State.Succeeded)
+        {
+            return total;
+        }
+
+        // The spec of a damaged sweep has no method, and a newer server may have one that this release doesn't know.
+        var isKnown = SearchMethods.All.Any(method => method.Name == spec.Method);
+        var isSmall = isKnown && new SearchSpace(spec.Parameters).Combinations <= MostCountedCombinations;
+        return Math.Max(total, isSmall ? TrialCount.Maximum(spec) : spec.Limits?.MaxTrials ?? 0);
     }
 
     /// <summary>Returns the names of the searched settings, in the same order on all pages.</summary>

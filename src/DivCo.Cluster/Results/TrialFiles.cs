@@ -87,14 +87,30 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
                     $"{id} has no picture {(request.Name == "" ? "yet" : $"'{request.Name}'")}"
                 )
             );
-        var png = File.ReadAllBytes(sample.Path);
-        return request.Small
-            ? new()
-            {
-                File = Path.ChangeExtension(sample.Name, ".webp"),
-                Data = ByteString.CopyFrom(Thumbnail.Create(png)),
-            }
-            : new() { File = sample.Name, Data = ByteString.CopyFrom(png) };
+        try
+        {
+            var (ending, bytes) = SelectPart(File.ReadAllBytes(sample.Path), request);
+            return new() { File = Path.ChangeExtension(sample.Name, ending), Data = ByteString.CopyFrom(bytes.Span) };
+        }
+        catch (InvalidDataException e)
+        {
+            throw new RpcException(new Status(StatusCode.NotFound, $"{id}, {sample.Name}: {e.Message}"));
+        }
+    }
+
+    /// <exception cref="InvalidDataException">The file doesn't have this part.</exception>
+    private static (string Ending, ReadOnlyMemory<byte> Bytes) SelectPart(byte[] file, DownloadSampleRequest request)
+    {
+        var picture = PictureFile.Parse(file);
+        return request.Part switch
+        {
+            SamplePart.Picture => (".png", picture.Png),
+            SamplePart.Thumbnail => (".webp", Thumbnail.Create(picture)),
+            SamplePart.Rows => (".json", picture.EncodeRows()),
+            SamplePart.Sound when (uint)request.Sound < picture.Sounds.Count => (".wav", picture.Sounds[request.Sound]),
+            SamplePart.Sound => throw new InvalidDataException($"the picture has no sound {request.Sound}"),
+            _ => (".png", file),
+        };
     }
 
     private IReadOnlyList<TrialSkip> ReadSkips()

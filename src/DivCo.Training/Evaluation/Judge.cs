@@ -105,12 +105,22 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     }
 
     /// <summary>Makes the samples of a few rows, with the trial's seed. They give the picture as PNG, and the diversity of generated images.</summary>
+    /// <remarks>If the metrics use whole rows, so does the picture. The diversity always comes from rows of the training's size.</remarks>
     internal Func<(byte[] Png, MetricSet Diversity)> PreparePicture(Sampler sampler, TrainingConfig config)
     {
         var probe = sampler.Probe;
         var comparison = probe.HasImage ? new Comparison(probe, _rows) : null;
         var shown = _rows.ChooseShown();
-        var picture = new SamplePicture(config, shown.Select(_rows.Get));
+
+        // The images of two domains have unrelated sizes, so one row can't have both as a whole.
+        var showsWhole = probe.Outputs.Count > 0 && config.Task != Rules.Tasks.Unpaired;
+        var whole = showsWhole && Whole.Plan(sampler).Plan is { } plan ? Whole.CreatePicture(plan, config) : null;
+        if (whole is not null && comparison is null)
+        {
+            return () => (whole.EncodePng(), new MetricSet("pixels", "each other", MeasureDiversity([])));
+        }
+
+        var picture = whole ?? new SamplePicture(config, probe.SampleRates, shown.Select(_rows.Get));
         var draws = probe.IsRandom ? SamplePicture.MostDraws : Math.Min(1, probe.Outputs.Count);
         var conditions = shown.Select(row => comparison?.GetCondition(direction: 0, row) ?? row).ToList();
 
@@ -125,7 +135,11 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         {
             abort.ThrowIfCancellationRequested();
             var row = position % shown.Count;
-            picture.AddDraw(row, sample.Tensors);
+            if (whole is null)
+            {
+                picture.AddDraw(row, sample.Tensors);
+            }
+
             var names = comparison?.Names ?? [];
             images.AddRange(names.Select(name => ((row, name), Shrink(comparison!, sample, name))));
         }

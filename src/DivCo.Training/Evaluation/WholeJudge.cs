@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
 using Measures = System.Collections.Generic.IReadOnlyDictionary<string, double>;
@@ -13,6 +14,12 @@ namespace DivCo.Training.Evaluation;
 internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double megapixels, CancellationToken abort)
 {
     private const int MostWindows = 2 * ImageDistance.Samples;
+
+    private const int PictureRows = 8;
+    private const int PictureDraws = 3;
+
+    /// <summary>A picture's samples have at most this part of the limit for the rows.</summary>
+    private const int PictureParts = 2;
 
     private readonly Dictionary<(int Row, string Leader), int[]> _sizes = [];
     private readonly Dictionary<string, DistanceJudge.Reference> _references = [];
@@ -83,6 +90,29 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
 
         bool IsTooLarge(int[] size) =>
             size.Zip(plan.Tiled.Tiler.ChooseTile(size)).Any(side => side.First > side.Second);
+    }
+
+    /// <summary>Returns a picture with the samples of the first whole rows that the metrics use.</summary>
+    public SamplePicture CreatePicture(WholePlan plan, TrainingConfig config)
+    {
+        var probe = plan.Sampler.Probe;
+        var leader = plan.Rule.Input.Field.Name;
+        var chosen = Choose(plan, leader, PictureRows, PictureParts);
+        var picture = new SamplePicture(config, probe.SampleRates, chosen.Select(Read));
+        var fitting = megapixels * 1e6 / PictureParts / chosen.Sum(row => plan.Rule.Data.CountPixels(row.Size));
+        var draws = probe.IsRandom ? (int)Math.Clamp(fitting, 1, PictureDraws) : 1;
+        for (var position = 0; position < draws * chosen.Count; position++)
+        {
+            abort.ThrowIfCancellationRequested();
+            var (number, row) = Math.DivRem(position, chosen.Count);
+            var draw = new Draw(Read(chosen[row]), chosen[row].Index, number);
+            var request = new SampleRequest(config.Seed, SampleRequest.Shown) { Position = position };
+            picture.AddDraw(row, plan.Tiled.Sample([draw], request).Single().Tensors);
+        }
+
+        return picture;
+
+        DataRow Read(Chosen row) => plan.Read(row.Index, leader, row.Size);
     }
 
     /// <summary>Makes a sample of each chosen row, measures it, and describes its windows.</summary>

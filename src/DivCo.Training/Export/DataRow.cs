@@ -18,6 +18,9 @@ public sealed record DataRow(string Name, string Caption)
     /// <summary>Returns the tensors.</summary>
     internal Func<IReadOnlyList<RowTensor>> Read { get; init; } = () => [];
 
+    /// <summary>Returns the name of the row's file. Null if it has none. It may have to ask a child.</summary>
+    internal Func<string?> FindFile { get; init; } = () => null;
+
     /// <summary>The row's place in a Python step's Dataset, from which the child reads it. Null for the server's data.</summary>
     internal (int Index, bool IsHeldOut)? Place { get; init; }
 
@@ -37,8 +40,11 @@ public sealed record DataRow(string Name, string Caption)
         };
 
     /// <summary>Returns a row of zeros with the tensors of a data set. It reads none of the data set's rows.</summary>
-    public static DataRow CreateBlank(Dataset form) =>
-        new("blank", "") { Read = () => [.. BatchSource.For(form).Fields.Select(RowTensor.CreateZeros)] };
+    public static DataRow CreateBlank(Dataset form) => CreateBlank(BatchSource.For(form).Fields);
+
+    /// <summary>Returns a row of zeros.</summary>
+    public static DataRow CreateBlank(IReadOnlyList<TensorField> fields) =>
+        new("blank", "") { Read = () => [.. fields.Select(RowTensor.CreateZeros)] };
 
     /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>.</summary>
     /// <param name="isScaled">True to crop or scale the image as in training.</param>

@@ -137,6 +137,7 @@ public sealed class DataRows
         new($"{index}".PadLeft(Math.Max(4, $"{Count - 1}".Length), '0'), CreateCaption(index))
         {
             Read = () => Read([index], names: null)[0],
+            FindFile = () => FindFile(index),
             Place = Dataset is null ? (index, _isHeldOut) : null,
             IsCut = NeedsCut,
         };
@@ -152,17 +153,8 @@ public sealed class DataRows
     }
 
     /// <summary>Names a row for a message, such as "cats/7.png in the held-out data".</summary>
-    internal string Describe(int index, bool isHeldOut)
-    {
-        var name = Dataset switch
-        {
-            null => _askName!(index),
-            ImageDomains domains =>
-                $"{domains.NameRow(0, index % domains.CountA)} + {domains.NameRow(1, index % domains.CountB)}",
-            _ => Dataset.NameRow(0, index),
-        };
-        return $"{name} in the {(isHeldOut ? "held-out" : "training")} data";
-    }
+    internal string Describe(int index, bool isHeldOut) =>
+        $"{NameRow(index)} in the {(isHeldOut ? "held-out" : "training")} data";
 
     /// <summary>Returns the tensors of rows.</summary>
     /// <param name="names">The tensors to return, as far as the rows have them. Null for all.</param>
@@ -258,6 +250,28 @@ public sealed class DataRows
     }
 
     private int[] Shuffle() => ShardedSampler.Order(seed: 0, epoch: 0, Count);
+
+    private string NameRow(int index) =>
+        Dataset switch
+        {
+            null => _askName!(index),
+            ImageDomains domains =>
+                $"{domains.NameRow(0, index % domains.CountA)} + {domains.NameRow(1, index % domains.CountB)}",
+            _ => Dataset.NameRow(0, index),
+        };
+
+    /// <summary>Returns a row's name without its number. Null if the number is all that it has.</summary>
+    private string? FindFile(int index)
+    {
+        var name = NameRow(index);
+        var numbered = $"row {index} (";
+        if (name.StartsWith(numbered, StringComparison.Ordinal) && name.EndsWith(')'))
+        {
+            return name[numbered.Length..^1];
+        }
+
+        return name.StartsWith("row ", StringComparison.Ordinal) ? null : name;
+    }
 
     private string CreateCaption(int index) =>
         Dataset is LabelledImages { Conditions: > 1 } images

@@ -4,8 +4,8 @@ using DivCo.Training.Data;
 namespace DivCo.Training.Export;
 
 /// <summary>
-/// Writes the samples of a user's step, with a folder for each tensor and an overview picture. Images get the format of the training images, and
-/// other tensors become NumPy arrays. It never replaces a file.
+/// Writes the samples of a user's step, with a folder for each tensor and an overview picture. Images get the format of the training images,
+/// sounds become WAV files, and other tensors become NumPy arrays. It never replaces a file.
 /// </summary>
 /// <param name="outputs">Names of the samples to write.</param>
 /// <param name="draws">Number of samples for each row.</param>
@@ -13,6 +13,9 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
 {
     /// <summary>Makes the samples instead of the step, if rows have other sizes than in the training.</summary>
     public Sampler? Tiled { get; init; }
+
+    /// <summary>Number of sounds so far that had values outside [-1, 1], which their files can't hold.</summary>
+    public int ClippedSounds { get; private set; }
 
     /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
     /// <param name="series">Lists of rows. All lists get the same random numbers.</param>
@@ -24,7 +27,7 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
         Action<string, double> progress
     )
     {
-        var picture = new SamplePicture(step.Config, series.SelectMany(rows => rows));
+        var picture = new SamplePicture(step.Config, step.Probe.SampleRates, series.SelectMany(rows => rows));
         var request = new SampleRequest(seed, SampleRequest.Shown) { Names = outputs };
         var files = 0L;
         var earlierRows = 0;
@@ -69,6 +72,12 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
         if (InputImages.FindFormat(tensor.Field, step.Config) is { } format)
         {
             return ResultFile.Encode(Pixels.FromValues(tensor.ToFloats(), new((int)shape[1], (int)shape[2]), format));
+        }
+
+        if (Sound.Find(tensor, step.Probe.SampleRates) is { } sound)
+        {
+            ClippedSounds += Array.TrueForAll(sound.Values, value => Math.Abs(value) <= 1) ? 0 : 1;
+            return (WavFile.Ending, WavFile.Encode(sound));
         }
 
         return (".npy", ResultFile.EncodeArray(tensor.Field.IsInteger ? "i8" : "f4", shape, tensor.Bytes));

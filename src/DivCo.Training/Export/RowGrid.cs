@@ -23,6 +23,18 @@ public sealed class RowGrid
     public static RowGrid? ForImages(IEnumerable<TensorField> images) =>
         Create([.. images.Select(image => new GridTensor(image, Axes: [1, 2]))]);
 
+    /// <summary>Returns the grid of sounds, whose last axis is the time. Null unless their lengths are whole multiples of the shortest.</summary>
+    public static RowGrid? ForSounds(IEnumerable<TensorField> sounds) =>
+        Create([.. sounds.Select(sound => new GridTensor(sound, Axes: [sound.Shape.Length - 1]))]);
+
+    /// <summary>Returns the middle part of a row, in the training's size.</summary>
+    /// <param name="leader">The tensor whose middle counts.</param>
+    public DataRow CutToCrop(DataRow row, string leader) =>
+        row with
+        {
+            Read = () => CutMiddle(row.Read(), leader, Crop),
+        };
+
     /// <summary>Returns the axes along which some rows differ from those of the training. Null if there are none, or if they don't form one grid.</summary>
     /// <param name="others">The tensors of these rows.</param>
     internal static RowGrid? Infer(IEnumerable<TensorField> training, IEnumerable<TensorField> others)

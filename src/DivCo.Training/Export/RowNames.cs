@@ -12,6 +12,7 @@ internal sealed class RowNames
     private const int Advance = 6 * Scale;
     private const int Margin = 4;
     private const int MaxLetters = 24;
+    private const int WrappedLetters = 20;
     private const byte Ink = 235;
     private const char Unknown = '?';
 
@@ -85,6 +86,14 @@ internal sealed class RowNames
         || (name.Length > MaxLetters && name.Contains(','))
             ? $"{number}"
             : name;
+
+    /// <summary>Breaks a file's name into lines, after its folders if possible. If it doesn't fit, it loses its start, because files differ at their ends.</summary>
+    public static IEnumerable<string> Wrap(string name, int lines)
+    {
+        var parts =
+            name.Length <= WrappedLetters ? [name] : name.Replace("/", "/\n").Replace(" + ", " +\n").Split('\n');
+        return parts.SelectMany(part => part.Chunk(WrappedLetters)).Select(line => new string(line)).TakeLast(lines);
+    }
 
     /// <summary>Replaces characters that the font doesn't have, and shortens long names.</summary>
     private static string Plain(string name)

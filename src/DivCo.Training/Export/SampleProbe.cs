@@ -28,6 +28,9 @@ public sealed record SampleProbe(
 
     private const int LongestSampleName = 64;
 
+    /// <summary>The rate in Hz of each tensor of the data or of a sample that is a sound.</summary>
+    public IReadOnlyDictionary<string, int> SampleRates { get; init; } = new Dictionary<string, int>();
+
     /// <summary>True if a sample is an image of the data, so that it can be compared with real ones.</summary>
     public bool HasImage => GeneratedImages.Any();
 

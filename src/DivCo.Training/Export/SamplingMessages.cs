@@ -58,7 +58,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         }
 
         SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measures);
-        return new(
+        var probe = new SampleProbe(
             [.. found.Batch.Select(ToField)],
             [.. found.Outputs.Select(ToField)],
             found.Inputs,
@@ -67,6 +67,9 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             found.Measures,
             found.Rows
         );
+        TensorField[] fields = [.. probe.Batch, .. probe.Outputs];
+        var rates = Sound.ResolveRates(found.SampleRate, found.SampleRates, fields, areComplete: measures);
+        return probe with { SampleRates = rates };
     }
 
     /// <summary>Returns rows of the step's own Dataset. It needs no <see cref="Begin"/>.</summary>
@@ -268,7 +271,9 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         IReadOnlyList<string> Sized,
         bool IsRandom,
         IReadOnlyList<string> Measures,
-        int Rows
+        int Rows,
+        double? SampleRate,
+        IReadOnlyDictionary<string, double> SampleRates
     );
 
     private sealed record Tested(

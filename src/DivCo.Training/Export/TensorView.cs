@@ -18,6 +18,9 @@ internal enum ViewKind
 
     /// <summary>A map of whole numbers, each with its own colour.</summary>
     Labels,
+
+    /// <summary>The image of a <see cref="Spectrogram"/>.</summary>
+    Sound,
 }
 
 /// <summary>The part of a tensor that a picture shows. Its size is limited, whatever the size of the tensor.</summary>
@@ -68,14 +71,15 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
         var scaled = Array.ConvertAll(Values, value => (float)((2 * ((double)value - range.Low) / width) - 1));
         return Kind switch
         {
-            ViewKind.Map => Resample(SampleGrid.ToVisible(scaled, Channels, colours: 3), Size, size),
+            ViewKind.Map or ViewKind.Sound => Resample(SampleGrid.ToVisible(scaled, Channels, colours: 3), Size, size),
             ViewKind.Labels => Resample(ColourLabels(), Size, size),
             ViewKind.Curves => DrawCurves(scaled, size),
             _ => [.. Enumerable.Repeat(-1f, 3 * size.Pixels)],
         };
     }
 
-    private static TensorView CreateCurves(float[] values, int channels)
+    /// <param name="values">[channels, length].</param>
+    public static TensorView CreateCurves(float[] values, int channels)
     {
         var length = values.Length / channels;
         var limits = new float[channels * 2 * CurveWidth];
@@ -103,6 +107,12 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
         var middle = shape[1..^2].Aggregate(0, (slice, side) => (slice * side) + (side / 2));
         var fitting = (int)Math.Clamp(Math.Sqrt((double)MostValues / channels), 1, MaxHeight);
         var height = Math.Min(whole.Height, fitting);
+        if (channels == 3)
+        {
+            // A wide photo keeps its proportions. A long spectrogram is squeezed instead.
+            height = (int)Math.Clamp((long)MaxWidth * whole.Height / whole.Width, 1, height);
+        }
+
         var size = new ImageSize(height, (int)Math.Clamp((long)whole.Width * height / whole.Height, 1, MaxWidth));
         List<float> shown = [];
         for (var channel = 0; channel < channels; channel++)

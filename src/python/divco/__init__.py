@@ -17,8 +17,9 @@ import importlib
 import typing
 
 from ._client.opened import Batch, Replay
+from ._client.picture import Picture
 from ._client.run import int_log_uniform, int_uniform, log_uniform, run, uniform
-from ._client.sweep import Picture, Sweep, Trial
+from ._client.sweep import Sweep, Trial
 from ._program import InputError, Message
 from .data import Data
 

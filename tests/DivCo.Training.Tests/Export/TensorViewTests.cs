@@ -38,7 +38,11 @@ public sealed class TensorViewTests
         {
             var real = RowTensor.FromFloats("scan", [2, 2], [-1000, 0, 0, 3000]);
             var sample = RowTensor.FromFloats("scan", [2, 2], [0, 0, 0, last]);
-            var picture = new SamplePicture(TestTrials.Config(), [new DataRow("0", "row 0") { Read = () => [real] }]);
+            var picture = new SamplePicture(
+                TestTrials.Config(),
+                new Dictionary<string, int>(),
+                [new DataRow("0", "row 0") { Read = () => [real] }]
+            );
             picture.AddDraw(row: 0, [sample]);
             return picture.EncodePng();
         }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
+using DivCo.Training.History;
 using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Tests.PythonSteps;
@@ -73,6 +74,6 @@ public sealed class PythonStepScheduleTests
     private static PythonStepSchedule Create(OptimizersSpec late)
     {
         var trial = new TrialSpec { Steps = Steps, Optimizers = { ["D"] = late } };
-        return new(_step, new PythonStepSettings(trial, new(_step.ListStarts(), new TrialSpec())));
+        return new(_step, new PythonStepSettings(trial, new(_step.ListStarts(), new TrialSpec())), Timeline.Empty);
     }
 }

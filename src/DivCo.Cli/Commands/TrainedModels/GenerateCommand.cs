@@ -29,7 +29,7 @@ internal static class GenerateCommand
     public static readonly Option<string[]> Input = new("--input")
     {
         Description =
-            "Image, pack, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired, and for own steps",
+            "Image, WAV file, pack, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired, and for own steps",
         HelpName = "path",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -280,7 +280,7 @@ internal static class GenerateCommand
         reasons.Take(MaxNamed).ToList().ForEach(reason => terminal.WriteRemark($"left out: {reason}"));
         if (usable == 0)
         {
-            throw new CommandException(ExitCode.Failed, "--input: none of the files is a usable image");
+            throw new CommandException(ExitCode.Failed, "--input: none of the files is usable");
         }
     }
 

@@ -61,9 +61,12 @@ internal sealed class PythonStepGeneration(
             );
         }
 
-        return arguments.GetValue(Input) is { Length: > 0 } paths
-            ? OpenPack(paths, inference).Get(0)
-            : OpenRows(inference, arguments).Get(0);
+        return arguments.GetValue(Input) switch
+        {
+            null or [] => OpenRows(inference, arguments).Get(0),
+            var paths when InputSounds.AreMeant(paths) => DataRow.CreateBlank(inference.TrainingFields),
+            var paths => OpenPack(paths, inference).Get(0),
+        };
     }
 
     private static DataRows OpenRows(PythonStepInference inference, ParseResult arguments) =>
@@ -76,7 +79,7 @@ internal sealed class PythonStepGeneration(
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"--input {string.Join(' ', paths)}: expected one file NAME.pack with the tensors that the step's sample reads; write it with divco.write_tensor_pack"
+                $"--input {string.Join(' ', paths)}: expected WAV files, or one file NAME.pack with the tensors that the step's sample reads; write it with divco.write_tensor_pack"
             );
         }
 
@@ -117,12 +120,15 @@ internal sealed class PythonStepGeneration(
             terminal.WriteRemark($"the samples so far are in {folder}")
         );
         var seed = arguments.GetValue(Seed) ?? Config.Seed;
-        var files = new PythonStepWriter(step, outputs, draws) { Tiled = _tiled }.Write(
-            series,
-            seed,
-            folder,
-            Inference.CreateProgress(terminal)
-        );
+        var writer = new PythonStepWriter(step, outputs, draws) { Tiled = _tiled };
+        var files = writer.Write(series, seed, folder, Inference.CreateProgress(terminal));
+        if (writer.ClippedSounds > 0)
+        {
+            terminal.WriteRemark(
+                $"warning: clipped {CountText.Format(writer.ClippedSounds, "sound")} with values that aren't between -1 and 1; limit them in the step's sample"
+            );
+        }
+
         var grid = Path.Combine(folder, $"{ImageWriter.Grid}.png");
         var omitted = _leftOut.Count > 0 ? $"; left out: {_leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
@@ -211,7 +217,12 @@ internal sealed class PythonStepGeneration(
 
         if (arguments.GetValue(Input) is { Length: > 0 } paths)
         {
-            return Config.Task == Tasks.Tensors ? ReadPack(paths) : ReadImages(paths);
+            return Config.Task switch
+            {
+                Tasks.Tensors when InputSounds.AreMeant(paths) => ReadSounds(paths),
+                Tasks.Tensors => ReadPack(paths),
+                _ => ReadImages(paths),
+            };
         }
 
         var data = OpenRows(inference, arguments);
@@ -296,6 +307,27 @@ internal sealed class PythonStepGeneration(
     {
         var rows = OpenPack(paths, inference);
         return GetRows(rows, Enumerable.Range(0, rows.Count));
+    }
+
+    private List<DataRow> ReadSounds(string[] paths)
+    {
+        var sound = Probe.Batch.FirstOrDefault(field => Data is [var only] && field.Name == only);
+        if (sound is null || !Probe.SampleRates.TryGetValue(sound.Name, out var rate))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--input {string.Join(' ', paths)}: WAV files need a sample that reads one sound of the step's sample_rate, but it reads {string.Join(" and ", Data)}; "
+                    + "give one file NAME.pack instead, written with divco.write_tensor_pack"
+            );
+        }
+
+        var inputs = InputSounds.Find(paths, sound, rate, inference.Abort);
+        _leftOut.AddRange(inputs.LeftOut);
+        ReportLeftOut(_leftOut, usable: inputs.Rows.Count, terminal);
+        var sized = Probe.Batch.Where(one => Probe.Sized.Contains(one.Name) && Probe.SampleRates.ContainsKey(one.Name));
+        var grid = RowGrid.ForSounds([sound, .. sized]) ?? RowGrid.ForSounds([sound])!;
+        ChooseTiles(grid, ChooseExample(inference, arguments));
+        return [.. inputs.Rows.Select(row => _tiled is null ? grid.CutToCrop(row, sound.Name) : row)];
     }
 
     private List<DataRow> ReadImages(string[] paths)

@@ -148,6 +148,7 @@ class Session:
             "sized": The names of the tensors of which it reads no more than the shape.
             "is_random", "measures": True if it draws random numbers; the names of the results of `measure`.
             "rows": The most rows that a batch may have: `count`, or 1.
+            "sample_rate", "sample_rates": The step's attribute if it's a number, and if it's a dictionary.
         """
         single = self._read(file, batch)
         data = _split(single, 1)[0]
@@ -170,6 +171,7 @@ class Session:
             "is_random": is_random,
             "measures": list(self._call_measure(single, sample)) if measures else [],
             "rows": count,
+            **_read_sample_rate(self._step),
         }
 
     def sample(
@@ -476,6 +478,19 @@ def _preserving(step: Step, written: Iterable[str], frozen: Mapping[str, str]) -
             f"sample, measure or eval() changes the frozen tensors {format_names(changed)}, so the training would "
             "depend on its checkpoints; don't merge adapters into them or convert them there"
         )
+
+
+def _read_sample_rate(step: Step) -> Json:
+    declared = getattr(step.module, "sample_rate", None)
+    try:
+        if isinstance(declared, Mapping):
+            return {"sample_rate": None, "sample_rates": {str(name): float(rate) for name, rate in declared.items()}}
+        return {"sample_rate": None if declared is None else float(declared), "sample_rates": {}}
+    except (TypeError, ValueError, RuntimeError):
+        raise StepError(
+            f'{step.name}.sample_rate: expected a number of Hz, or one for each sound, as in {{"wave": 16000}}; '
+            f"found {declared!r:.60}. If the attribute isn't about sound, rename it"
+        ) from None
 
 
 def _list_changed(live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> list[str]:

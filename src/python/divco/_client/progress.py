@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._program import Json, Message, write_remark
+from .picture import remove_sounds
 
 _MOST_ROWS = 20
 _TABLE_PAUSE = 1  # seconds between two updates
@@ -57,7 +58,7 @@ class Progress:
                         f"{trial['sample'].rpartition('/')[2].removesuffix('.png')}"
                     },
                 )
-                self._draw("picture", {"image/png": base64.b64encode(png).decode()})
+                self._draw("picture", {"image/png": base64.b64encode(remove_sounds(png)).decode()})
 
     def _draw(self, name: str, content: Json) -> None:
         if name in self._outputs:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import math
 import os
 import pathlib
@@ -13,6 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from .._program import AnyPath, Json, call, execute, to_changes, to_options, write_remark
 from .opened import Batch, Replay, read_batch
+from .picture import Picture
 from .progress import Progress, read_index, read_parameters, read_state, render_table
 
 if TYPE_CHECKING:
@@ -20,19 +20,6 @@ if TYPE_CHECKING:
     from torch.nn import Module
 
     _Networks: TypeAlias = Module | tuple[Module, Module]
-
-
-@dataclasses.dataclass(frozen=True)
-class Picture:
-    """A PNG file in memory. Notebooks display it."""
-
-    png: bytes = dataclasses.field(repr=False)
-
-    def save(self, path: AnyPath) -> None:
-        pathlib.Path(path).write_bytes(self.png)
-
-    def _repr_png_(self) -> bytes:
-        return self.png
 
 
 class Sweep:
@@ -254,13 +241,13 @@ class Trial:
         return pandas.DataFrame(skips, columns=["step", "update", "rows", "bad_rows", "explanation"])
 
     def picture(self) -> Picture:
-        """Returns the sample images of the last checkpoint."""
+        """Returns the samples of the last checkpoint. In a notebook, sounds play beside the real ones."""
         return Picture(_fetch_picture(self._sweep._call("get", self.id), self._sweep._server))
 
     def generate(self, folder: AnyPath | None = None, *, step: int | str | None = None, **options: Any) -> Picture:
-        """Generates images on this machine, and returns an overview of them.
+        """Generates samples on this machine, and returns an overview of them, like `picture`.
 
-        With `folder`, a new or empty one, also keeps each image as a file.
+        With `folder`, a new or empty one, also keeps each sample as a file.
 
         `options` are those of `divco generate`, such as `condition="cats"`, `count=100`, `input="photo.jpg"` or
         `**{"from": "B"}`.

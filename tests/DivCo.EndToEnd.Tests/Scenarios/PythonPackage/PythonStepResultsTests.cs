@@ -13,6 +13,7 @@ public sealed class PythonStepResultsTests
     [Theory]
     [Trait("speed", "long")]
     [InlineData("Commands")]
+    [InlineData("Sounds")]
     [InlineData("Searches")]
     [InlineData("HeldOutRows")]
     public async Task With_an_own_step(string tests)
