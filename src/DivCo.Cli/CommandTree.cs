@@ -263,6 +263,7 @@ internal static class CommandTree
                 EvaluateCommand.Seed,
                 EvaluateCommand.Against,
                 EvaluateCommand.Real,
+                EvaluateCommand.Using,
                 Arguments.Approximate,
                 Arguments.TrustCode,
                 Arguments.OneDevice,

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
 using Figures = (
@@ -35,7 +36,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     /// <returns>The checkpoint with these results.</returns>
     public Task<WrittenCheckpoint?> AddSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint =>
         {
-            if (!checkpoint.HasSampleMetrics || !File.Exists(PicturePath(checkpoint)))
+            if (!checkpoint.HasSampleMetrics || !File.Exists(PicturePath(checkpoint.Manifest.Step)))
             {
                 checkpoint = WriteSamples(checkpoint);
             }
@@ -55,6 +56,49 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         Task<WrittenCheckpoint?> sampled,
         Func<WrittenCheckpoint, CancellationToken, Figures> compute
     ) => Enqueue(sampled, checkpoint => WriteEvaluation(checkpoint, compute(checkpoint, _leaving.Token)));
+
+    /// <summary>Writes the picture of the current state, and returns the metrics of its samples. Call it on the training thread, before any job.</summary>
+    public IReadOnlyDictionary<string, double> SampleStart(CancellationToken abort)
+    {
+        using var onAbort = abort.Register(Cancel);
+        var start = Stopwatch.GetTimestamp();
+        var example = OpenJudge(run.GetHeldOut(_leaving.Token)).Example;
+        var finish = run.Replica.UseSampler(
+            checkpoint: null,
+            example,
+            sampler => sampler.Probe.Outputs.Count > 0 ? MakeSamples(sampler) : null,
+            _leaving.Token
+        );
+        if (finish is null)
+        {
+            return new Dictionary<string, double>();
+        }
+
+        var (png, sets) = run.Replica.ComputeResult(finish);
+        var metrics = Write(() =>
+        {
+            WritePicture(PicturePath(run.Replica.Step), png);
+            return MetricSet.Merge(sets);
+        });
+        Waited += Stopwatch.GetElapsedTime(start);
+        return metrics;
+    }
+
+    /// <summary>Reports the result of <see cref="SampleStart"/>, unless there are no metrics.</summary>
+    /// <param name="evaluate">Computes more metrics, on the thread of this class. Null if there are none.</param>
+    public void ReportStart(IReadOnlyDictionary<string, double> sampled, Func<CancellationToken, Figures>? evaluate)
+    {
+        var step = run.Replica.Step;
+        _thread.Enqueue(() =>
+        {
+            var evaluated = evaluate is null ? [] : run.Replica.ComputeResult(() => evaluate(_leaving.Token).Metrics.ToList());
+            var metrics = sampled.UnionBy(evaluated, metric => metric.Key).ToDictionary();
+            if (metrics.Count > 0)
+            {
+                run.StartMeasured!(new StepReport(step, metrics));
+            }
+        });
+    }
 
     /// <summary>Waits until at most <paramref name="unfinished"/> jobs are left. There is no timeout: large networks need minutes on a CPU.</summary>
     public void Wait(int unfinished, CancellationToken abort) => Wait(unfinished, Timeout.InfiniteTimeSpan, abort);
@@ -125,21 +169,26 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
             )
         );
 
-    private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
+    private Judge OpenJudge(Dataset? test)
     {
-        var test = run.GetHeldOut(_leaving.Token);
         if (_judge is null)
         {
             var (training, heldOut) = run.Replica.OpenRows(test);
             _judge = new Judge(training, heldOut, _leaving.Token) { Megapixels = run.Replica.Config.HeldOutMegapixels };
         }
 
-        var finish = run.Replica.UseSampler(checkpoint, _judge.Example, MakeSamples, _leaving.Token);
+        return _judge;
+    }
+
+    private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
+    {
+        var test = run.GetHeldOut(_leaving.Token);
+        var finish = run.Replica.UseSampler(checkpoint, OpenJudge(test).Example, MakeSamples, _leaving.Token);
         var (png, sets) = finish();
         var badRows = sets.SelectMany(set => set.BadRows).ToDictionary();
         return Write(() =>
         {
-            WritePicture(PicturePath(checkpoint), png);
+            WritePicture(PicturePath(checkpoint.Manifest.Step), png);
             return CheckpointFolder.AddSampleMetrics(
                 checkpoint,
                 MetricSet.Merge(sets),
@@ -171,21 +220,21 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     }
 
     /// <summary>Writes a result unless the run has ended or the GPU has run short of memory. If the disk is full, retries only the write.</summary>
-    private WrittenCheckpoint Write(Func<WrittenCheckpoint> write)
+    private T Write<T>(Func<T> write)
     {
         _leaving.Token.ThrowIfCancellationRequested();
         run.Replica.ThrowIfUnreliable();
         return run.Output.WriteWithRetry(WriteIfOwn, _leaving.Token);
 
-        WrittenCheckpoint WriteIfOwn()
+        T WriteIfOwn()
         {
             run.Checkpoints.RequireClaim();
             return write();
         }
     }
 
-    private string PicturePath(WrittenCheckpoint checkpoint) =>
-        Path.Combine(run.SamplesFolder, TrialFolders.NamePicture(checkpoint.Manifest.Step));
+    private string PicturePath(int step) =>
+        Path.Combine(run.SamplesFolder, TrialFolders.NamePicture(step));
 
     private void WritePicture(string path, byte[] png)
     {

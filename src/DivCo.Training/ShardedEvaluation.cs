@@ -88,8 +88,16 @@ internal sealed class ShardedEvaluation
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
     public void Evaluate(Task<WrittenCheckpoint?>? checkpoint, CancellationToken abort)
     {
+        var compute = Prepare(abort);
+        _results?.AddEvaluation(checkpoint!, (_, leaving) => compute(leaving));
+    }
+
+    /// <summary>Analyses the images of the current state. Returns a function with which rank 0 computes their metrics. All ranks must call it.</summary>
+    /// <exception cref="PeerLostException">Another rank is lost.</exception>
+    public Func<CancellationToken, Figures> Prepare(CancellationToken abort)
+    {
         var outcome = _run.Replica.UseSampler(checkpoint: null, _example, sampler => Share(sampler, abort), abort);
-        _results?.AddEvaluation(checkpoint!, (_, leaving) => ComputeMetrics(outcome, leaving));
+        return leaving => ComputeMetrics(outcome, leaving);
     }
 
     /// <summary>Evaluates a checkpoint of an earlier run on rank 0 alone, on the thread of the results.</summary>

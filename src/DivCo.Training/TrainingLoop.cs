@@ -2,6 +2,7 @@ using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.History;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training;
@@ -103,6 +104,11 @@ public static class TrainingLoop
         var metrics = new ReportedMetrics(config.BatchSize, () => replica.History.ListMetrics());
         var stop = false;
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
+        if (run.StartMeasured is not null && replica.IsBetweenSteps && replica.Step == StartFields.GetFirstStep(config.Spec))
+        {
+            MeasureStart(results, replica.Updates > 0 ? evaluation : null, abort);
+        }
+
         if (isFirst)
         {
             replica.Explainer.Begin(replica);
@@ -208,6 +214,18 @@ public static class TrainingLoop
         };
 
         TimeSpan Waited() => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
+    }
+
+    /// <summary>Gives the trial's initial state the picture and the metrics of a checkpoint, so that users see whether the training improves it.</summary>
+    /// <param name="results">Null on all ranks but 0.</param>
+    /// <param name="evaluation">Null to leave out its metrics. Ranks can only exchange them after an update.</param>
+    private static void MeasureStart(CheckpointResults? results, ShardedEvaluation? evaluation, CancellationToken abort)
+    {
+        var sampled = results?.SampleStart(abort);
+        var evaluate = evaluation?.Prepare(abort);
+        results?.ReportStart(sampled!, evaluate);
+        evaluation?.WaitForResults(unfinished: 0, abort);
+        results?.Wait(unfinished: 0, abort);
     }
 
     /// <summary>

@@ -73,6 +73,11 @@ public sealed record TrainingRun
     public required Action<StepReport> Report { get; init; }
 
     /// <summary>
+    /// Called on rank 0 with the metrics of the trial's initial weights, before any <see cref="Report"/>. Null on all ranks to leave them unmeasured.
+    /// </summary>
+    public Action<StepReport>? StartMeasured { get; init; }
+
+    /// <summary>
     /// Called on rank 0 for each skipped update that counts, on the training thread. Must not block. A later run may report a skip again.
     /// </summary>
     public Action<SkipReport> Skipped { get; init; } = _ => { };

@@ -89,7 +89,9 @@ public sealed class SourceCheckpointTests : IDisposable
 
             foreach (var (row, oldClass) in Enumerable.Range(-shared, shared).Concat(oldClasses).Index())
             {
-                var isNew = row >= shared && oldClass < 0;
+                // A tensor with a new class gets a new optimizer.
+                var hasNewMoments = oldClasses.Contains(-1) && name.Contains(".exp_avg", StringComparison.Ordinal);
+                var isNew = hasNewMoments || (row >= shared && oldClass < 0);
                 var expected = isNew ? Row(initial[name], axis, row) : Row(old[name], axis, shared + oldClass);
                 Assert.Equal(expected, Row(tensor, axis, row));
             }
@@ -128,6 +130,54 @@ public sealed class SourceCheckpointTests : IDisposable
         );
     }
 
+    /// <summary>A new Adam moves each element by the rate, whatever its gradient. After 3,000 updates, it would move it 16 times as far.</summary>
+    [Fact]
+    public void A_new_layer_of_an_old_network_gets_the_first_update_and_the_average_of_a_new_training()
+    {
+        const string New = "generator.layer2.weight",
+            Old = "generator.layer3.weight";
+        var schedule = LearningRateSchedule.Constant with { Warmup = 10 };
+        var optimizer = _config.Optimizer with { Schedule = schedule, Average = 0.999, Epsilon = 1e-20 };
+        var config = _config with { Optimizer = optimizer };
+        _parent.Run(config, workers: 1);
+        var state = _parent.Checkpoints.Load(_parent.Written[^1].Name, TrainingFolder.TrialHash);
+        var timeline = _parent.Written[^1].Manifest.Timeline!;
+        Assert.All(timeline.AdamCounts.Values, count => Assert.Equal(1, count));
+        var source = _parent.Checkpoints.Write(
+            new TrainingSnapshot(3000, [.. state.Weights.Where(one => one.Name != New)], state.Moments),
+            new CheckpointFacts("a/0", "", 1, "", new Dictionary<string, double>(), ClassNames: TestTrials.Modes.ClassNames)
+            {
+                Timeline = timeline with { AdamCounts = timeline.AdamCounts.ToDictionary(one => one.Key, _ => 2990L) },
+            }
+        );
+
+        using var folder = new TrainingFolder();
+        using var child = Start(source, config with { Steps = 3001 }, TestTrials.Modes, out _);
+        var before = Read(child);
+        Ranks.Run(1, communicator => TrainingLoop.Run(folder.Rank(child, communicator), default));
+        var after = Read(child);
+        Assert.Equal(0.1, Move(New) / optimizer.LearningRate, 0.002);
+        Assert.Equal(9.0 / 11, Move($"{New}.average") / Move(New), 0.02);
+        Assert.InRange(Move(Old) / optimizer.LearningRate, 1, 32);
+        var counts = folder.Written[^1].Manifest.Timeline!.AdamCounts;
+        Assert.Equal((1, 2991), (counts[New], counts[Old]));
+
+        // A replica that loads this checkpoint goes on like the one that has written it.
+        using var loaded = new BuiltInReplica(config with { Steps = 3002 }, TestTrials.Modes, ComputeDevice.Cpu);
+        loaded.Load(folder.Checkpoints, folder.Written[^1].Name, TrainingFolder.TrialHash);
+        using var whole = Start(source, config with { Steps = 3002 }, TestTrials.Modes, out _);
+        foreach (var replica in new[] { loaded, whole })
+        {
+            using var own = new TrainingFolder();
+            Ranks.Run(1, communicator => TrainingLoop.Run(own.Rank(replica, communicator), default));
+        }
+
+        Assert.Equal(whole.Sha256(), loaded.Sha256());
+
+        double Move(string name) =>
+            after[name].Values.ToArray().Zip(before[name].Values.ToArray(), (x, y) => Math.Abs(x - y)).Average();
+    }
+
     [Fact]
     public void Classes_keep_their_vectors_in_a_projection_discriminator()
     {
@@ -152,7 +202,7 @@ public sealed class SourceCheckpointTests : IDisposable
         using var child = Start(_parent.Written[^1], config, data, out var taken);
         const string First = "generator.layer1.weight";
         Assert.Equal(Read(fresh)[First].Values.ToArray(), Read(child)[First].Values.ToArray());
-        Assert.Mentions(taken, "anew", First);
+        Assert.Mentions(taken, "new:", First);
     }
 
     [Fact]

@@ -4,13 +4,19 @@ PYTHONPATH=src/python python tests/python/test_stages.py NewWeights
 """
 
 import copy
+import importlib
+import json
 import math
+import os
 import pathlib
+import sys
 import unittest
+import unittest.mock
+import zipfile
 
 import divco
 import torch
-from divco import _program
+from divco import _packing, _program
 from divco._client.weights import _read_file
 from test_run import InFolder
 from torch import nn
@@ -170,6 +176,154 @@ class Schedules(InFolder):
         second = run(Scheduled(4), start_from=first.id, steps=14, **cosine)
         self.assert_rates(second, factors)
         self.assert_rates(run(Scheduled(4), start_from=f"{second.id}@12", steps=14, **cosine), factors[2:])
+
+
+class Tuned(nn.Module):
+    """Its pretrained weight is perfect, and its update spoils it. Like the base of a LoRA, `base` is large."""
+
+    optimizers = {"G": {"lr": RATE}}
+    goal = {"error": "minimize"}
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.ModuleDict({"adapter": create_layer(), "base": nn.Linear(200, 200).requires_grad_(False)})
+        nn.init.zeros_(self.G.adapter.weight)
+
+    @divco.update("G")
+    def g(self, batch):
+        return pull(self.G.adapter)
+
+    def sample(self, batch):
+        return {"x": batch["x"] + self.G.adapter.weight.mean()}
+
+    def measure(self, batch, sample):
+        return {"error": (sample["x"] - batch["x"]).abs()}
+
+
+class MeasuredMore(Tuned):
+    def __init__(self):
+        super().__init__()
+        self.judge = nn.Linear(1, 1).requires_grad_(False)
+
+    def measure(self, batch, sample):
+        return super().measure(batch, sample) | {"judged": self.judge.bias}
+
+
+class Measuring(InFolder):
+    def test_the_start_is_measured_and_new_metrics_need_no_training(self):
+        def create(kind):
+            torch.manual_seed(0)
+            return kind()
+
+        settings = {"steps": 4, "checkpoint": {"every": 2}}
+        trial = run(create(Tuned), **settings).best
+        errors = read_curve(trial, "error")
+        self.assertEqual(list(errors), [0, 2, 4])
+        torch.testing.assert_close(list(errors.values()), [0.0, 2 * RATE, 4 * RATE], atol=1e-4, rtol=0)
+        self.assertRegex(trial.remark, r"worse than its start: error was 0 .* 0\.0\d+ at step 4; no kept checkpoint")
+        folder = pathlib.Path("results", trial.id.replace("/", "/trials/"))
+        self.assertTrue((folder / "samples/step-000000.png").exists())
+        self.assertLess(sum(file.stat().st_size for file in folder.glob("checkpoints/*/*")), 200 * 200 * 4)
+
+        more = create(MeasuredMore)
+        expected = {"error": errors[2], "judged": more.judge.bias.item()}
+        torch.testing.assert_close(trial.evaluate(step=2, using=more), expected)
+        again = run(more, **settings).best
+        self.assertIn(f"takes the training of {trial.id}", again.remark)
+        self.assertNotIn("from the beginning", again.remark)
+        self.assertEqual(again.weights_sha256, trial.weights_sha256)
+        self.assertEqual(read_curve(again, "judged"), dict.fromkeys([2, 4], expected["judged"]))
+
+
+STEP = """
+import divco, torch
+from torch import nn
+
+PASSES = 1
+FACTOR = 1
+
+def judge(step):
+    return step.measure
+
+def scale(x):
+    return FACTOR * x
+
+class Step(nn.Module):
+    goal = {"error": "minimize"}
+
+    def __init__(self, width=2):
+        super().__init__()
+        self.G = nn.Linear(2, width)
+        self.margin = 1
+
+    @divco.update("G")
+    def g(self, batch):
+        return scale(self.G(batch["x"]).sample)  # update
+
+    def denoise(self, x):
+        return [self.G(x) for _ in range(PASSES)]
+
+    @torch.no_grad()
+    def sample(self, batch):
+        return {"x": self.denoise(batch["x"])}
+
+    def measure(self, batch, sample):
+        return {"error": self.margin}
+"""
+
+
+class Identities(InFolder):
+    """Needs no program."""
+
+    def digest(self, *changes, imports=True, **arguments):
+        """Returns the digest of the training. Without `imports`, the process keeps the code that it has imported."""
+        text = STEP
+        for old, new in changes:
+            self.assertIn(old, text)
+            text = text.replace(old, new)
+        pathlib.Path("staged.py").write_text(text)
+        if imports:
+            sys.modules.pop("staged", None)
+        importlib.invalidate_caches()
+        packed = _packing.pack(_packing.Request(os.path.abspath("staged.py:Step"), arguments))
+        with zipfile.ZipFile(f"steps/{packed.value.rpartition(':')[2]}.zip") as bundle:
+            return json.loads(bundle.read("bundle.json"))["training"]
+
+    def setUp(self):
+        super().setUp()
+        self.enterContext(unittest.mock.patch.object(sys, "dont_write_bytecode", True))
+
+    def test_what_only_samples_and_measures_does_not_count(self):
+        changes = [
+            ("PASSES = 1", "PASSES = 2"),
+            ("[self.G(x) for", "[-self.G(x) for"),
+            ("self.margin = 1", "self.margin = 2"),
+            ('"error": self.margin', '"error": self.margin, "other": judge(self)'),
+            ('"minimize"}', '"maximize"}\n    sample_rate = 8000'),
+        ]
+        self.assertEqual(self.digest(*changes), self.digest())
+
+    def test_what_an_update_can_reach_counts(self):
+        for use, change in [
+            ("", ("FACTOR = 1", "FACTOR = 2")),
+            ("", ("nn.Linear(2, width)", "nn.Linear(2, width, bias=False)")),
+            ("", ("PASSES = 1", "torch.backends.mkldnn.enabled = True; PASSES = 1")),
+            ("+ self.sample(batch)", ("PASSES = 1", "PASSES = 2")),
+            ("+ sum(self.denoise(x) for x in batch)", ("PASSES = 1", "PASSES = 2")),
+            ("+ self.margin", ("self.margin = 1", "self.margin = 2")),
+            ("+ judge(self)", ("self.margin = 1", "self.margin = 2")),
+            ("+ getattr(self, 'margin')", ("self.margin = 1", "self.margin = 2")),
+        ]:
+            with self.subTest(use=use, change=change):
+                update = ("# update", use)
+                self.assertNotEqual(self.digest(update, change), self.digest(update))
+
+    def test_a_constructor_with_arguments_counts(self):
+        change = ("nn.Linear(2, width)", "nn.Linear(2, min(width, 3))")
+        self.assertNotEqual(self.digest(change, width=3), self.digest(width=3))
+
+    def test_a_file_counts_even_if_this_process_has_older_code(self):
+        self.assertNotEqual(self.digest(), self.digest(("FACTOR * x", "FACTOR + x"), imports=False))
 
 
 if __name__ == "__main__":

@@ -19,8 +19,8 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     private MetricsReader _unsent = new(folders.Metrics, afterStep: 0);
     private EventFile? _scalars;
     private EventFile? _pictures;
-    private int _pictured;
-    private int _uploaded;
+    private int _pictured = -1;
+    private int _uploaded = -1;
     private ulong? _seen;
     private ulong? _sent;
     private MlflowRun? _run;
@@ -134,8 +134,8 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             _scalars = null;
             _pictures = null;
             _firstEpoch = first?.Epoch;
-            _pictured = 0;
-            _uploaded = 0;
+            _pictured = -1;
+            _uploaded = -1;
             _values.Clear();
         }
     }

@@ -8,7 +8,8 @@ namespace DivCo.Cluster.Trials;
 public interface ITrialReports : ILeaseHolder
 {
     /// <summary>
-    /// Records losses from rank 0, ordered by step. Skips losses that are already recorded, so a call can be repeated.
+    /// Records losses from rank 0, ordered by step. A report of the trial's first step has the metrics of its start.
+    /// Skips losses that are already recorded, so a call can be repeated.
     /// Returns null if the losses are stored, or if they're ignored because they come from an earlier quorum (set of
     /// workers). Otherwise returns the reason why they can't be written now. The caller must then retry.
     /// </summary>

@@ -114,7 +114,8 @@ internal sealed class TrialGrain(
             return null;
         }
 
-        return await AcceptProof() ?? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses), log);
+        var firstStep = StartFields.GetFirstStep(State.Order!.Trial);
+        return await AcceptProof() ?? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
     }
 
     public async Task<Obstacle?> ReportSkips(uint epoch, TrialSkip[] skips) =>
@@ -351,7 +352,7 @@ internal sealed class TrialGrain(
         var order = State.Order!;
         if (!_isIndexed)
         {
-            _reuseIndex.Add(_id, order.Trial, took: null, order.SweepName);
+            _reuseIndex.Add(_id, order.Trial, took: null, order.SweepName, order.Owner);
             _isIndexed = true;
         }
 
@@ -370,7 +371,7 @@ internal sealed class TrialGrain(
         if (State.Proposals.Count + order.Checkpoints.Count > 0)
         {
             var isFromStart = order.Run == 1 && State.Reused is null;
-            _reuseIndex?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null, order.SweepName);
+            _reuseIndex?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null, order.SweepName, order.Owner);
         }
     }
 

@@ -44,6 +44,9 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.HasDiverged"/>
     public bool HasDiverged { get; init; }
 
+    /// <inheritdoc cref="LatestMetrics.Start"/>
+    public Dictionary<string, double>? StartMetrics { get; init; }
+
     /// <inheritdoc cref="TrialMetrics.FirstSkip"/>
     public string? FirstSkip { get; init; }
 
@@ -87,6 +90,7 @@ public sealed record TrialReport(
             HasProblem = status.HasProblem,
             Conflict = status.Conflict,
             HasDiverged = state.HasDiverged,
+            StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
             Reused = state.Reused,
             Remark = state.Remark,

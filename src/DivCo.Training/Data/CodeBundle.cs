@@ -33,6 +33,9 @@ public sealed record CodeBundle(
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
     };
 
+    /// <summary>A digest that steps share if they differ only in how they sample and measure. Null for a metric.</summary>
+    public string? Training { get; init; }
+
     /// <summary>Returns true if a file begins like a bundle.</summary>
     /// <exception cref="IOException">The file can't be read.</exception>
     private static bool IsBundle(string path)
@@ -99,6 +102,11 @@ public sealed record CodeBundle(
         if (Version != CurrentVersion)
         {
             return $"it has format {Version}, but this release reads {CurrentVersion}; pack it with the same release";
+        }
+
+        if (Training is not null && !UploadName.IsHash(Training))
+        {
+            return "the digest of its training is no SHA-256";
         }
 
         var names = Directions.Keys.Append(Metric).OfType<string>();

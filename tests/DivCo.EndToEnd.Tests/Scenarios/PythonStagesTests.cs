@@ -5,15 +5,17 @@ public sealed class PythonStagesTests
 {
     [Fact]
     [Trait("speed", "slow")]
-    public async Task New_weights_start_as_in_a_plain_loop()
+    public async Task Only_code_that_an_update_can_reach_identifies_a_training()
     {
         await using var scenario = new Scenario();
-        await PythonTestFile.Run(scenario, "test_stages.py", "NewWeights");
+        await PythonTestFile.Run(scenario, "test_stages.py", "Identities");
     }
 
     [Theory]
     [Trait("speed", "long")]
+    [InlineData("NewWeights")]
     [InlineData("Schedules")]
+    [InlineData("Measuring")]
     public async Task In_a_later_stage(string tests)
     {
         await using var scenario = new Scenario();

@@ -69,6 +69,29 @@ public sealed class LearningRateScheduleTests
         );
     }
 
+    /// <summary>The source is meant to end at step 10, and the next stage begins at step 8.</summary>
+    [Theory]
+    [InlineData("""{"warmup": 2}""", """{"warmup": 2}""", 12, 1.0, 1.0)]
+    [InlineData("{}", """{"warmup": 2}""", 10, 0.5, 1.0)]
+    [InlineData("""{"schedule": "linear"}""", """{"schedule": "linear"}""", 10, 0.2, 0.1)]
+    [InlineData("""{"schedule": "linear"}""", """{"schedule": "linear"}""", 12, 1.0, 0.75)]
+    [InlineData("{}", """{"schedule": "linear", "decay_from": 3}""", 12, 1.0, 0.75)]
+    [InlineData("""{"warmup": 2}""", """{"warmup": 2, "schedule": "linear"}""", 12, 0.5, 1.0, 1.0, 0.5)]
+    [InlineData("""{"warmup": 2}""", """{"warmup": 2, "schedule": "linear", "decay_from": 8}""", 12, 1.0, 0.75)]
+    public void A_later_stage_counts_on_only_if_its_schedule_would_have_been_the_same_so_far(
+        string before,
+        string now,
+        int steps,
+        params double[] factors
+    )
+    {
+        var source = Parse($$"""{"steps": 10, "optimizer": {{before}} }""").Optimizer.Schedule;
+        var schedule = Parse($$"""{"steps": {{steps}}, "optimizer": {{now}} }""").Optimizer.Schedule.Continue(source, 8);
+        Assert.Equal(factors, Enumerable.Range(8 - schedule.Start, factors.Length).Select(schedule.Factor), (x, y) =>
+            Math.Abs(x - y) < 1e-12
+        );
+    }
+
     private static TrainingConfig Parse(string trial)
     {
         var spec = SweepDefaults.Apply(new SweepSpec { Name = "rates", Trial = TrialSpec.Parser.ParseJson(trial) });

@@ -59,6 +59,11 @@ internal static class EvaluateCommand
     {
         Description = "Evaluate real images of the dataset instead of generated ones, as a baseline",
     };
+    public static readonly Option<string?> Using = new("--using")
+    {
+        Description = "Your step as it is now, such as train.py:Step, to sample and measure with (default: the code that has trained)",
+        HelpName = "step",
+    };
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
@@ -96,6 +101,14 @@ internal static class EvaluateCommand
 
         void EvaluateBuiltIn(Inference inference)
         {
+            if (arguments.GetValue(Using) is { } step)
+            {
+                throw new CommandException(
+                    ExitCode.Usage,
+                    $"{Using.Name} {step}: only for Python steps, but the trial has trained a built-in task; remove the option"
+                );
+            }
+
             var checkpoint = inference.Checkpoint;
             var sizes = checkpoint.Config.Model;
             var rows = sizes.CountRowsPerCall(Evaluator.Rows);

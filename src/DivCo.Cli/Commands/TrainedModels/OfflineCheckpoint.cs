@@ -3,6 +3,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -32,6 +33,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
     /// <summary>The value of <c>trial.step</c>, with the hash of the bundle. Null for a built-in task.</summary>
     private string? StepName { get; init; }
+
+    private Protocol.V1.TrialSpec? Trial { get; init; }
 
     private Action<string>? Warn { get; init; }
 
@@ -151,6 +154,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset })
             {
                 StepName = trial.HasStep ? trial.Step : null,
+                Trial = trial,
             };
         }
         catch (InvalidDataException e)
@@ -165,6 +169,24 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         var bundle = BundleStore.Locate(StepName!, Folder, trustsCode);
         return this with { Config = Config with { Step = Config.Step! with { File = bundle } } };
+    }
+
+    /// <summary>Returns this checkpoint with the bundle of another step, which gets the trial's arguments.</summary>
+    /// <param name="step">A file and a name in it, or a step that the user has packed.</param>
+    /// <exception cref="CommandException">The step can't be packed.</exception>
+    public async Task<OfflineCheckpoint> ReplaceCodeAsync(string step, CancellationToken cancel)
+    {
+        var answer = UploadFields.IsUpload(step)
+            ? new(step)
+            : await CodePacker.PackAsync(
+                $"trial.{PythonStepFields.Path}",
+                step,
+                Environment.CurrentDirectory,
+                new() { Trial = Trial },
+                cancel
+            );
+        var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{step}: {answer.Error}");
+        return (this with { StepName = packed }).LocateCode(trustsCode: false);
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>

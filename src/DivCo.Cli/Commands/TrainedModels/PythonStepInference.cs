@@ -43,9 +43,10 @@ internal sealed class PythonStepInference : IDisposable
         CancellationToken cancel
     )
     {
-        var located = checkpoint
-            .LocateCode(arguments.GetValue(Arguments.TrustCode))
-            .LocateImages(arguments.GetValue(Arguments.Dataset));
+        var withCode = arguments.IsGiven(EvaluateCommand.Using)
+            ? checkpoint.ReplaceCodeAsync(arguments.GetValue(EvaluateCommand.Using)!, cancel).GetAwaiter().GetResult()
+            : checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode));
+        var located = withCode.LocateImages(arguments.GetValue(Arguments.Dataset));
         var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
         using var inference = new PythonStepInference(
             located,

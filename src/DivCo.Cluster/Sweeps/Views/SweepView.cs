@@ -152,7 +152,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         view.Parameters.Add(trial.Parameters.Fields);
         var inexactness = FindInexactness(state.Spec!, trial);
         view.Inexact = inexactness is not null;
-        view.Remark = string.Join("; ", ListRemarks(trial, inexactness).OfType<string>());
+        view.Remark = string.Join("; ", ListRemarks(state.Spec!, trial, inexactness).OfType<string>());
         if (trial.Repeats is { } repeated)
         {
             view.Repeats = repeated;
@@ -184,7 +184,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     }
 
     /// <summary>Lists what users should know about a trial, whatever its state. Entries that don't apply are null.</summary>
-    private IEnumerable<string?> ListRemarks(TrialRecord trial, string? inexactness)
+    private IEnumerable<string?> ListRemarks(SweepSpec spec, TrialRecord trial, string? inexactness)
     {
         yield return trial.IsDeleted ? ResultsReader.DeletedRemark : trial.Report.Remark;
         if (inexactness is not null)
@@ -198,7 +198,12 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             yield return newest.BadRows;
         }
 
-        // Commands print a remark whenever it changes, so the count waits for the trial's end.
+        // Commands print a remark whenever it changes, so those with numbers wait for the trial's end.
+        foreach (var metric in trial.Phase.HasEnded() ? TrialScores.MetricsOf(spec) : [])
+        {
+            yield return StartComparison.WarnIfWorse(metric, trial.Report.StartMetrics, trial.Checkpoints);
+        }
+
         var skips = (long)trial.Report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
         if (skips > 0 && trial.Phase.HasEnded() && !trial.HasDiverged)
         {

@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Config;
+using DivCo.Training.Data;
 using DivCo.Training.Rules;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
@@ -14,7 +15,7 @@ namespace DivCo.Cluster.Trials;
 /// </summary>
 /// <remarks>
 /// A Python step can read files that no hash covers. So it only reuses trials of sweeps with its own name, its workers must reproduce the proof of
-/// the newest checkpoint, and they measure that checkpoint again.
+/// the newest checkpoint, and they measure that checkpoint again. If its code only differs in how it samples and measures, they measure all checkpoints.
 /// </remarks>
 internal static class ResultReuse
 {
@@ -22,9 +23,15 @@ internal static class ResultReuse
     /// Returns a key for finding trials with equal weights. If two trials have the same key and images, their weights are equal at every
     /// step that both of them reach, as long as their learning rates are: see <see cref="TrainedTrial.FindLastSharedStep"/>.
     /// </summary>
-    public static string KeyOf(TrialSpec trial)
+    /// <param name="code">The <see cref="CodeBundle.Training"/> of the trial's Python step. Null if there is none.</param>
+    public static string KeyOf(TrialSpec trial, string? code = null)
     {
         var training = SelectTraining(trial);
+        if (code is not null)
+        {
+            training.Step = code;
+        }
+
         foreach (var path in ParameterPath.In(trial).Where(OptimizerFields.IsOfDecay))
         {
             ParameterPath.Set(training, path, null);
@@ -37,6 +44,7 @@ internal static class ResultReuse
     public static TrialSpec SelectTraining(TrialSpec trial)
     {
         var training = new TrialSpec(trial) { Checkpoint = null, Evaluation = null };
+        training.Metrics.Clear();
         training.ClearReportEvery();
         training.ClearStartFrom();
         training.ClearSteps();
@@ -73,7 +81,7 @@ internal static class ResultReuse
     )
     {
         var trial = order.Trial;
-        if (trial.HasStep && earlier.SweepName != order.SweepName)
+        if (trial.HasStep && !IsSameProject(order, earlier))
         {
             return new(null, null);
         }
@@ -123,7 +131,7 @@ internal static class ResultReuse
         same.RemoveAll(one => one.Manifest.Step > gap?.Step);
         var step = same.Count == 0 ? 0 : same[^1].Manifest.Step;
         var withoutGap = otherRates is null
-            ? DescribeHistory(earlier, history)
+            ? DescribeHistory(trial, earlier, history)
             : $"trains again from step {step}: {otherRates}";
         var remark = gap is null
             ? withoutGap
@@ -155,7 +163,10 @@ internal static class ResultReuse
             && own.TrueForAll(one => IsComplete(trial, one) && earlier.Pictures.Contains(one.Manifest.Step));
         var start = HasCheckpoint(trial, step) ? null : same[^1];
         return new(
-            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step)),
+            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step))
+            {
+                HasOtherPictures = !HasSameCode(trial, earlier.Trial),
+            },
             remark
         );
     }
@@ -196,6 +207,23 @@ internal static class ResultReuse
 
     public static bool HasCheckpoint(TrialSpec trial, int step) =>
         step == trial.Steps || step % trial.Checkpoint.Every == 0;
+
+    private static bool HasSameCode(TrialSpec one, TrialSpec other) =>
+        UploadFields.HashOf(one.Step) == UploadFields.HashOf(other.Step);
+
+    /// <summary>Returns true if a Python step may reuse a trial with the same key. Another name for the same step asks for a new training.</summary>
+    private static bool IsSameProject(TrialOrder order, TrainedTrial earlier)
+    {
+        var hasSameName = earlier.SweepName == order.SweepName;
+        if (HasSameCode(order.Trial, earlier.Trial))
+        {
+            return hasSameName;
+        }
+
+        // A bundle can claim any digest. And divco.run names a sweep after the step's class, which may be a new subclass.
+        var isRenamed = UploadName.Split(order.Trial.Step).Name != UploadName.Split(earlier.Trial.Step).Name;
+        return earlier.Owner == order.Owner && (hasSameName || isRenamed);
+    }
 
     private static bool IsEvaluated(TrialSpec trial, int step) =>
         trial.Evaluation is { } evaluation && (step == trial.Steps || step % evaluation.Every == 0);
@@ -293,9 +321,12 @@ internal static class ResultReuse
             .. history
                 .Concat(ofCheckpoints)
                 .Where(line =>
-                    line.Kind == LineKind.Checkpoint
-                        ? valid.Samples && HasCheckpoint(trial, line.Step)
-                        : IsReported(line.Step)
+                    line.Kind switch
+                    {
+                        LineKind.Start => valid.Samples,
+                        LineKind.Checkpoint => valid.Samples && HasCheckpoint(trial, line.Step),
+                        _ => IsReported(line.Step),
+                    }
                 )
                 .Select(valid.Filter)
                 .DistinctBy(line => (line.Step, line.Kind, line.Metrics.Count)),
@@ -306,10 +337,17 @@ internal static class ResultReuse
             step == trial.Steps || step % trial.ReportEvery == 0 || trial.ReportEvery % earlier.Trial.ReportEvery != 0;
     }
 
-    private static string? DescribeHistory(TrainedTrial earlier, IReadOnlyList<MetricsLine> history) =>
-        history.All(line => line.Kind == LineKind.Checkpoint)
+    private static string? DescribeHistory(TrialSpec trial, TrainedTrial earlier, IReadOnlyList<MetricsLine> history)
+    {
+        if (!HasSameCode(trial, earlier.Trial))
+        {
+            return $"takes the training of {earlier.Id}, whose step only samples or measures differently, and measures its kept checkpoints again";
+        }
+
+        return history.All(line => line.Kind != LineKind.Losses)
             ? $"has only the losses of its checkpoints, because {earlier.Id} has no others in its metrics.jsonl"
             : null;
+    }
 
     /// <summary>Finds the first step whose values a rule needs, but which only training can supply. Null if there is none.</summary>
     private static Gap? FindGap(
@@ -347,11 +385,11 @@ internal static class ResultReuse
     {
         public static ValidValues Find(TrialSpec trial, TrainedTrial earlier, TrialData data)
         {
-            var isCurrent = earlier.MetricsVersion == MetricNames.Version;
+            var isCurrent = earlier.MetricsVersion == MetricNames.Version && HasSameCode(trial, earlier.Trial);
             var heldOut = earlier
                 .Checkpoints.Where(one => one.Samples is not null)
                 .Select(one => one.Samples!.TestSha256);
-            var samples = isCurrent && heldOut.Distinct().SequenceEqual([data.Test]);
+            var samples = isCurrent && trial.Metrics.Equals(earlier.Trial.Metrics) && heldOut.Distinct().SequenceEqual([data.Test]);
             var tests = earlier
                 .Checkpoints.Where(one => one.Evaluation is not null)
                 .Select(one => one.Evaluation!.TestSha256)
@@ -402,6 +440,9 @@ internal sealed record TrainedTrial(
     /// <inheritdoc cref="TrialOrder.SweepName"/>
     public string? SweepName { get; init; }
 
+    /// <inheritdoc cref="TrialOrder.Owner"/>
+    public string? Owner { get; init; }
+
     /// <summary>The networks of a Python step. Null for a built-in task.</summary>
     public TrainedNetworks? Networks { get; init; }
 
@@ -435,4 +476,8 @@ internal sealed record Reusable(
     IReadOnlyList<WrittenCheckpoint> Checkpoints,
     WrittenCheckpoint? Start,
     IReadOnlyList<MetricsLine> Reports
-);
+)
+{
+    /// <summary>True if the new trial's step may make other samples.</summary>
+    public bool HasOtherPictures { get; init; }
+}

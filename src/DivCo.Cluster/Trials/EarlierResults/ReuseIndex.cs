@@ -3,7 +3,9 @@ using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
@@ -20,15 +22,17 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>Records that a trial has checkpoints that others can reuse.</summary>
     /// <param name="took">Training time of the trial, from its first step on. Null if that's unknown.</param>
     /// <param name="sweepName">See <see cref="TrialOrder.SweepName"/>.</param>
-    public void Add(TrialId id, TrialSpec trial, TimeSpan? took, string? sweepName = null)
+    /// <param name="owner">See <see cref="TrialOrder.Owner"/>.</param>
+    public void Add(TrialId id, TrialSpec trial, TimeSpan? took, string? sweepName = null, string? owner = null)
     {
-        var folder = FolderOf(trial);
+        var code = ReadCode(trial);
+        var folder = FolderOf(trial, code);
         try
         {
             Directory.CreateDirectory(folder);
             var file = Path.Combine(folder, $"{id.Index}-{id.Sweep}");
             var version = ReadEntry(file)?.MetricsVersion ?? MetricNames.Version;
-            var entry = new Entry(TrialFile.Write(trial), version, took, sweepName);
+            var entry = new Entry(TrialFile.Write(trial), version, took, sweepName, owner, code);
             AtomicFile.Write(file, JsonSerializer.Serialize(entry));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -111,7 +115,10 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
             List<MetricsLine> reports = [.. found.Reports.Select(line => line with { Epoch = epoch })];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
-            claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
+            if (!found.HasOtherPictures)
+            {
+                claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
+            }
 
             return new ReusedResults(
                 found,
@@ -136,14 +143,15 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     }
 
     /// <summary>
-    /// Copies the sample images of the steps at which this trial writes checkpoints, and of the last step, because the trial may be stopped there.
+    /// Copies the sample images of the steps at which this trial writes checkpoints, of its start, and of the last step, because the trial may be stopped there.
     /// </summary>
     private static void CopyPictures(TrialSpec trial, TrialFolders from, string to, int lastStep)
     {
         Directory.CreateDirectory(to);
         foreach (var (step, path) in from.ListPictures())
         {
-            if (step == lastStep || (step < lastStep && ResultReuse.HasCheckpoint(trial, step)))
+            var isStart = step == StartFields.GetFirstStep(trial);
+            if (isStart || step == lastStep || (step < lastStep && ResultReuse.HasCheckpoint(trial, step)))
             {
                 File.Copy(path, Path.Combine(to, Path.GetFileName(path)), overwrite: true);
             }
@@ -168,7 +176,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>Lists the trials with the same key, and their files in the index.</summary>
     private IEnumerable<(TrialId Id, string File)> List(TrialSpec trial)
     {
-        var folder = FolderOf(trial);
+        var folder = FolderOf(trial, ReadCode(trial));
         foreach (var file in Directory.Exists(folder) ? Directory.EnumerateFiles(folder) : [])
         {
             var name = Path.GetFileName(file).Split('-', 2);
@@ -197,7 +205,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             }
 
             var trial = TrialFile.Read(entry.Trial);
-            if (FolderOf(trial) != Path.GetDirectoryName(file))
+            if (FolderOf(trial, entry.Code) != Path.GetDirectoryName(file))
             {
                 return null;
             }
@@ -213,6 +221,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
             var found = new TrainedTrial(id, trial, entry.MetricsVersion, entry.Took, checkpoints, pictures)
             {
                 SweepName = entry.SweepName,
+                Owner = entry.Owner,
             };
             found = trial.HasStep ? ReadOutlines(found) : found;
             return found.Checkpoints.Count == 0 ? null : found;
@@ -264,12 +273,26 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
-    private string FolderOf(TrialSpec trial)
+    /// <summary>Returns the <see cref="CodeBundle.Training"/> of a trial's step. Null if there is none, so that only the same bundle matches.</summary>
+    private string? ReadCode(TrialSpec trial)
     {
-        var key = ResultReuse.KeyOf(trial);
+        try
+        {
+            return UploadFields.IsUpload(trial.Step) ? CodeBundle.Read(options.LocateUpload(trial.Step)).Training : null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
+        {
+            return null; // the workers report what's wrong with the bundle
+        }
+    }
+
+    private string FolderOf(TrialSpec trial, string? code)
+    {
+        var key = ResultReuse.KeyOf(trial, code);
         return Path.Combine(options.Layout.ReuseIndex, key[..2], key);
     }
 
     /// <param name="Trial">The trial in the format of <see cref="TrialFile"/>.</param>
-    private sealed record Entry(string Trial, int MetricsVersion, TimeSpan? Took, string? SweepName);
+    /// <param name="Code">See <see cref="ReadCode"/>.</param>
+    private sealed record Entry(string Trial, int MetricsVersion, TimeSpan? Took, string? SweepName, string? Owner = null, string? Code = null);
 }

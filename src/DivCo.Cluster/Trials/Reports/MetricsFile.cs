@@ -40,7 +40,7 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
     /// <summary>True if this grain created the open file, so that no outdated grain writes to it.</summary>
     private bool _isOwn;
 
-    /// <summary>Returns the latest value of each metric in the last lines of the file.</summary>
+    /// <summary>Returns the latest value of each metric in the last lines of the file, and the metrics of the start.</summary>
     public Task<LatestMetrics> ReadLatest() =>
         Task.Run(() =>
         {
@@ -54,6 +54,11 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
                     FileShare.ReadWrite | FileShare.Delete
                 );
                 var begin = RandomAccess.GetLength(file) - TailBytes;
+                if (begin > 0 && ReadFirstLine(file) is { Kind: LineKind.Start } start)
+                {
+                    latest.Add(start);
+                }
+
                 foreach (
                     var line in ReadLinesBackwards(file)
                         .TakeWhile(line => line.Begin >= begin)
@@ -126,6 +131,13 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
         _file?.Dispose();
         _file = null;
         _isOwn = false;
+    }
+
+    private static MetricsLine? ReadFirstLine(SafeFileHandle file)
+    {
+        var bytes = new byte[MaxLineBytes];
+        var end = bytes.AsSpan(0, RandomAccess.Read(file, bytes, 0)).IndexOf(LineFeed);
+        return end < 0 ? null : MetricsLine.Parse(bytes.AsSpan(0, end));
     }
 
     private static void ReplaceWithCopy(string path, int lastStep)

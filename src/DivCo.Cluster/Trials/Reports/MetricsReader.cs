@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Trials;
 /// A reader of metrics.jsonl that works while the trial writes the file. It returns each line once, and keeps only one line in memory.
 /// If the trial resumes from an earlier step, it reports some steps again with the same values. The reader skips these repetitions.
 /// </summary>
-/// <param name="afterStep">Lines up to this step are skipped.</param>
+/// <param name="afterStep">Lines up to this step are skipped. 0 for all lines, also that of step 0.</param>
 internal sealed class MetricsReader(string path, int afterStep)
 {
     private const int MaxLineBytes = 1 << 20;
@@ -56,7 +56,7 @@ internal sealed class MetricsReader(string path, int afterStep)
                 _last = rest.Slice(0, feed).ToArray();
                 _end += _last.Length + 1;
                 rest = rest.Slice(rest.GetPosition(1, feed));
-                if (MetricsLine.Parse(_last) is { } line && line.Step > afterStep && IsNew(line))
+                if (MetricsLine.Parse(_last) is { } line && IsWanted(line) && IsNew(line))
                 {
                     yield return line;
                 }
@@ -70,6 +70,8 @@ internal sealed class MetricsReader(string path, int afterStep)
             pipe.AdvanceTo(rest.Start, rest.End);
         }
     }
+
+    private bool IsWanted(MetricsLine line) => line.Step > afterStep || (line.Step, afterStep) == (0, 0);
 
     private bool IsNew(MetricsLine line)
     {

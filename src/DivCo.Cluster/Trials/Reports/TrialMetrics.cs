@@ -20,6 +20,9 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
 
     public Dictionary<string, double> Latest => _latest.Values;
 
+    /// <inheritdoc cref="LatestMetrics.Start"/>
+    public Dictionary<string, double>? Start => _latest.Start;
+
     /// <summary>The first skipped update in words, with its explanation. Null if there is none.</summary>
     public string? FirstSkip => _skips is [var first, ..] ? SkipText.Describe(first) : null;
 
@@ -46,12 +49,17 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     public void BumpRevision() => Revision = Math.Max(Revision + 1, time.GetUtcNow().ToUnixTimeMilliseconds());
 
     /// <summary>Adds losses, except those that metrics.jsonl already has. The losses must be ordered by step.</summary>
-    public async Task AddLosses(uint epoch, IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses)
+    /// <param name="firstStep">The step at which the trial begins. A report of that step has the metrics of its start.</param>
+    public async Task AddLosses(uint epoch, IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses, int firstStep = 0)
     {
         await RequireClaim();
         foreach (var (step, metrics) in losses)
         {
-            if (step > _latest.StepOfLosses)
+            if (step == firstStep && _latest is { Start: null, Step: 0 })
+            {
+                await Add(epoch, step, LineKind.Start, metrics);
+            }
+            else if (step > Math.Max(firstStep, _latest.StepOfLosses))
             {
                 await Add(epoch, step, LineKind.Losses, metrics);
             }
@@ -166,12 +174,21 @@ internal sealed class LatestMetrics
     /// <summary>Time of the latest report. Null if it isn't known.</summary>
     public DateTimeOffset? At { get; private set; }
 
+    /// <summary>The metrics of the weights from which the trial has started. Null if they weren't measured.</summary>
+    public Dictionary<string, double>? Start { get; private set; }
+
     /// <summary>A copy of the current values.</summary>
     public Dictionary<string, double> Values =>
         _metrics.ToDictionary(metric => metric.Key, metric => metric.Value.Value);
 
     public void Add(MetricsLine line)
     {
+        if (line.Kind == LineKind.Start)
+        {
+            Start = line.Metrics.ToDictionary();
+            return;
+        }
+
         Step = Math.Max(Step, line.Step);
         At = line.At ?? At;
         if (line.Kind == LineKind.Losses)

@@ -121,9 +121,13 @@ internal abstract class DeviceTrial<TReplica>(
         reports.Resend(communicator.Rank == 0 ? Replica!.RecentReports : []);
         _skips = SkipList.Truncate(_skips, Updates, Tasks.UpdatesPerStep(Ticket.Trial));
         reports.EnqueueSkips(_skips);
+
+        // Any Python step may have pretrained weights. The members of a population start from checkpoints that were just compared.
+        var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : Ticket.Trial.HasStep;
         var run = CreateRun(communicator) with
         {
             Report = reports.EnqueueStep,
+            StartMeasured = measuresStart ? reports.EnqueueStep : null,
             Skipped = report =>
             {
                 var skip = SkipList.ToMessage(report);

@@ -52,14 +52,16 @@ class Checkpoint:
     def check(self, step: Step) -> None:
         """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
         live = step.tensors
-        if changed := _list_changed(live | self.first_buffers, self.frozen):
+        frozen = {name: checksum for name, checksum in self.frozen.items() if name in live}
+        if changed := _list_changed(live | self.first_buffers, frozen):
             raise ChangedError(
                 f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
                 "hold them; restore the files that the step loads them from, or the PyTorch that has created them"
             )
         stored = self.weights.entries
         for name, tensor in live.items():
-            if name not in self.frozen and stored.get(name, {}).get("shape") != list(tensor.shape):
+            is_needed = name in stored or (name in step.trained and name not in frozen)
+            if is_needed and stored.get(name, {}).get("shape") != list(tensor.shape):
                 raise ChangedError(f"the step's tensor {name} is new, or has another shape than in the checkpoint")
         if gone := [name for name in stored if name not in live and name.removesuffix(AVERAGE) not in live]:
             raise ChangedError(f"the step no longer has the checkpoint's tensors {format_names(gone)}")
@@ -473,7 +475,7 @@ def _preserving(step: Step, written: Iterable[str], frozen: Mapping[str, str]) -
             _overwrite(memory, copies[name])
         step.prepare(None)
 
-    if changed := _list_changed(live, {name: checksum for name, checksum in frozen.items() if name not in memories}):
+    if changed := _list_changed(live, {name: frozen[name] for name in live if name in frozen and name not in memories}):
         raise StepError(
             f"sample, measure or eval() changes the frozen tensors {format_names(changed)}, so the training would "
             "depend on its checkpoints; don't merge adapters into them or convert them there"

@@ -259,10 +259,12 @@ class State:
     def _check(self, weights: StoredFile, tree: Mapping[str, Any]) -> None:
         live = self._step.tensors
         frozen = tree["frozen"]
-        if changed := [name for name in frozen if self.initial.get(name) != frozen[name]]:
+        if changed := [name for name in frozen if name in live and self.initial.get(name) != frozen[name]]:
             raise ChangedError(f"the frozen tensors {format_names(changed)} have other values")
         for name, tensor in live.items():
-            own = tensors.describe(name, tensor) if name not in frozen else None
+            # Frozen networks that only measure may come and go. The proof shows whether an update uses them.
+            is_stored = name in self._step.trained or name in weights
+            own = tensors.describe(name, tensor) if is_stored else None
             if own and {key: weights.entries.get(name, {}).get(key) for key in own} != own:
                 raise ChangedError(f"the tensor {name} is new, or has another shape or type")
         if gone := [name for name in weights.entries if name.removesuffix(AVERAGE) not in live]:

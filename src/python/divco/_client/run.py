@@ -158,8 +158,8 @@ def run(
     changes += [(f"metrics.{key}", _pack_metric(key, metric)) for key, metric in (metrics or {}).items()]
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
     planned = [*sweep, *to_options(for_run=results if server is None else None)]
+    data = source if has_python_data else None
     if step is not None:
-        data = source if has_python_data else None
         sweep += to_changes([("step", _pack_step(step, data, planned, has_python_data))])
     elif networks:
         sweep += to_changes(_pack_networks(networks, inputs or {}, features, own, planned).items())
@@ -167,8 +167,8 @@ def run(
     sweep += to_options(trust_code=trust_code, approximate=approximate)
     if server is None:
         id = follow(None, progress, "run", *sweep, "--id-from-content", *to_options(results=results))
-        return Sweep._of_started(results / id, None, devices, progress)
-    submitted = Sweep._of_started(call("submit", *sweep, "--id-from-content")["id"], server, None, progress)
+        return Sweep._of_started(results / id, None, devices, progress, data)
+    submitted = Sweep._of_started(call("submit", *sweep, "--id-from-content")["id"], server, None, progress, data)
     return submitted.wait() if wait else submitted
 
 
@@ -196,19 +196,35 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
 
     from .._packing import Request
 
-    if isinstance(step, str):
-        file, _, attribute = step.rpartition(":")
-        if not file or (file.endswith(".py") and not os.path.isfile(os.path.expanduser(file))):
-            raise FileNotFoundError(
-                f"step: found no file for {step!r}; expected a file and a name, as in train.py:Step"
-            )
-        step = f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
+    step = _locate_step(step)
 
     # Only the program knows the first trial's arguments, and whether a sweep file names other data.
     trial: Json = {"loads_data": has_python_data}
     if not isinstance(step, Module) or (hasattr(step, "load_data") and not has_python_data):
         trial = call("shapes", *sweep, *to_options(missing=["step"]))["step"]
     return _pack(Request(step, data=data, **trial))
+
+
+def pack_for_trial(step: Any, data: Any, trial: Json, parameters: Mapping[str, Any]) -> str:
+    """Packs another step for an existing trial. `trial` is that section of its sweep's spec."""
+    if isinstance(step, str) and data is None:
+        return step
+
+    from .._packing import Request
+
+    searched = {path.partition(".")[2]: value for path, value in parameters.items() if path.startswith("arguments.")}
+    arguments = trial.get("arguments", {}) | searched
+    return _pack(Request(_locate_step(step), arguments, data=data, loads_data=trial["dataset"]["name"] == "python"))
+
+
+def _locate_step(step: Any) -> Any:
+    """Makes the path in a step such as train.py:Step absolute."""
+    if not isinstance(step, str):
+        return step
+    file, _, attribute = step.rpartition(":")
+    if not file or (file.endswith(".py") and not os.path.isfile(os.path.expanduser(file))):
+        raise FileNotFoundError(f"step: found no file for {step!r}; expected a file and a name, as in train.py:Step")
+    return f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
 
 
 def _pack_networks(

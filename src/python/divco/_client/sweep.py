@@ -42,10 +42,11 @@ class Sweep:
             self._get()
 
     @classmethod
-    def _of_started(cls, sweep: AnyPath, server: str | None, devices: str | None, progress: bool) -> Sweep:
-        """Opens a sweep that the program has just reported, without asking it again."""
+    def _of_started(cls, sweep: AnyPath, server: str | None, devices: str | None, progress: bool, data: Any) -> Sweep:
+        """Opens a sweep that the program has just reported, without asking it again. `data` is its Dataset, or None."""
         opened = cls.__new__(cls)
         opened._locate(sweep, server, devices, progress)
+        opened._data = data
         return opened
 
     def _locate(self, sweep: AnyPath, server: str | None, devices: str | None, progress: bool) -> None:
@@ -53,6 +54,7 @@ class Sweep:
         self._server = server
         self._devices = devices
         self._progress = progress
+        self._data: Any = None
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name
 
@@ -216,6 +218,7 @@ class Trial:
     def history(self) -> DataFrame:
         """Returns a row for each reported step, and a column for each loss and metric.
 
+        For your own step, or with `start_from`, the first row has the metrics before the first update.
         Columns such as grad_norm/G, lr/G and max/loss_g show how the training went; see docs/metrics.md.
         A value that isn't finite is NaN.
         """
@@ -257,6 +260,30 @@ class Trial:
                 "generate", self._address(step), *to_options(output_dir=folder or temporary, **options)
             )
             return Picture(pathlib.Path(result["grid"]).read_bytes())
+
+    def evaluate(
+        self, *, step: int | str | None = None, using: Any = None, data: Any = None, **options: Any
+    ) -> dict[str, float]:
+        """Measures a checkpoint on this machine, and returns the metrics by name. The trial's own stay as they are.
+
+        Args:
+            using: Your step as it is now, for example with another `sample` or `measure`, in any form that `run` takes.
+                By default, the code runs that was packed for the trial.
+            data: The Dataset for `using`, if the trial had one. By default, the one that `run` got for this object, or
+                else the step's `load_data`.
+            options: Those of `divco evaluate`, such as `metrics=["psnr"]` or `against="train"`.
+
+        Raises RuntimeError if `using` has other trained tensors than the checkpoint.
+        """
+        from .run import pack_for_trial
+
+        if using is not None:
+            trial = self._sweep._get()["spec"]["trial"]
+            using = pack_for_trial(using, self._sweep._data if data is None else data, trial, self.parameters)
+        elif data is not None:
+            raise ValueError("data= needs using=; give it your step")
+        result = self._sweep._call("evaluate", self._address(step), *to_options(using=using, **options))
+        return _read_metrics({"metrics": result["figures"]})
 
     def export(
         self, folder: AnyPath, *, step: int | str | None = None, approximate: bool = False, trust_code: bool = False

@@ -40,6 +40,7 @@ from ..data import Data
 from ..steps import Update
 from .identity import Identity, find_files, list_hooks, stamp_files
 from .own_modules import OwnModules, read_version
+from .training_identity import describe_training
 from .versions import note_version
 
 _MAX_BYTES = 4 << 30  # UploadFields.MaxFileBytes
@@ -114,6 +115,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             variables = describe_variables(
                 {*_list_own_modules()} - {"__main__"}, identity.names
             )  # before rows fill any cache
+            training = describe_training(identity, step, target, data, request.arguments) if request.is_step else None
             lengths, rows = _describe_data(data, is_callers=request.data is not None or step is request.step)
             parts |= lengths | {_DATA_ROWS: _hash(rows)}
 
@@ -124,16 +126,19 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         for file in imported_files or ():  # some code imports files by their paths
             own.add_file(file)
         own.add([])
+        files_of_training = training and training.list_files(own)
 
     parts |= {os.path.relpath(file, folder): digest for file, digest in own.digests.items()}
     versions = {library: read_version(library) for library in {"torch", *own.libraries}}
     parts |= {f"the version of {library}": version for library, version in versions.items() if version}
     parts |= {"the version of Python": bundle.PYTHON, "the working folder": folder}
     parts |= _describe_environment(identity.environment)
+    trained = training and _hash([bundle.VERSION, files_of_training, training.list_parts(own, parts)])
     description = {
         "version": bundle.VERSION,
         "name": name,
-        "identity": _hash([bundle.VERSION, name, parts]),
+        "identity": _hash([bundle.VERSION, name, parts, trained]),
+        "training": trained,
         **(_describe_goal(step, name) if request.is_step else {"directions": {}, "metric": None}),
     }
     contents = {"python": bundle.PYTHON, "folder": folder, "path": path, "module": module, "attribute": attribute}

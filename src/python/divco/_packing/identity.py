@@ -27,6 +27,9 @@ from torch.utils.hooks import RemovableHandle
 from .._child.sources import is_own
 from .own_modules import DYNAMIC_IMPORTS
 
+CODE = "the code of "
+"""The start of the parts that describe the user's classes and functions."""
+
 _ATOMS = {type(None), bool, int, float, complex, str, bytes, range, slice, type(...), torch.dtype, torch.device}
 _MOST_HASHED_BYTES = 256 << 20
 _MOST_HASHED_FILES = 20_000
@@ -40,6 +43,8 @@ class Identity:
 
     Attributes:
         modules: The names of the modules that the objects use.
+        imports: Those of them that a function imports, or that are objects themselves.
+        tensors: The description of each tensor, by its id.
         texts: The short texts in the objects, and the paths in their code. They may name files or modules.
         words: The other texts in their code. They may name modules.
         names: The names of the variables and attributes that the user's functions use.
@@ -52,6 +57,8 @@ class Identity:
     def __init__(self, is_volatile: Callable[[object], bool] = lambda _: False):
         """`is_volatile` returns True for numbers that don't count, such as the time at which the object was created."""
         self.modules: set[str] = set()
+        self.imports: set[str] = set()
+        self.tensors: dict[int, tuple[str, Tensor]] = {}
         self.texts: set[str] = set()
         self.words: set[str] = set()
         self.names: set[str] = set()
@@ -59,7 +66,7 @@ class Identity:
         self.code_files: set[str] = set()
         self.generators: list[Any] = []
         self.imports_by_name = False
-        self._is_volatile = is_volatile
+        self.is_volatile = is_volatile
         self._digests: dict[str, Any] = {}
         self._counts: dict[str, int] = {}
         self._seen: dict[int, tuple[str, Any]] = {}  # keeps the objects alive, so that no other one gets their id
@@ -81,6 +88,15 @@ class Identity:
             else:
                 pending += reversed(self._open(part, is_root, value))
 
+    @staticmethod
+    def list_class_members(kind: type) -> dict[str, Any]:
+        """Returns what a class itself defines, without the attributes that Python adds."""
+        return {
+            name: member
+            for name, member in vars(kind).items()
+            if not name.startswith("__") or not name.endswith("__") or isinstance(member, types.FunctionType)
+        }
+
     def _open(self, part: str, is_root: bool, value: Any) -> list[tuple[str, bool, Any]]:
         """Describes an object without its members, and returns these."""
         if type(value) is not tuple:  # whether equal tuples are one object is up to the compiler
@@ -88,7 +104,7 @@ class Identity:
             self._seen[id(value)] = (f"{part} {self._counts[part]}", value)
         if isinstance(value, (type, types.FunctionType)) and _is_users(value):
             self._write(part, value.__qualname__)
-            part, is_root = f"the code of {value.__qualname__}", False
+            part, is_root = CODE + value.__qualname__, False
 
         token, members = self._list_members(value)
         if is_root:
@@ -107,12 +123,13 @@ class Identity:
         if kind is str and len(value) < 1024:
             self.texts.add(value)
         if kind in _ATOMS:
-            return "volatile" if self._is_volatile(value) else repr(value)
+            return "volatile" if self.is_volatile(value) else repr(value)
         if isinstance(value, pathlib.PurePath):
             self.texts.add(str(value))
             return repr(value)
         if isinstance(value, types.ModuleType):
             self.modules.add(value.__name__)
+            self.imports.add(value.__name__)
             return f"module {value.__name__}"
         if isinstance(value, (type, types.FunctionType)) and not _is_users(value) and _is_importable(value):
             self.modules.add(value.__module__)
@@ -130,7 +147,9 @@ class Identity:
         if kind in (dict, types.MappingProxyType):
             return "dict", _list_items(value)
         if isinstance(value, Tensor):
-            return _describe_tensor(value), _without_names([kind, vars(value), *list_hooks(value)])
+            if id(value) not in self.tensors:
+                self.tensors[id(value)] = (_describe_tensor(value), value)
+            return self.tensors[id(value)][0], _without_names([kind, vars(value), *list_hooks(value)])
         if isinstance(value, nn.Module):
             return "module", _list_module(value)
         if kind is types.FunctionType:
@@ -167,6 +186,7 @@ class Identity:
         self.code_files.add(code.co_filename)
         instructions = list(_list_instructions(code))
         self.modules.update(_list_imports(instructions))
+        self.imports.update(_list_imports(instructions))
         names = sorted({one.argval for one in instructions if one.opcode in dis.hasname})
         self.imports_by_name |= not DYNAMIC_IMPORTS.isdisjoint(names)
         self.names.update(names)
@@ -180,16 +200,12 @@ class Identity:
             if isinstance(value, types.ModuleType) and is_own(vars(value).get("__file__")):
                 members += [(inner, vars(value)[inner]) for inner in names if inner in vars(value)]
                 self.modules.update(f"{value.__name__}.{inner}" for inner in names)
+                self.imports.update(f"{value.__name__}.{inner}" for inner in names)
         return members
 
     def _list_class(self, kind: type) -> tuple[str, list[_Member]]:
         self.modules.add(kind.__module__)
-        members = [
-            (name, member)
-            for name, member in vars(kind).items()
-            if not name.startswith("__") or not name.endswith("__") or isinstance(member, types.FunctionType)
-        ]
-        return f"class {kind.__qualname__}", [(None, kind.__bases__), *members]
+        return f"class {kind.__qualname__}", [(None, kind.__bases__), *self.list_class_members(kind).items()]
 
     def _note_constant(self, constant: Any) -> Any:
         """Keeps words in code out of `texts`. A key such as "samples" could be the name of an unrelated folder."""

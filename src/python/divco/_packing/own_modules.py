@@ -63,11 +63,7 @@ class OwnModules:
         if path in self.texts:
             return
         text = self.texts[path] = pathlib.Path(path).read_bytes()
-        try:
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore")
-                tree = ast.parse(text)
-        except (SyntaxError, ValueError):  # it only matters if the step imports the file
+        if (tree := parse(text)) is None:  # that only matters if the step imports the file
             self.digests[path] = hashlib.sha256(text).hexdigest()
             return
 
@@ -145,6 +141,19 @@ class OwnModules:
                 yield from (".".join([*parts, stem]).removesuffix(".__init__") for stem in stems)
 
 
+def parse(text: bytes) -> ast.Module | None:
+    """Returns None if a source file has errors."""
+    with warnings.catch_warnings(), contextlib.suppress(SyntaxError, ValueError):
+        warnings.simplefilter("ignore")
+        return ast.parse(text)
+    return None
+
+
+def is_script(statement: ast.stmt) -> bool:
+    """Returns True for the statement whose body only runs if its file is a script."""
+    return isinstance(statement, ast.If) and ast.unparse(statement.test) == "__name__ == '__main__'"
+
+
 def read_version(library: str) -> str | None:
     """Returns a text that changes with a library's version, whether it's imported or not. None for Python's own."""
     if library in sys.stdlib_module_names:
@@ -182,8 +191,7 @@ def _is_own_place(place: Json) -> bool:
 def _walk_imported_code(tree: ast.Module) -> Iterator[ast.AST]:
     """Like ast.walk, without the code that only runs if the file is a script."""
     for statement in tree.body:
-        is_script = isinstance(statement, ast.If) and ast.unparse(statement.test) == "__name__ == '__main__'"
-        for part in statement.orelse if is_script else [statement]:
+        for part in statement.orelse if is_script(statement) else [statement]:
             yield from ast.walk(part)
 
 

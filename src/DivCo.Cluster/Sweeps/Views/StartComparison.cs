@@ -1,0 +1,36 @@
+using DivCo.Cluster.Trials;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Cluster.Sweeps;
+
+/// <summary>The comparison of a trial's result with the weights from which it has started.</summary>
+internal static class StartComparison
+{
+    /// <summary>Returns a remark if the trial's newest checkpoint is worse than its start. Null if it isn't, or if one of them lacks the metric.</summary>
+    /// <param name="start">The metrics of the start. Null if it wasn't measured.</param>
+    /// <param name="kept">The kept checkpoints, oldest first.</param>
+    public static string? WarnIfWorse(
+        Metric metric,
+        IReadOnlyDictionary<string, double>? start,
+        IReadOnlyList<CheckpointEntry> kept
+    )
+    {
+        var measured = kept.Where(one => double.IsFinite(Score(one.Metrics))).ToList();
+        if (start is null || measured is not [.., var last] || !(Score(last.Metrics) > Score(start)))
+        {
+            return null;
+        }
+
+        var best = measured.MinBy(one => Score(one.Metrics))!;
+        var advice =
+            Score(best.Metrics) < Score(start)
+                ? FormattableString.Invariant($"step {best.Step} is better, with {best.Metrics[metric.Name]:G4}")
+                : "no kept checkpoint is better than the start";
+        return FormattableString.Invariant(
+            $"is worse than its start: {metric.Name} was {start[metric.Name]:G4} before its first step, and is {last.Metrics[metric.Name]:G4} at step {last.Step}; {advice}"
+        );
+
+        double Score(IReadOnlyDictionary<string, double> metrics) =>
+            TrialScores.ToScore(metric, metrics.GetValueOrDefault(metric.Name, double.NaN));
+    }
+}
