@@ -57,13 +57,13 @@ internal sealed class LossReports(string results, string sweep)
             period: TimeSpan.FromMilliseconds(10)
         );
 
-    /// <summary>Returns null if the line belongs to a checkpoint or is incomplete.</summary>
+    /// <summary>Returns null if the line has no losses or is incomplete.</summary>
     private static LossReport? Parse(string line)
     {
         try
         {
             var entry = JsonSerializer.Deserialize<JsonElement>(line);
-            return entry.GetProperty("kind").ValueEquals("checkpoint")
+            return !entry.GetProperty("kind").ValueEquals("losses")
                 ? null
                 : new LossReport(entry.GetProperty("step").GetInt32(), entry.GetProperty("epoch").GetUInt32());
         }
