@@ -110,7 +110,7 @@ public sealed class SourceCheckpointTests : IDisposable
         using var child = Start(source, config, TestTrials.Modes, out var taken);
         const string Head = "discriminator.encoder_head.weight";
         var started = Read(child);
-        Assert.Mentions(taken, "test/0", Head);
+        Assert.Mentions(taken, "test/0", "new: discriminator.encoder_head");
         Assert.Equal(Read(fresh)[Head].Values.ToArray(), started[Head].Values.ToArray());
         Assert.Equal(
             started["generator.layer2.weight"].Values.ToArray(),
@@ -225,7 +225,7 @@ public sealed class SourceCheckpointTests : IDisposable
             }
         );
         using var child = Start(source, _config, TestTrials.Modes, out var taken);
-        Assert.Mentions(taken, "no layer fits: generator", "100", "4000", "8-bit");
+        Assert.Mentions(taken, "100", "4000", "8-bit", "new: generator");
     }
 
     [Fact]

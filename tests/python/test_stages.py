@@ -111,7 +111,7 @@ def read_curve(trial, name):
     """Returns a metric by step. `Trial.history` would need pandas."""
     reports = []
     _program.call("history", trial.id, "--results", "results", on_result=reports.append)
-    return {report["step"]: report["metrics"][name] for report in reports if name in report["metrics"]}
+    return {report["step"]: float(report["metrics"][name]) for report in reports if name in report["metrics"]}
 
 
 class NewWeights(InFolder):
