@@ -91,7 +91,9 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         var step = run.Replica.Step;
         _thread.Enqueue(() =>
         {
-            var evaluated = evaluate is null ? [] : run.Replica.ComputeResult(() => evaluate(_leaving.Token).Metrics.ToList());
+            var evaluated = evaluate is null
+                ? []
+                : run.Replica.ComputeResult(() => evaluate(_leaving.Token).Metrics.ToList());
             var metrics = sampled.UnionBy(evaluated, metric => metric.Key).ToDictionary();
             if (metrics.Count > 0)
             {
@@ -233,8 +235,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
         }
     }
 
-    private string PicturePath(int step) =>
-        Path.Combine(run.SamplesFolder, TrialFolders.NamePicture(step));
+    private string PicturePath(int step) => Path.Combine(run.SamplesFolder, TrialFolders.NamePicture(step));
 
     private void WritePicture(string path, byte[] png)
     {

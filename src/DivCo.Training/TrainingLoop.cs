@@ -104,7 +104,11 @@ public static class TrainingLoop
         var metrics = new ReportedMetrics(config.BatchSize, () => replica.History.ListMetrics());
         var stop = false;
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
-        if (run.StartMeasured is not null && replica.IsBetweenSteps && replica.Step == StartFields.GetFirstStep(config.Spec))
+        if (
+            run.StartMeasured is not null
+            && replica.IsBetweenSteps
+            && replica.Step == StartFields.GetFirstStep(config.Spec)
+        )
         {
             MeasureStart(results, replica.Updates > 0 ? evaluation : null, abort);
         }

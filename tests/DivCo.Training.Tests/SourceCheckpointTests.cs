@@ -145,7 +145,14 @@ public sealed class SourceCheckpointTests : IDisposable
         Assert.All(timeline.AdamCounts.Values, count => Assert.Equal(1, count));
         var source = _parent.Checkpoints.Write(
             new TrainingSnapshot(3000, [.. state.Weights.Where(one => one.Name != New)], state.Moments),
-            new CheckpointFacts("a/0", "", 1, "", new Dictionary<string, double>(), ClassNames: TestTrials.Modes.ClassNames)
+            new CheckpointFacts(
+                "a/0",
+                "",
+                1,
+                "",
+                new Dictionary<string, double>(),
+                ClassNames: TestTrials.Modes.ClassNames
+            )
             {
                 Timeline = timeline with { AdamCounts = timeline.AdamCounts.ToDictionary(one => one.Key, _ => 2990L) },
             }

@@ -203,10 +203,10 @@ class Tuned(nn.Module):
 class MeasuredMore(Tuned):
     def __init__(self):
         super().__init__()
-        self.judge = nn.Linear(1, 1).requires_grad_(False)
+        self.judge = nn.BatchNorm1d(1).requires_grad_(False).eval()
 
     def measure(self, batch, sample):
-        return super().measure(batch, sample) | {"judged": self.judge.bias}
+        return super().measure(batch, sample) | {"judged": self.judge.running_var}
 
 
 class Measuring(InFolder):
@@ -226,8 +226,8 @@ class Measuring(InFolder):
         self.assertLess(sum(file.stat().st_size for file in folder.glob("checkpoints/*/*")), 200 * 200 * 4)
 
         more = create(MeasuredMore)
-        expected = {"error": errors[2], "judged": more.judge.bias.item()}
-        torch.testing.assert_close(trial.evaluate(step=2, using=more), expected)
+        expected = {"error": errors[2], "judged": 1.0}
+        torch.testing.assert_close(trial.evaluate(step=2, using=more, against="train"), expected)
         again = run(more, **settings).best
         self.assertIn(f"takes the training of {trial.id}", again.remark)
         self.assertNotIn("from the beginning", again.remark)

@@ -371,7 +371,13 @@ internal sealed class TrialGrain(
         if (State.Proposals.Count + order.Checkpoints.Count > 0)
         {
             var isFromStart = order.Run == 1 && State.Reused is null;
-            _reuseIndex?.Add(_id, order.Trial, isFromStart ? State.EndedAt - State.StartedAt : null, order.SweepName, order.Owner);
+            _reuseIndex?.Add(
+                _id,
+                order.Trial,
+                isFromStart ? State.EndedAt - State.StartedAt : null,
+                order.SweepName,
+                order.Owner
+            );
         }
     }
 

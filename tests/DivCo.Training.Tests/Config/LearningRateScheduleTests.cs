@@ -86,7 +86,8 @@ public sealed class LearningRateScheduleTests
     )
     {
         var source = Parse($$"""{"steps": 10, "optimizer": {{before}} }""").Optimizer.Schedule;
-        var schedule = Parse($$"""{"steps": {{steps}}, "optimizer": {{now}} }""").Optimizer.Schedule.Continue(source, 8);
+        var schedule = Parse($$"""{"steps": {{steps}}, "optimizer": {{now}} }""")
+            .Optimizer.Schedule.Continue(source, 8);
         Assert.Equal(factors, Enumerable.Range(8 - schedule.Start, factors.Length).Select(schedule.Factor), (x, y) =>
             Math.Abs(x - y) < 1e-12
         );

@@ -61,7 +61,8 @@ internal static class EvaluateCommand
     };
     public static readonly Option<string?> Using = new("--using")
     {
-        Description = "Your step as it is now, such as train.py:Step, to sample and measure with (default: the code that has trained)",
+        Description =
+            "Your step as it is now, such as train.py:Step, to sample and measure with (default: the code that has trained)",
         HelpName = "step",
     };
 

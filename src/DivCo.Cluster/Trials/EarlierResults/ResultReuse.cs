@@ -389,7 +389,10 @@ internal static class ResultReuse
             var heldOut = earlier
                 .Checkpoints.Where(one => one.Samples is not null)
                 .Select(one => one.Samples!.TestSha256);
-            var samples = isCurrent && trial.Metrics.Equals(earlier.Trial.Metrics) && heldOut.Distinct().SequenceEqual([data.Test]);
+            var samples =
+                isCurrent
+                && trial.Metrics.Equals(earlier.Trial.Metrics)
+                && heldOut.Distinct().SequenceEqual([data.Test]);
             var tests = earlier
                 .Checkpoints.Where(one => one.Evaluation is not null)
                 .Select(one => one.Evaluation!.TestSha256)

@@ -278,7 +278,9 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     {
         try
         {
-            return UploadFields.IsUpload(trial.Step) ? CodeBundle.Read(options.LocateUpload(trial.Step)).Training : null;
+            return UploadFields.IsUpload(trial.Step)
+                ? CodeBundle.Read(options.LocateUpload(trial.Step)).Training
+                : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
@@ -294,5 +296,12 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
     /// <param name="Trial">The trial in the format of <see cref="TrialFile"/>.</param>
     /// <param name="Code">See <see cref="ReadCode"/>.</param>
-    private sealed record Entry(string Trial, int MetricsVersion, TimeSpan? Took, string? SweepName, string? Owner = null, string? Code = null);
+    private sealed record Entry(
+        string Trial,
+        int MetricsVersion,
+        TimeSpan? Took,
+        string? SweepName,
+        string? Owner = null,
+        string? Code = null
+    );
 }

@@ -50,7 +50,11 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
 
     /// <summary>Adds losses, except those that metrics.jsonl already has. The losses must be ordered by step.</summary>
     /// <param name="firstStep">The step at which the trial begins. A report of that step has the metrics of its start.</param>
-    public async Task AddLosses(uint epoch, IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses, int firstStep = 0)
+    public async Task AddLosses(
+        uint epoch,
+        IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses,
+        int firstStep = 0
+    )
     {
         await RequireClaim();
         foreach (var (step, metrics) in losses)

@@ -1,7 +1,8 @@
 """Checks the promise of equal bits. Differing bits raise the alarm, and the walk over Python's objects names the cause.
 
 A rehearsal trains one step on one shard, and then undoes it. An audit rehearses twice: as this child is, and as a new
-child would be that has loaded the state. A checkpoint's proof is the result of a rehearsal too.
+child would be that has loaded the state. A checkpoint's proof is the result of a rehearsal too. It leaves out
+tensors that never change, so a step can add a frozen network to its metrics, and still reproduce it.
 """
 
 import collections
@@ -166,12 +167,15 @@ class Auditor:
                         computed = training.compute(
                             update["step"], name, [0], lambda _: plan.read_rows(), functools.partial(observe, name)
                         )
-                found[f"update {name}"] = tensors.checksum(training.slots[0][places.start : places.layout.length])
+                gradients = tensors.checksum(training.slots[0][places.start : places.end])
+                buffers = training.buffers.checksum_changes(places.layout.split(training.slots[0]), places.buffers)
+                found[f"update {name}"] = tensors.combine([gradients, buffers])
                 self._renew(is_rewound)
                 training.apply(computed, 1, computed.unreached, update["rates"])
             if plan.decays is not None:
                 training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
-            weights = tensors.checksum_each(self._state.mutable).values()
+            now = tensors.checksum_each(self._state.mutable)
+            weights = [checksum for name, checksum in now.items() if checksum != self._state.initial.get(name)]
             return found | {"state": tensors.combine([*weights, self._state.capture().checksum()])}
         finally:
             undo()

@@ -3,7 +3,7 @@
 import torch
 from torch import Tensor
 
-from . import finite
+from . import finite, tensors
 from .errors import StepError
 from .step import CONSTANT, PER_SHARD, SUMMED, Buffer, Step
 from .sums import Layout, as_real
@@ -83,6 +83,14 @@ class BufferChanges:
                 difference = views[own[0]] if buffer.rule == SUMMED else views[own[0]].div_(shards)
                 values.append(_convert(_restore(start, difference, has_infinities), buffer.tensor))
         return values
+
+    def checksum_changes(self, views: list[Tensor], places: list[list[int]]) -> str:
+        """Returns a checksum of the new values that one shard has left in `views`. Unchanged buffers don't count."""
+        reserved = {place for own in places for place in own}
+        copies = [view.clone() if place in reserved else view for place, view in enumerate(views)]
+        new = tensors.checksum_each(dict(enumerate(self.combine(copies, places, shards=1))))
+        old = tensors.checksum_each(dict(enumerate(self._targets)))
+        return tensors.combine(checksum for position, checksum in new.items() if checksum != old[position])
 
     def are_spoiled(self, values: list[Tensor]) -> Tensor:
         """Returns True if one of the values of `combine` is less finite than its buffer was at the start."""

@@ -99,7 +99,9 @@ class TrainingIdentity(Identity):
         return hashlib.sha256("".join(map(ast.dump, statements)).encode()).hexdigest() if statements else None
 
 
-def describe_training(whole: Identity, step: nn.Module, target: Any, data: Any, arguments: Mapping[str, Any]) -> TrainingIdentity:
+def describe_training(
+    whole: Identity, step: nn.Module, target: Any, data: Any, arguments: Mapping[str, Any]
+) -> TrainingIdentity:
     """Describes a step and its data, without the members that no update can reach.
 
     Args:
