@@ -2,7 +2,7 @@
 
     . examples/get-data && python examples/python/flow_matching.py
 
-It takes about ten minutes on one core, and writes flow.png.
+It takes about six minutes on one core, and writes flow.png.
 """
 
 import gzip
