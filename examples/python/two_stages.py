@@ -3,6 +3,7 @@
     python two_stages.py photos
 
 Every fourth photo is held out. The script compares both stages with bicubic enlargement on these whole photos.
+It needs pandas, and takes about eight minutes on one core.
 """
 
 import pathlib
@@ -43,9 +44,6 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     write_pairs(sys.argv[1], "pairs")
     settings = {"model": {"image_size": 64}, "batch_size": 8, "shards": {"data": 1}, "checkpoint": {"every": 500}}
-
-    # The generator adds its details to a bicubic enlargement, and has none at first.
-    bicubic = divco.run("pairs", step=first_stage, name="bicubic", steps=1, optimizer={"lr": 1e-12}, **settings)
     first = divco.run("pairs", step=first_stage, steps=2000, optimizer={"lr": 1e-3, "schedule": "cosine"}, **settings)
     second = divco.run(
         "pairs",
@@ -57,7 +55,10 @@ if __name__ == "__main__":
         goal="image_distance",
         **settings,
     )
-    for name, sweep in {"bicubic": bicubic, "L1": first, "with a discriminator": second}.items():
-        last = sweep.best.history().iloc[-1]
-        print(f"{name}: PSNR {last.psnr:.2f} dB, image_distance {last.image_distance:.3f}")
+
+    # The generator adds its details to a bicubic enlargement, and has none at the start.
+    curves = [stage.best.history() for stage in (first, second)]
+    rows = {"bicubic": curves[0].iloc[0], "L1": curves[0].iloc[-1], "with a discriminator": curves[1].iloc[-1]}
+    for name, row in rows.items():
+        print(f"{name}: PSNR {row.psnr:.2f} dB, image_distance {row.image_distance:.3f}")
     second.generate("enlarged", input="pairs/testA")

@@ -13,7 +13,7 @@ public sealed class FolderReportTextTests
     [InlineData("discs: 24, squares: 24", null)]
     public void Classes_with_few_images_are_named(string classes, string? warning)
     {
-        var warnings = FolderReportText.FindWarnings(Report(classes));
+        var warnings = FolderReportText.FindWarnings(Report(classes), hasPatches: false);
         Assert.Equal(warning is null ? 0 : 1, warnings.Count);
         Assert.All(warnings, one => Assert.Mentions(one, warning!));
     }
@@ -21,7 +21,7 @@ public sealed class FolderReportTextTests
     [Fact]
     public void Files_that_hold_one_image_instead_of_two_are_suspicious()
     {
-        var warnings = FolderReportText.FindWarnings(Report("train: 30") with { Narrow = 30 });
+        var warnings = FolderReportText.FindWarnings(Report("train: 30") with { Narrow = 30 }, hasPatches: false);
         Assert.Mentions(Assert.Single(warnings), "30 files", "wider");
     }
 

@@ -152,6 +152,7 @@ class Photos(InFolder):
         results = [step.sample({"input": read_image(file)})["target"].detach() for file in small]
         errors = [F.mse_loss(one, read_image(f"photos/testB/{file.name}")) for file, one in zip(small, results)]
         self.assertAlmostEqual(best.value, np.mean([10 * np.log10(4 / error.item()) for error in errors]), places=3)
+        self.assertNotIn("copied_share", best.metrics)
 
         printed = command("generate", best.id, "--input", "photos/testA", "--output-dir", "out", "--tile", "32")
         self.assertRegex(printed, "photo0.* 4 tiles")

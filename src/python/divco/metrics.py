@@ -24,7 +24,7 @@ class SSIM(nn.Module):
     def __init__(self) -> None:
         super().__init__()
         bell = torch.exp(-torch.arange(-5, 6).square() / (2 * 1.5**2))
-        self.register_buffer("window", torch.outer(bell, bell) / bell.sum().square())
+        self.register_buffer("window", torch.outer(bell, bell) / bell.sum().square(), persistent=False)
 
     def forward(self, generated: Tensor, real: Tensor) -> Tensor:
         def mean(images: Tensor) -> Tensor:

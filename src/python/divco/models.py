@@ -197,6 +197,7 @@ class Upscaler(nn.Module):
         self.body.apply(_keep_variance)
         self.detail = _convolution(width, channels * scale**2)
         nn.init.zeros_(self.detail.weight)
+        nn.init.zeros_(self.detail.bias)
 
     def forward(self, images):
         detail = F.pixel_shuffle(self.detail(self.body(images)), self.scale)

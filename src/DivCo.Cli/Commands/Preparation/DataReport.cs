@@ -74,7 +74,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         string[] warnings =
         [
             .. FolderReportText
-                .FindWarnings(training)
+                .FindWarnings(training, request.HasPatches)
                 .Concat(labels.FindWarnings())
                 .Concat(changes.FindWarnings())
                 .Concat(survey.FindWarnings())

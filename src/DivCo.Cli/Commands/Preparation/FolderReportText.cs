@@ -20,12 +20,14 @@ internal sealed class FolderReportText(TrialSpec trial)
     private bool IsPaired => trial.Task == "paired";
 
     /// <summary>Returns warnings about probable mistakes, such as classes with very few images.</summary>
-    public static IReadOnlyList<string> FindWarnings(FolderReport training)
+    /// <param name="hasPatches">True if each image gives many different rows.</param>
+    public static IReadOnlyList<string> FindWarnings(FolderReport training, bool hasPatches)
     {
+        var fewest = hasPatches ? 0 : FewImages;
         var most = training.Folders.Max(folder => folder.Value);
         var few = training
             .Names.Zip(training.Folders, (name, folder) => (Name: name, Images: folder.Value))
-            .Where(part => part.Images < FewImages || part.Images * TimesFewer <= most)
+            .Where(part => part.Images < fewest || part.Images * TimesFewer <= most)
             .Select(part => $"{part.Name} ({part.Images})")
             .ToList();
         var warnings = new List<string>();

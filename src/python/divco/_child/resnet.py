@@ -29,7 +29,9 @@ class ResNet18(nn.Module):
             for inputs, width in ((64, 64), (64, 128), (128, 256))[:stages]
         )
         # The network expects blue, green and red from 0 to 255, minus their means in ImageNet.
-        self.register_buffer("offset", 127.5 - torch.tensor([103.06, 115.90, 123.15]).view(1, 3, 1, 1))
+        self.register_buffer(
+            "offset", 127.5 - torch.tensor([103.06, 115.90, 123.15]).view(1, 3, 1, 1), persistent=False
+        )
         parameters = list(self.parameters())
         sizes = [parameter.numel() for parameter in parameters]
         weights = _read_weights(path or find_program().with_name("resnet18.weights"))
