@@ -66,9 +66,7 @@ internal static class MendedData
 
     private static bool HasBadRow(Sweep sweep) =>
         sweep.Status.State != State.Succeeded
-        && sweep.Status.Trials.Any(trial =>
-            trial.State == State.Failed && PythonStepData.IsBadRow(trial.Reason)
-        );
+        && sweep.Status.Trials.Any(trial => trial.State == State.Failed && PythonStepData.IsBadRow(trial.Reason));
 
     private static string Explain(string id, IReadOnlyList<string> files)
     {
