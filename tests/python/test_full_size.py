@@ -87,6 +87,19 @@ class Attending(nn.Module):
         return self.layer(x.mT, x.mT, x.mT, need_weights=False)[0].mT
 
 
+class Measuring(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.G = Strided(axes=1)
+
+    @divco.update("G")
+    def g(self, batch):
+        return self.G(batch["x"]).square()
+
+    def measure(self, batch, sample):
+        return {"length": self.G(batch["x"]).shape[2]}
+
+
 class Copying(nn.Module):
     """Returns its inputs as their translations."""
 
@@ -203,7 +216,6 @@ class Images(InFolder):
 class Tiles(InFolder):
     def assert_equal(self, found, expected):
         torch.testing.assert_close(found, expected, atol=1e-6, rtol=0)
-        print(f"{self.id()}: largest difference {(found - expected).abs().max():.1e}")
 
     def test_a_strided_network_with_a_smaller_result(self):
         rows = [{"x": torch.randn(1, 2 * side, 38), "y": torch.randn(1, side, 19)} for side in (8, 9, 20, 35, 13, 15)]
@@ -218,10 +230,11 @@ class Tiles(InFolder):
 
         self.assertAlmostEqual(best.value, np.mean([F.mse_loss(translate(r["x"]), r["y"]) for r in rows[3:]]), places=5)
         x = torch.randn(1, 71, 53)
-        divco.write_tensor_pack("new.pack", [{"x": x}])
+        divco.write_tensor_pack("new.pack", [{"x": x, "file": "../north/map 7.tif"}], crop={"x": (2, 2)})
         found, printed = generate(best, "out", "--input", "new.pack", "--tile", "24", "32", "--overlap", "6")
         self.assertRegex(printed, r"\d+ tiles")
         self.assert_equal(found, translate(x))
+        self.assertEqual([file.name for file in pathlib.Path("out/y").iterdir()], ["map 7.npy"])
         found, _ = generate(best, "seams", "--input", "new.pack", "--tile", "24", "--overlap", "0")
         self.assertGreater((found - translate(x)).abs().max(), 1e-3)
         self.assertRaisesRegex(
@@ -268,6 +281,11 @@ class Tiles(InFolder):
         found, printed = generate(best, "out")
         self.assertRegex(printed, "16 x 16.*fails on a larger row")
         self.assert_equal(found, expected)
+
+    def test_a_step_without_samples_measures_whole_rows_of_the_sizes_that_it_takes(self):
+        rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43, 64)]
+        best = run(divco.Data(rows[:4], held_out=rows[4:]), Measuring(), **ONCE).best
+        self.assertEqual(best.metrics["length"], (40 + 64) / 2)
 
     def test_attention_gets_tiles_of_the_training_size(self):
         rows = [{"x": torch.randn(1, 100), "y": torch.randn(1, 100)} for _ in range(8)]

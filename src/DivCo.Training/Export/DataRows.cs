@@ -45,7 +45,7 @@ public sealed class DataRows
             RowGrid.Infer(training ?? source.Fields, Choose(MostSearchedRows).SelectMany(ListFields));
 
         IEnumerable<TensorField> ListFields(int index) =>
-            dataset.ListWhole(index).Select(tensor => tensor.Field).UnionBy(source.Fields, field => field.Name);
+            dataset.ListWhole(index).Select(tensor => tensor.Field).Concat(source.Fields);
     }
 
     private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName, Func<RowGrid?> inferGrid)
@@ -141,6 +141,9 @@ public sealed class DataRows
             Place = Dataset is null ? (index, _isHeldOut) : null,
             IsCut = NeedsCut,
         };
+
+    /// <summary>Returns a name for the results of each row, after its file.</summary>
+    public string[] NameResults() => ResultNames.Choose([.. Enumerable.Range(0, Count).Select(FindFile)]);
 
     /// <summary>Returns a row at its own size.</summary>
     public DataRow GetWhole(int index) => Get(index) with { Read = () => ReadWhole(index), IsCut = false };

@@ -118,7 +118,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         return isScaled ? image.Window(Augmentation.None.Window(image.Size, size)) : image;
     }
 
-    /// <summary>Names each image by the position of its sample.</summary>
+    /// <summary>Names each image after its sample: see <see cref="ResultNames"/>.</summary>
     private static IEnumerable<InputImage> ListPack(string path, string folder, int side)
     {
         var pack = DataPack.Map(path, "--input");
@@ -129,16 +129,12 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             throw new DatasetException($"--input: {path} has named tensors, but this model needs images.");
         }
 
-        var digits = Math.Max(4, $"{rows.Length - 1}".Length);
+        var names = ResultNames.Choose(pack.Index.Description.RowNames ?? new string[rows.Length]);
         return from number in Enumerable.Range(0, rows.Length)
             let row = rows[number]
             where kind != DatasetKind.ImageDomains || row.Label == side
             let size = row.Size.Multiply(pack.Index.Description.ScaleOf(side))
-            select new InputImage(
-                path,
-                Path.Combine(folder, $"{number}".PadLeft(digits, '0')),
-                (size.Width, size.Height)
-            )
+            select new InputImage(path, Path.Combine(folder, names[number]), (size.Width, size.Height))
             {
                 ReadPacked = () => DataPack.Read(pack, number, kind == DatasetKind.ImagePairs ? side : 0),
             };

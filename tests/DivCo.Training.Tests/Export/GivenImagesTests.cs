@@ -88,6 +88,14 @@ public sealed class GivenImagesTests : IDisposable
         Assert.Mentions(refusal.Message, _tree.File("a/day/1.png"), _tree.File("b/day/1.png"));
     }
 
+    [Fact]
+    public void Rows_of_a_pack_keep_their_names_unless_two_results_would_share_one()
+    {
+        Assert.Equal(["cat", "a_b.1"], ResultNames.Choose(["../../cat.tif", "a\nb.1.wav"]));
+        Assert.Equal(["0000-1", "0001-1", "0002"], ResultNames.Choose(["day/1.png", "night/1.png", null]));
+        Assert.Equal(["0000-grid"], ResultNames.Choose(["grid.png"]));
+    }
+
     public void Dispose() => _tree.Dispose();
 
     private static TrainedModel Create(TrainingConfig config, Dataset dataset)

@@ -306,7 +306,8 @@ internal sealed class PythonStepGeneration(
     private List<DataRow> ReadPack(string[] paths)
     {
         var rows = OpenPack(paths, inference);
-        return GetRows(rows, Enumerable.Range(0, rows.Count));
+        var all = GetRows(rows, Enumerable.Range(0, rows.Count));
+        return [.. all.Zip(rows.NameResults(), (row, name) => row with { Name = name })];
     }
 
     private List<DataRow> ReadSounds(string[] paths)

@@ -1,0 +1,30 @@
+namespace DivCo.Training.Export;
+
+/// <summary>The names of the results for the rows of a pack. The pack may come from a stranger, so a name never becomes a path as it is.</summary>
+internal static class ResultNames
+{
+    private const int MaxLetters = 60;
+
+    /// <summary>Returns each row's file name without its extension. If a row has none, or two are equal, all names begin with their numbers.</summary>
+    /// <param name="files">Null for a row without a name.</param>
+    public static string[] Choose(IReadOnlyList<string?> files)
+    {
+        string[] stems = [.. files.Select(FindStem)];
+        var different = stems.Append("").Append(ImageWriter.Grid).Distinct(StringComparer.OrdinalIgnoreCase).Count();
+        if (different == stems.Length + 2)
+        {
+            return stems;
+        }
+
+        var digits = Math.Max(4, $"{files.Count - 1}".Length);
+        return [.. stems.Select((stem, number) => $"{number}".PadLeft(digits, '0') + (stem == "" ? "" : $"-{stem}"))];
+    }
+
+    private static string FindStem(string? file)
+    {
+        var letters = Path.GetFileNameWithoutExtension(file ?? "").Take(MaxLetters);
+        return string.Concat(letters.Select(letter => IsPlain(letter) ? letter : '_')).TrimStart('.');
+
+        static bool IsPlain(char letter) => char.IsLetterOrDigit(letter) || letter is '-' or '.' or ' ';
+    }
+}
