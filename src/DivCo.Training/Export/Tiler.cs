@@ -1,5 +1,4 @@
 using System.Numerics;
-using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
@@ -144,7 +143,7 @@ internal sealed class Tiler(SizeRule rule, TileOptions options)
         static long Join(long one, long other) => one * other / (long)BigInteger.GreatestCommonDivisor(one, other);
     }
 
-    /// <summary>Returns each combination of one span from each axis.</summary>
+    /// <summary>Returns each combination of one item from each axis.</summary>
     internal static IEnumerable<T[]> Combine<T>(IEnumerable<IEnumerable<T>> axes)
     {
         IEnumerable<T[]> combinations =
