@@ -1,5 +1,4 @@
 using System.Numerics;
-using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 

@@ -193,7 +193,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     }
 
     /// <summary>Returns the folders of the split whose names have the word LR or HR, such as DIV2K_train_HR, train/HR, HR/train or just HR.</summary>
-    private IEnumerable<FolderTree> ListResolutions(string side)
+    private List<FolderTree> ListResolutions(string side)
     {
         var splits = NamesOf(request.Split);
         var named = root.Folders.Where(folder => PairNames.HasWord(folder.Name, side)).ToList();

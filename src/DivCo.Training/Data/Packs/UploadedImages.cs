@@ -182,7 +182,7 @@ public static class UploadedImages
         [property: JsonPropertyName("crop")] bool Crop,
         [property: JsonPropertyName("skipped")] IReadOnlyList<string> Skipped,
         [property: JsonPropertyName("row_names"), JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-            IReadOnlyList<string>? RowNames = null
+            List<string>? RowNames = null
     )
     {
         public bool HasHashes() =>
