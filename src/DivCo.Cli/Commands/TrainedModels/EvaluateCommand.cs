@@ -123,15 +123,16 @@ internal static class EvaluateCommand
             var test = evaluation.OpenConditions(training, () => new(checkpoint.OpenDataset(Split.Test)));
             using var model = checkpoint.CreateModel(images, inference.Device);
             var sampler = new BuiltInSampler(model) { Printed = terminal.WriteRemark };
-            Report(evaluation.Run(sampler, checkpoint, training, test, runner));
+            Report(evaluation.Run(sampler, model.Step, checkpoint.Config, training, test, runner));
         }
 
         void EvaluateStep(PythonStepInference inference)
         {
             var training = inference.OpenRows(Train);
             var test = evaluation.OpenConditions(training, () => inference.OpenRows(Test));
+            var step = inference.Checkpoint.Manifest.Step;
             var result = inference.Use(test.Get(0), measures: !isReal, sampler =>
-                evaluation.Run(sampler, inference.Checkpoint, training, test, inference.CreateRunner())
+                evaluation.Run(sampler, step, inference.Checkpoint.Config, training, test, inference.CreateRunner())
             );
             Report(result);
         }

@@ -1,5 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol;
+using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Export;
@@ -42,16 +43,17 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     }
 
     /// <summary>Computes the metrics, and warns of those that are left out.</summary>
+    /// <param name="step">The checkpoint's number of completed steps.</param>
     /// <exception cref="CommandException">A named metric doesn't exist, or nothing can be measured.</exception>
     public EvaluationResult Run(
         Sampler sampler,
-        OfflineCheckpoint checkpoint,
+        int step,
+        TrainingConfig config,
         DataRows training,
         DataRows test,
         BatchRunner runner
     )
     {
-        var step = checkpoint.Manifest.Step;
         var probe = sampler.Probe;
         Check(probe);
         var evaluated = settings with { Metrics = [.. settings.Metrics.Intersect(MetricNames.Evaluated)] };
@@ -64,7 +66,7 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
             return result;
         }
 
-        var megapixels = checkpoint.Config.HeldOutMegapixels;
+        var megapixels = config.HeldOutMegapixels;
         var judge = new Judge(training, settings.Against == Split.Test ? test : null, runner.Abort)
         {
             Megapixels = HasChosenSamples && megapixels > 0 ? double.PositiveInfinity : megapixels,
