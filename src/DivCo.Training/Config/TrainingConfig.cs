@@ -12,7 +12,7 @@ namespace DivCo.Training.Config;
 public sealed record TrainingConfig
 {
     /// <summary>The default of <see cref="HeldOutMegapixels"/>: about a dozen photos of 2040 x 1356 pixels.</summary>
-    internal const double UsualMegapixels = 32;
+    public const double UsualMegapixels = 32;
 
     [Setting(
         "task",

@@ -1,4 +1,5 @@
 using System.Numerics;
+using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 

@@ -248,6 +248,16 @@ public sealed class ResultReuseTests
         Assert.Equal(["loss_g"], found.Reports.SelectMany(line => line.Metrics.Keys));
     }
 
+    [Fact]
+    public void Another_limit_for_whole_rows_takes_the_weights_and_measures_again()
+    {
+        var trial = Trial(100);
+        trial.HeldOutMegapixels = 1;
+        Assert.Equal(ResultReuse.KeyOf(Trial(100)), ResultReuse.KeyOf(trial));
+        var found = Decide(Order(trial), Earlier(Trial(100), Checkpoint(100))).Found!;
+        Assert.Equal((100, false), (found.Step, Assert.Single(found.Checkpoints).HasSampleMetrics));
+    }
+
     /// <summary>The earlier trial wasn't evaluated. It has the sample metrics of every tenth step, and the checkpoints 20, 90 and 100.</summary>
     [Theory]
     [InlineData("asha", "diversity", 30, 10, 100)]

@@ -45,6 +45,7 @@ internal static class ResultReuse
     {
         var training = new TrialSpec(trial) { Checkpoint = null, Evaluation = null };
         training.Metrics.Clear();
+        training.ClearHeldOutMegapixels();
         training.ClearReportEvery();
         training.ClearStartFrom();
         training.ClearSteps();
@@ -392,6 +393,7 @@ internal static class ResultReuse
             var samples =
                 isCurrent
                 && trial.Metrics.Equals(earlier.Trial.Metrics)
+                && GetMegapixels(trial) == GetMegapixels(earlier.Trial)
                 && heldOut.Distinct().SequenceEqual([data.Test]);
             var tests = earlier
                 .Checkpoints.Where(one => one.Evaluation is not null)
@@ -420,6 +422,9 @@ internal static class ResultReuse
                 };
 
         private bool HoldsEvaluation(int step) => Evaluation && IsEvaluated(Trial, step);
+
+        private static double GetMegapixels(TrialSpec trial) =>
+            trial.HasHeldOutMegapixels ? trial.HeldOutMegapixels : TrainingConfig.UsualMegapixels;
 
         private static EvaluationSpec? WithoutTiming(EvaluationSpec? evaluation) =>
             evaluation is null ? null : new(evaluation) { Every = 0 };

@@ -143,7 +143,8 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             );
 
     /// <summary>Returns true if the folders of a split are named LR and HR, so that they can only be pairs.</summary>
-    public bool HasResolutions() => ListResolutions(PairNames.Low).Any() && ListResolutions(PairNames.High).Any();
+    public bool HasResolutions() =>
+        ListResolutions(PairNames.Low).Count > 0 && ListResolutions(PairNames.High).Count > 0;
 
     private static string[] NamesOf(Split split) => split == Split.Train ? _trainNames : _testNames;
 
