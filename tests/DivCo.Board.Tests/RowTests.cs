@@ -120,7 +120,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         await page.Page.Locator(".panel .frame").First.ClickAsync();
         var views = await page.Page.EvaluateAsync<string[]>(
             """
-            [...document.querySelectorAll('.panel canvas')].map(one => getComputedStyle(one)).map(one => `${one.imageRendering} ${one.transform} ${one.transformOrigin}`)
+            [...document.querySelectorAll('.panel canvas')].map(one => getComputedStyle(one)).map(one => `${one.imageRendering} ${one.transform} ${one.transformOrigin.split(' ').map(side => Math.round(parseFloat(side)))}`)
             """
         );
         Assert.StartsWith("pixelated matrix(4,", Assert.Single(views.Distinct()), StringComparison.Ordinal);

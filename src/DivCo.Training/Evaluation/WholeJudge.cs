@@ -16,7 +16,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
     private const int MostWindows = 2 * ImageDistance.Samples;
 
     private const int PictureRows = 8;
-    private const int PictureDraws = 3;
+    private const int PictureDraws = 2;
 
     /// <summary>A picture's samples have at most this part of the limit for the rows.</summary>
     private const int PictureParts = 2;

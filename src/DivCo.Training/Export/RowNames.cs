@@ -87,13 +87,13 @@ internal sealed class RowNames
             ? $"{number}"
             : name;
 
-    /// <summary>Breaks a file's name into lines, after its folders if possible. If it doesn't fit, it loses its start, because files differ at their ends.</summary>
-    public static IEnumerable<string> Wrap(string name, int lines)
-    {
-        var parts =
-            name.Length <= WrappedLetters ? [name] : name.Replace("/", "/\n").Replace(" + ", " +\n").Split('\n');
-        return parts.SelectMany(part => part.Chunk(WrappedLetters)).Select(line => new string(line)).TakeLast(lines);
-    }
+    /// <summary>Breaks the names of a row's files into lines, without their folders. If they don't fit, the start is lost, because files differ at their ends.</summary>
+    public static IEnumerable<string> Wrap(string paths, int lines) =>
+        paths
+            .Split(" + ")
+            .SelectMany(path => Path.GetFileName(path).Chunk(WrappedLetters))
+            .Select(letters => new string(letters))
+            .TakeLast(lines);
 
     /// <summary>Replaces characters that the font doesn't have, and shortens long names.</summary>
     private static string Plain(string name)
