@@ -36,4 +36,4 @@ if __name__ == "__main__":
         arguments = {"sample_rate": first.getframerate()}
     divco.write_tensor_pack("clips", [read_clip(path) for path in paths], crop={"wave": CROP}, held_out=10)
     sweep = divco.run("clips", step=create_step, arguments=arguments, steps=steps, batch_size=8)
-    sweep.generate("vocoded")
+    sweep.generate("vocoded", condition="all")

@@ -177,6 +177,9 @@ class Schedules(InFolder):
         self.assert_rates(second, factors)
         self.assert_rates(run(Scheduled(4), start_from=f"{second.id}@12", steps=14, **cosine), factors[2:])
 
+        # A scheduler with the same length would rise again if it counted on.
+        self.assert_rates(run(Scheduled(4), start_from=second.id, steps=18, **cosine), factors)
+
 
 class Tuned(nn.Module):
     """Its pretrained weight is perfect, and its update spoils it. Like the base of a LoRA, `base` is large."""

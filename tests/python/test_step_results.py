@@ -256,7 +256,7 @@ class Commands(InFolder):
         best = sweep.best
         self.assertEqual(best.generate().png, best.picture().png)
         best.generate("all", condition="all")
-        self.assertEqual(list_files("all"), [f"target/{row:04}.png" for row in range(12)])
+        self.assertEqual(list_files("all"), sorted(f"target/{row}.png" for row in range(12)))
         with self.assertRaisesRegex(ValueError, "(?s)--truncation.*--seed.*--count"):
             best.generate(truncation=0.5, seed=1, count=2)
 

@@ -114,7 +114,7 @@ internal sealed class TrialGrain(
             return null;
         }
 
-        var firstStep = StartFields.GetFirstStep(State.Order!.Trial);
+        var firstStep = State.Order is { } order ? StartFields.GetFirstStep(order.Trial) : 0;
         return await AcceptProof() ?? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
     }
 

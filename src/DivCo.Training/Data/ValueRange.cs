@@ -66,7 +66,10 @@ public sealed record ValueRange(double Low, double High)
             return new(0, 1);
         }
 
-        var mayBeStandardised = tensor.Min < 0 && Math.Max(-tensor.Min, tensor.Max) < LargestStandardised;
+        // The only wide range with negative values is that of sound.
+        var isSmall = Math.Max(-tensor.Min, tensor.Max) < LargestStandardised;
+        var isImage = tensor.Shape is { Length: > 2 } && tensor.Min < -Notable * tensor.Max;
+        var mayBeStandardised = tensor.Min < 0 && (isSmall || isImage);
         var found = Array.Find(_usual, range => range.MeasureExcess(tensor) <= Notable);
         return mayBeStandardised && found?.Width > 2 ? null : found;
     }

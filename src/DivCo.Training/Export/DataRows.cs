@@ -142,8 +142,8 @@ public sealed class DataRows
             IsCut = NeedsCut,
         };
 
-    /// <summary>Returns a name for the results of each row, after its file.</summary>
-    public string[] NameResults() => ResultNames.Choose([.. Enumerable.Range(0, Count).Select(FindFile)]);
+    /// <summary>Returns a name for the results of each of these rows, after its file.</summary>
+    public string[] NameResults(IReadOnlyList<int> indexes) => ResultNames.Choose(indexes, Count, FindFile);
 
     /// <summary>Returns a row at its own size.</summary>
     public DataRow GetWhole(int index) => Get(index) with { Read = () => ReadWhole(index), IsCut = false };

@@ -79,7 +79,7 @@ public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Wa
             }
             else if (heldOut is not null && range.FindError(heldOut, dataset) is { } heldOutError)
             {
-                errors.Add($"in the held-out rows too, {name} {heldOutError}");
+                errors.Add($"in the held-out rows, {name} {heldOutError}");
             }
             else if (range.FindWarning(trained) is { } warning)
             {

@@ -22,6 +22,13 @@ public sealed class ValueRangeTests
         string conversion
     ) => Assert.Mentions(new ValueRange(-1, 1).FindError(new("x", type, [], min, max), data: null)!, type, conversion);
 
+    [Fact]
+    public void Images_without_their_mean_are_not_taken_for_sound() =>
+        Assert.Mentions(
+            new ValueRange(-1, 1).FindError(new("x", "float32", [3, 8, 8], -124, 151), data: null)!,
+            "Normalize"
+        );
+
     [Theory]
     [InlineData(-1, 1, false)]
     [InlineData(-1, -0.6, false)] // dark images

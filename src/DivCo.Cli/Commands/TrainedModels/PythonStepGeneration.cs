@@ -228,13 +228,14 @@ internal sealed class PythonStepGeneration(
         var data = OpenRows(inference, arguments);
         var indexes =
             Conditions.Length == 0 || ReadsLabel ? data.ChooseShown() : ResolveConditions(names: null, data.Count);
-        return GetRows(data, indexes);
+        return GetRows(data, [.. indexes]);
     }
 
-    private List<DataRow> GetRows(DataRows data, IEnumerable<int> indexes)
+    private List<DataRow> GetRows(DataRows data, List<int> indexes)
     {
         ChooseTiles(data.Grid, data.Get(0));
-        return [.. indexes.Select(index => _tiled is null ? data.Get(index) : data.GetWhole(index))];
+        var rows = indexes.Select(index => _tiled is null ? data.Get(index) : data.GetWhole(index));
+        return [.. rows.Zip(data.NameResults(indexes), (row, name) => row with { Name = name })];
     }
 
     /// <summary>Decides whether the step gets whole rows.</summary>
@@ -306,8 +307,7 @@ internal sealed class PythonStepGeneration(
     private List<DataRow> ReadPack(string[] paths)
     {
         var rows = OpenPack(paths, inference);
-        var all = GetRows(rows, Enumerable.Range(0, rows.Count));
-        return [.. all.Zip(rows.NameResults(), (row, name) => row with { Name = name })];
+        return GetRows(rows, [.. Enumerable.Range(0, rows.Count)]);
     }
 
     private List<DataRow> ReadSounds(string[] paths)

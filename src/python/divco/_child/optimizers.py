@@ -53,11 +53,15 @@ class Entry:
         """True if the optimizer has other weights for evaluation than for training."""
         return all(callable(getattr(self.optimizer, name, None)) for name in ("train", "eval"))
 
+    @property
+    def factor(self) -> float:
+        """The sum of the factors by which the schedulers now multiply the first rate of each group."""
+        return sum(float(one.get("lr") or 0) / float(one.get("initial_lr") or 1) for one in self.optimizer.param_groups)
+
     def advance(self) -> None:
         """Moves the schedulers to the next step. ReduceLROnPlateau follows the losses of the updates instead."""
         if self.schedulers:
-            groups = self.optimizer.param_groups
-            self.schedule[1] += sum(float(one.get("lr") or 0) / float(one.get("initial_lr") or 1) for one in groups)
+            self.schedule[1] += self.factor
         for scheduler in self.schedulers:
             if not isinstance(scheduler, ReduceLROnPlateau):
                 scheduler.step()

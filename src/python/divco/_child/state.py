@@ -8,7 +8,7 @@ import dataclasses
 import json
 import math
 import warnings
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -369,8 +369,8 @@ def _load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapp
 def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], source: Source) -> bool:
     """Moves new schedulers to the checkpoint's step if they continue the source's. Otherwise returns False.
 
-    They continue if their optimizer has no new weight, and they would have given the same factors so far. In a fork,
-    they only need the same classes. `entry.schedule` must have the source's values.
+    They continue if their optimizer has no new weight, they would have given the same factors so far, and their decay
+    hasn't ended. In a fork, they only need the same classes. `entry.schedule` must have the source's values.
     """
     old_start, old_sum = entry.schedule.tolist()
     entry.schedule.copy_(torch.tensor([max(entry.start, source.step), 0], dtype=torch.float64))
@@ -379,22 +379,58 @@ def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], so
     if start >= source.step or not is_alike or not set(source.new).isdisjoint(entry.weights):
         return entry.start > source.step
 
-    first = objects.Snapshot({"schedulers": entry.schedulers, "optimizer": entry.optimizer}, step.tensors.values())
-    try:
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
-            for _ in range(start, source.step):
-                entry.advance()
-        counts_on = source.is_fork or math.isclose(entry.schedule[1].item(), old_sum)
-    except (ArithmeticError, LookupError, ValueError):  # it ends before that step
+    restore = _save_schedulers(entry, step)
+    factors = [entry.factor, *_advance(entry, source.step - start)]
+    if len(factors) <= source.step - start:
         counts_on = False
+    elif source.is_fork:
+        counts_on = True
+    else:
+        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, factors)
 
     if counts_on:
         entry.schedule[0] = start
     else:
-        first.restore()
-        entry.schedule[1] = 0
+        restore()
     return counts_on
+
+
+def _has_decayed(entry: Entry, step: Step, factors: list[float]) -> bool:
+    """Returns True if the rate has fallen, and wouldn't fall further in as many steps again. A cosine would rise.
+
+    `factors` are those from the schedulers' first step to their present one.
+    """
+    present = factors[-1]
+    if present >= max(factors):
+        return False
+    restore = _save_schedulers(entry, step)
+    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, len(factors)))
+    restore()
+    return not falls
+
+
+def _advance(entry: Entry, steps: int) -> Iterator[float]:
+    """Moves the schedulers without training, and yields each new factor. Stops early if they have a last step."""
+    for _ in range(steps):
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
+                entry.advance()
+        except (ArithmeticError, LookupError, ValueError):
+            return
+        yield entry.factor
+
+
+def _save_schedulers(entry: Entry, step: Step) -> Callable[[], None]:
+    """Returns a function that undoes later calls of `advance`."""
+    snapshot = objects.Snapshot({"schedulers": entry.schedulers, "optimizer": entry.optimizer}, step.tensors.values())
+    schedule = entry.schedule.clone()
+
+    def restore() -> None:
+        snapshot.restore()
+        entry.schedule.copy_(schedule)
+
+    return restore
 
 
 def _continue_optimizer(
