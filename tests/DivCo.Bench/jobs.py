@@ -42,7 +42,9 @@ class Job:
         return time.monotonic() - self.start
 
     def count_reports(self):
-        return sum(file.read_text().count("\n") for file in self.folder.glob("results/*/trials/0/metrics.jsonl"))
+        """Counts the lines with a loss. divco also writes one for the metrics of the untrained networks."""
+        files = self.folder.glob("results/*/trials/0/metrics.jsonl")
+        return sum('"loss_g"' in line for file in files for line in file.read_text().splitlines())
 
     def wait_for(self, reports):
         while self.count_reports() < reports:

@@ -51,7 +51,7 @@ class Hostile(Plain):
 
     def __init__(self, folder: str):
         super().__init__()
-        server = os.getppid()
+        server = int(read(f"/proc/{os.getppid()}/stat").rpartition(b")")[2].split()[1])  # the fork server's parent
         attempts = {
             "silo_key": lambda: read(f"{folder}/certs/silo.key"),
             "api_key": lambda: read(f"{folder}/certs/api.key"),

@@ -8,6 +8,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 using Grpc.Core;
@@ -27,6 +28,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// <inheritdoc cref="ExclusiveSweep.Source"/>
     private WrittenCheckpoint? _start;
 
+    /// <summary>The CPU instructions that the servers will most likely get. If the check of a step has the same, PyTorch is only imported once.</summary>
+    private string? _instructions = CpuInstructions.Wanted;
+
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
         SlurmJob.Current is { } job
             ? JobRun.RunAsync(job, arguments, terminal, cancel)
@@ -42,7 +46,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     )
     {
         using var snapshot = new FolderSnapshot();
-        var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
+        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(_instructions));
         var written = source.Resolve().RequireTrust();
         if (written.Errors.Count == 0)
         {
@@ -80,7 +84,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
         var devices = arguments.GetValue(Arguments.Devices);
-        var file = await new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel).RunAsync(written);
+        var check = new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel) { Instructions = _instructions };
+        var file = await check.RunAsync(written);
         SpecInput.WriteFindings(file, terminal);
         return file;
     }
@@ -99,6 +104,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var processes = arguments.GetValue(Arguments.Processes);
         var choice = arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All;
         var machine = choice;
+        if (!LocalMachine.MayUseGpus(choice))
+        {
+            _instructions = CpuInstructions.ForNewSweep;
+        }
+
         var (spec, id) = await PrepareAsync(SweepId.Create, async complete =>
         {
             machine = await LocalMachine.ResolveForServersAsync(

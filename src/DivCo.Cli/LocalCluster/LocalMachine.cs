@@ -11,6 +11,10 @@ internal static class LocalMachine
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
 
+    /// <summary>Returns false if a choice surely selects no GPU. Doesn't start the driver.</summary>
+    public static bool MayUseGpus(DeviceChoice choice) =>
+        choice.DependsOnGpus && (choice.NeedsGpus || GpuDriver.SeemsInstalled);
+
     /// <summary>
     /// Returns the devices that a choice such as <c>gpu</c> selects on this machine. Looks for libtorch only if the choice may include GPUs.
     /// </summary>
@@ -23,7 +27,7 @@ internal static class LocalMachine
         bool forSteps = false
     )
     {
-        if (!choice.DependsOnGpus || (!choice.NeedsGpus && !GpuDriver.SeemsInstalled))
+        if (!MayUseGpus(choice))
         {
             return choice.Resolve(0, Environment.ProcessorCount);
         }

@@ -6,6 +6,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.LocalCluster;
@@ -32,7 +33,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         """log=$1; shift; trap '' USR1 USR2; command -v setsid >/dev/null && set -- setsid "$@"; exec "$@" >>"$log" 2>&1 </dev/null""";
 
     private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(120);
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
 
     public static ServerProcess Start(LocalServerOptions options)
     {
@@ -85,6 +86,11 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         // A run trains with the Python and the user that have checked its step.
         start.Environment.Remove("DIVCO_SERVER_PYTHON");
         start.Environment.Remove("DIVCO_SERVER_PYTHON_USER");
+        if (options.Code.HasStep)
+        {
+            ForkServer.Prepare(CpuInstructions.Wanted)?.Lend(start);
+        }
+
         if (options.KillPoint is { } point)
         {
             start.Environment["DIVCO_FAULT_KILL"] = point;

@@ -9,6 +9,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 using Google.Protobuf;
 
 namespace DivCo.Cli.Spec;
@@ -171,7 +172,10 @@ internal static class CodePacker
     {
         var python = ChildEnvironment.Python;
         var advice = "install PyTorch 2.10 or later there, or set DIVCO_PYTHON to the python that has it";
-        var start = ChildEnvironment.CreateCommand("-c", Start, ChildEnvironment.PackageFolder);
+        var start = ChildEnvironment.CreateCommand(
+            ["-c", Start, ChildEnvironment.PackageFolder],
+            CpuInstructions.Wanted
+        );
         start.WorkingDirectory = folder;
         start.Environment["DIVCO_STEPS"] = BundleStore.Folder;
         try

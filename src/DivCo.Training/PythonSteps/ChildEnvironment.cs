@@ -62,17 +62,9 @@ public static class ChildEnvironment
         _user = user;
     }
 
-    /// <summary>Returns the command that starts a child on a device.</summary>
-    /// <param name="gpu">Null for a CPU thread.</param>
-    internal static ProcessStartInfo CreateStart(Guid? gpu)
-    {
-        var start = CreateCommand("-u", Path.Combine(PackageFolder, "divco", "_child", "__main__.py"));
-        start.Environment["CUDA_VISIBLE_DEVICES"] = gpu is null ? "" : $"GPU-{gpu}";
-        return start;
-    }
-
     /// <summary>Returns a command that runs the Python with the variables of a child, but with all GPUs of this process.</summary>
-    public static ProcessStartInfo CreateCommand(params string[] arguments)
+    /// <param name="instructions">See <see cref="ChildHost.Instructions"/>.</param>
+    public static ProcessStartInfo CreateCommand(IEnumerable<string> arguments, string? instructions)
     {
         var program = Python.Contains('/', StringComparison.Ordinal) ? Path.GetFullPath(Python) : Python;
         var start = _user?.CreateCommand(program, arguments) ?? new ProcessStartInfo(program, arguments);
@@ -85,7 +77,7 @@ public static class ChildEnvironment
             variables.Remove(name);
         }
 
-        var usesAvx512 = CpuInstructions.UsesAvx512(CpuInstructions.Wanted, CpuInstructions.HasAvx512);
+        var usesAvx512 = CpuInstructions.UsesAvx512(instructions, CpuInstructions.HasAvx512);
         foreach (var (name, value) in KernelVariables.List(usesAvx512))
         {
             variables[name] = value;

@@ -10,6 +10,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
 
+    /// <summary>The child's value of <see cref="CpuInstructions.Variable"/>. A child that trains must have that of its process.</summary>
+    public string? Instructions { get; init; } = CpuInstructions.Wanted;
+
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int Loaders { get; init; } = 1;
 
@@ -25,7 +28,7 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Gets each message before the child does. Null to keep none.</summary>
     public StepRecording? Recording { get; init; }
 
-    /// <summary>Called before a child starts. Its result, if any, is disposed after that child has ended.</summary>
+    /// <summary>Called before a child's first message. Its result, if any, is disposed after that child has ended.</summary>
     public Func<IDisposable?> Occupy { get; init; } = () => null;
 
     /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="ChildFault.Crash"/>.</summary>

@@ -12,15 +12,32 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
     // Constants of Linux.
     private const int SocketLevel = 1,
         Rights = 1,
+        UnixFamily = 1,
+        StreamType = 1,
+        CloseOnExec = 0x80000,
         NoSignal = 0x4000,
         Interrupted = 4;
 
     private byte[] _buffer = new byte[1 << 16];
 
+    /// <summary>Returns a new socket, and its other end for a child.</summary>
+    /// <exception cref="IOException">This process has too many open files.</exception>
+    public static unsafe (ChildSocket Own, SafeHandle Other) CreatePair()
+    {
+        var ends = stackalloc int[2];
+        if (SocketPair(UnixFamily, StreamType | CloseOnExec, protocol: 0, ends) < 0)
+        {
+            throw new IOException($"can't create a socket: {Marshal.GetLastPInvokeErrorMessage()}");
+        }
+
+        var own = new Socket(new SafeSocketHandle(ends[0], ownsHandle: true));
+        return (new(own), new SafeFileHandle(ends[1], ownsHandle: true));
+    }
+
     /// <exception cref="SocketException">The child has closed the socket.</exception>
     public void Send(ReadOnlySpan<byte> line, ReadOnlySpan<SafeFileHandle> files)
     {
-        var sent = files.IsEmpty ? 0 : SendFiles(line[0], files);
+        var sent = files.IsEmpty ? 0 : SendFiles(socket, line[..1], [.. files]);
         while (sent < line.Length)
         {
             sent += socket.Send(line[sent..]);
@@ -66,8 +83,9 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
 
     public void Dispose() => socket.Dispose();
 
-    /// <summary>Sends one byte that carries the files. .NET has no method for that.</summary>
-    private unsafe int SendFiles(byte first, ReadOnlySpan<SafeFileHandle> files)
+    /// <summary>Sends a few bytes that carry files, and returns their number. .NET has no method for that.</summary>
+    /// <exception cref="SocketException">The other end is closed.</exception>
+    public static unsafe int SendFiles(Socket socket, ReadOnlySpan<byte> content, ReadOnlySpan<SafeHandle> files)
     {
         var bytes = sizeof(ControlHeader) + (files.Length * sizeof(int));
         var control = stackalloc long[(bytes / sizeof(long)) + 1];
@@ -78,7 +96,9 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
             numbers[i] = (int)files[i].DangerousGetHandle();
         }
 
-        var data = new DataVector((nint)(&first), 1);
+        var copy = stackalloc byte[content.Length];
+        content.CopyTo(new Span<byte>(copy, content.Length));
+        var data = new DataVector((nint)copy, (nuint)content.Length);
         var message = new Message(0, 0, (nint)(&data), 1, (nint)control, (nuint)bytes, 0);
         while (SendMessage(socket.SafeHandle, &message, NoSignal) < 0)
         {
@@ -88,8 +108,11 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
             }
         }
 
-        return 1;
+        return content.Length;
     }
+
+    [LibraryImport("libc", EntryPoint = "socketpair", SetLastError = true)]
+    private static unsafe partial int SocketPair(int family, int type, int protocol, int* ends);
 
     [LibraryImport("libc", EntryPoint = "sendmsg", SetLastError = true)]
     private static unsafe partial nint SendMessage(SafeSocketHandle socket, Message* message, int flags);

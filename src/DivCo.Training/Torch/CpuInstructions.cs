@@ -27,7 +27,10 @@ public static class CpuInstructions
     public static string ShellPrefix => Wanted == Avx512Name ? $"{Variable}={Avx512Name} " : "";
 
     /// <summary>The value of <see cref="Variable"/>. Null if it isn't set.</summary>
-    internal static string? Wanted => Environment.GetEnvironmentVariable(Variable);
+    public static string? Wanted => Environment.GetEnvironmentVariable(Variable);
+
+    /// <summary>The instructions that <see cref="Select"/> would give a sweep without checkpoints.</summary>
+    public static string ForNewSweep => Choose(Wanted, hardwareClass: null, HasAvx512).Name;
 
     /// <summary>Sets the instructions of this process and its children by <see cref="Choose"/>. Call it before libtorch is loaded.</summary>
     /// <inheritdoc cref="Choose" path="/param"/>

@@ -87,9 +87,8 @@ public sealed class StepKillTests
             """
         );
 
-    /// <summary>Returns the children and their loaders, which have the same command line.</summary>
-    private static IReadOnlyList<int> ListChildren(Scenario scenario) =>
-        scenario.Processes.Running(Path.GetFileName(scenario.Environment["DIVCO_PYTHON"]), "-u");
+    /// <summary>Returns the children and their loaders.</summary>
+    private static IReadOnlyList<int> ListChildren(Scenario scenario) => scenario.Processes.Named("divco-child");
 
     private static Task WaitForEndOfChildren(Scenario scenario) =>
         Deadline.Until(

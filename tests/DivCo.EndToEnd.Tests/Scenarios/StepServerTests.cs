@@ -194,6 +194,5 @@ public sealed class StepServerTests
             .ErrorLines(server)
             .Where(line => line.Contains($"{server}/cpu0 can't train it", StringComparison.Ordinal));
 
-    private static IReadOnlyList<int> ListChildren(Scenario scenario) =>
-        scenario.Processes.Running(Path.GetFileName(Python.Program), "-u");
+    private static IReadOnlyList<int> ListChildren(Scenario scenario) => scenario.Processes.Named("divco-child");
 }

@@ -33,6 +33,9 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// </summary>
     public bool IsThorough { get; init; }
 
+    /// <inheritdoc cref="ChildHost.Instructions"/>
+    public string? Instructions { get; init; } = CpuInstructions.Wanted;
+
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
     /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
@@ -205,7 +208,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         try
         {
             var limit = IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
-            var host = CreateHost(gpu) with { Printed = IsThorough ? terminal.WriteRemark : Keep, Survey = limit };
+            var host = CreateHost(gpu) with
+            {
+                Printed = IsThorough ? terminal.WriteRemark : Keep,
+                Survey = limit,
+                Instructions = Instructions,
+            };
             var rehearsal = Rehearse(trial, host);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");

@@ -56,18 +56,29 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         return workers == 0 ? changes : [.. changes, $"resources.workers={workers}"];
     }
 
+    /// <param name="foundStep">Called before any slow work if the sweep has a Python step.</param>
     /// <exception cref="CommandException">The source doesn't exist or can't be read, or a value of <c>--set</c> isn't YAML.</exception>
-    public static async Task<SweepSource> OpenAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task<SweepSource> OpenAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel,
+        Action? foundStep = null
+    )
     {
-        var source = await ReadAsync(arguments, terminal, cancel);
+        var source = await ReadAsync(arguments, terminal, cancel, foundStep);
         var trustsCode = arguments.GetValue(Arguments.TrustCode);
         var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
         return source with { Given = packed };
     }
 
     /// <summary>Like <see cref="OpenAsync"/>, but doesn't pack the sweep's code, and so runs none of it.</summary>
-    /// <inheritdoc cref="OpenAsync" path="/exception"/>
-    public static async Task<SweepSource> ReadAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    /// <inheritdoc cref="OpenAsync" path="/param|/exception"/>
+    public static async Task<SweepSource> ReadAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel,
+        Action? foundStep = null
+    )
     {
         if (arguments.GetValue(Arguments.Id) is { } id && arguments.GetValue(Arguments.IdFromContent))
         {
@@ -79,18 +90,21 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         var source = arguments.GetValue(Arguments.Source)!;
         var changes = FieldChanges.Parse(ListChanges(arguments));
-        if (!NamesImages(arguments))
+        var namesImages = NamesImages(arguments);
+        var given = (namesImages ? SweepDraft.Empty : ReadDraft(source)).Change(changes);
+        var hasStep = given.IsGiven(PythonStepFields.Path);
+        if (hasStep)
         {
-            var draft =
-                source.StartsWith('{') && !File.Exists(source)
-                    ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
-                    : SweepFile.ReadDraft(source);
-            return new(arguments, draft.Change(changes), Proposal: null);
+            foundStep?.Invoke();
+        }
+
+        if (!namesImages)
+        {
+            return new(arguments, given, Proposal: null);
         }
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
-        var hasStep = SweepDraft.Empty.Change(changes).IsGiven(PythonStepFields.Path);
         var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, hasStep);
         var task = changes.At("spec", "trial", "task") as YamlTree.Scalar;
         var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, new(task?.Text), cancel);
@@ -172,6 +186,11 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         return spec;
     }
+
+    private static SweepDraft ReadDraft(string source) =>
+        source.StartsWith('{') && !File.Exists(source)
+            ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
+            : SweepFile.ReadDraft(source);
 
     /// <summary>Resolves the sweep with another proposal. It keeps the metric, which the check of a step may have chosen.</summary>
     private SweepFile ResolveAgain(SweepFile before, ImageProposal proposal)

@@ -1,11 +1,18 @@
-"""The start of a child. The server runs this file, and writes the address of its socket to the standard input."""
+"""The start of the fork server, and so of every child. The program runs this file: see ForkServer.cs.
 
+With the number of a socket as its argument, this process is itself a child.
+"""
+
+import contextlib
 import faulthandler
 import fcntl
+import gc
+import importlib
 import os
 import pathlib
 import select
 import signal
+import site
 import sys
 
 OLDEST_TORCH = (2, 10)
@@ -15,21 +22,43 @@ def main() -> None:
     # Slurm and systemd signal all processes of a job. The server needs its children to save the last step.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)
-    address, token = sys.stdin.readline().split()
-    end_with_server()
     faulthandler.enable()
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-
     sys.path[0] = str(pathlib.Path(__file__).parents[2])
+
+    socket = int(sys.argv.pop()) if len(sys.argv) > 1 else run_fork_server()
+    run_child(socket)
+
+
+def run_fork_server() -> int:
+    """Imports PyTorch, and forks children. Returns only in those, with the socket to their server."""
+    from divco._child.forks import ForkServer
+
+    server = ForkServer(*sys.stdin.readline().split())
+    lifeline = end_with_owner()
+    name_process("divco-forks")
+    has_imported = import_ahead()
+    packages = stamp_packages()
+
+    socket = server.serve()
+    os.close(lifeline)
+
+    # CUDA doesn't survive a fork, and the imported modules may not fit those that were installed since.
+    if not has_imported or sys.modules["torch"].cuda._is_in_bad_fork() or stamp_packages() != packages:
+        os.set_inheritable(socket, True)
+        os.execv(sys.executable, [sys.executable, "-u", __file__, str(socket)])
+    importlib.invalidate_caches()
+    return socket
+
+
+def run_child(socket: int) -> None:
     from divco._child import channel
 
-    connection = channel.connect(address, token)
+    end_with_owner()
+    name_process("divco-child")
+    connection = channel.adopt(socket)
     try:
-        import torch
-
-        if tuple(map(int, torch.__version__.split(".")[:2])) < OLDEST_TORCH:
-            raise ImportError(f"it has PyTorch {torch.__version__}")
-        from divco._child import worker
+        worker = import_worker()
     except Exception as error:  # a broken PyTorch raises all kinds
         channel.refuse(
             connection,
@@ -37,23 +66,60 @@ def main() -> None:
             "or name another Python with DIVCO_PYTHON or divco serve --python",
         )
     else:
-        channel.serve(connection, worker.Worker())
+        channel.serve(connection, worker())
 
 
-def end_with_server() -> None:
-    """Makes the kernel kill this process and all that it starts when the server's end of the standard input closes.
+def import_worker() -> type:
+    import torch
 
-    A thread couldn't do that while an extension holds the interpreter's lock.
+    if tuple(map(int, torch.__version__.split(".")[:2])) < OLDEST_TORCH:
+        raise ImportError(f"it has PyTorch {torch.__version__}")
+    from divco._child.worker import Worker
+
+    return Worker
+
+
+def import_ahead() -> bool:
+    """Imports what all children need. Returns False if that fails; each child then tries it, and reports the error."""
+    gc.disable()  # imports leave little garbage, and searching for it takes a fifth of their time
+    try:
+        import_worker()
+    except Exception:
+        return False
+    finally:
+        gc.freeze()  # a child's collector would touch all these objects, and so copy their memory
+        gc.enable()
+    return True
+
+
+def stamp_packages() -> list[int]:
+    """Returns numbers that change when somebody installs or removes a package."""
+    folders = [*site.getsitepackages(), site.getusersitepackages()]
+    return [os.stat(folder).st_mtime_ns for folder in folders if os.path.isdir(folder)]
+
+
+def name_process(name: str) -> None:
+    """Sets the name that top shows, because all these processes have the same command line."""
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/comm").write_text(name)
+
+
+def end_with_owner() -> int:
+    """Makes the kernel kill this process and its group when the other end of the standard input closes.
+
+    A thread couldn't do that while an extension holds the interpreter's lock. Returns the new number of that input.
     """
     if os.getpgrp() != os.getpid():
         os.setsid()
     lifeline = os.dup(sys.stdin.fileno())
-    os.dup2(os.open(os.devnull, os.O_RDONLY), sys.stdin.fileno())
+    with open(os.devnull) as nothing:
+        os.dup2(nothing.fileno(), sys.stdin.fileno())
     fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpid())
     fcntl.fcntl(lifeline, fcntl.F_SETSIG, signal.SIGKILL)
     fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
     if select.select([lifeline], [], [], 0)[0]:
         sys.exit("the server has ended")
+    return lifeline
 
 
 if __name__ == "__main__":

@@ -11,11 +11,10 @@ _MOST_FILES = 8
 _PIECE = 1 << 16
 
 
-def connect(address: str, token: str) -> socket.socket:
-    """Connects to an abstract socket. The token shows the server that this is its child."""
-    connection = socket.socket(socket.AF_UNIX)
-    connection.connect(f"\0{address}")
-    connection.sendall(token.encode())
+def adopt(number: int) -> socket.socket:
+    """Returns the socket that the server has passed to this child."""
+    connection = socket.socket(fileno=number)
+    connection.set_inheritable(False)
 
     # If a loader kept the socket open, the server wouldn't notice that the child has died.
     os.register_at_fork(after_in_child=connection.close)

@@ -1,0 +1,87 @@
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>The processes in which a run's steps compute.</summary>
+public sealed class ForkServerTests
+{
+    /// <summary>Each child notes its id and its parent's, and marks PyTorch. The check of the step is the first child.</summary>
+    private const string Step = """
+        import ctypes, os, pathlib, signal, divco, torch
+
+        class Step(torch.nn.Module):
+            def __init__(self):
+                super().__init__()
+                self.G = torch.nn.Linear(32, 1)
+
+            def create_optimizers(self):
+                assert not hasattr(torch, "mark"), "another step has used this Python"
+                torch.mark = True
+                with open("children", "a") as file:
+                    print(os.getpid(), os.getppid(), file=file)
+
+            @divco.update("G")
+            def g(self, batch):
+                if batch["step"] == 3 and os.path.exists("fault"):
+                    exec(pathlib.Path("fault").read_text())
+                return self.G(batch["image"]).square()
+        """;
+
+    [Fact]
+    public async Task Each_trial_gets_a_new_child_but_PyTorch_is_imported_once()
+    {
+        await using var scenario = CreateScenario(trials: 2);
+        (await scenario.Run("run", "sweep.yaml", "--devices", "cpu:1")).MustSucceed();
+
+        var children = ReadChildren(scenario);
+        Assert.Equal(3, children.DistinctBy(child => child.Id).Count());
+        Assert.Single(children.DistinctBy(child => child.Parent));
+        await Deadline.Until("the fork server to end", () => scenario.Processes.Named("divco-forks").Count == 0);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_child_outlives_its_fork_server_and_the_next_child_gets_another()
+    {
+        await using var scenario = CreateScenario(trials: 2);
+        scenario.Write("fault", "os.remove('fault'); os.kill(os.getppid(), signal.SIGKILL)");
+        (await scenario.Run("run", "sweep.yaml", "--devices", "cpu:1")).MustSucceed();
+
+        Assert.Equal([2, 1], ReadChildren(scenario).CountBy(child => child.Parent).Select(parent => parent.Value));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task The_user_sees_the_signal_and_the_line_of_a_crash()
+    {
+        await using var scenario = CreateScenario(trials: 1);
+        scenario.Write("fault", "ctypes.string_at(0)");
+        var failed = await scenario.Run("run", "sweep.yaml", "--devices", "cpu:1");
+
+        failed.MustEndWith(1);
+        Assert.Mentions(failed.Output + failed.Errors, "signal 11", "train.py");
+    }
+
+    [Fact]
+    public async Task A_fork_server_refuses_strangers_and_gives_no_child_old_packages()
+    {
+        Python.Require("torch");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_forks.py", "Forks");
+    }
+
+    private static Scenario CreateScenario(int trials)
+    {
+        Python.Require("torch");
+        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+        scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
+        scenario.Write("train.py", Step);
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4, trials: trials));
+        return scenario;
+    }
+
+    private static List<(string Id, string Parent)> ReadChildren(Scenario scenario) =>
+        [
+            .. from line in File.ReadLines(Path.Combine(scenario.Folder, "children"))
+            let ids = line.Split(' ')
+            select (ids[0], ids[1]),
+        ];
+}
