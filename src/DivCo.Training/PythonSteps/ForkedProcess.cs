@@ -64,13 +64,20 @@ internal sealed class ForkedProcess : IDisposable
     /// <summary>Null until <see cref="WaitForExit"/> has seen the end, and for ever if the fork server has ended first.</summary>
     public int? ExitCode { get; private set; }
 
-    /// <summary>The most main memory that the running child has used, without its loaders.</summary>
+    /// <summary>The most main memory that the child has used, without its loaders. 0 if it has ended.</summary>
     public long PeakBytes
     {
         get
         {
-            using var process = Process.GetProcessById(_id);
-            return process.PeakWorkingSet64;
+            try
+            {
+                using var process = Process.GetProcessById(_id);
+                return process.PeakWorkingSet64;
+            }
+            catch (Exception e) when (e is ArgumentException or InvalidOperationException)
+            {
+                return 0;
+            }
         }
     }
 
