@@ -1,0 +1,45 @@
+"""Trains a classifier as a step, and writes model.pt. After an interruption, the same command continues.
+
+python with_divco.py
+"""
+
+import divco
+import torch
+from stripes import Stripes, create_model
+from torch import nn
+from torch.nn import functional as F
+from torch.optim.lr_scheduler import CosineAnnealingLR
+
+
+class Classifier(nn.Module):
+    goal = {"accuracy": "maximize"}
+
+    def __init__(self, model, steps):
+        super().__init__()
+        self.model = model
+        self.steps = steps
+
+    @divco.update("model", clip=0.3)
+    def classify(self, batch):
+        return F.cross_entropy(self.model(batch["image"]), batch["label"])
+
+    def measure(self, batch, sample):
+        return {"accuracy": (self.model(batch["image"]).argmax(1) == batch["label"]).float().mean()}
+
+    def create_optimizers(self):
+        optimizer = torch.optim.AdamW(self.model.parameters(), lr=0.02)
+        return optimizer, CosineAnnealingLR(optimizer, self.steps)
+
+
+def train(model, epochs=3, batch_size=32):
+    data = divco.Data(Stripes("train"), held_out=Stripes("test"))
+    steps = epochs * (len(data.train) // batch_size)
+    sweep = divco.run(data, step=Classifier(model, steps), steps=steps, batch_size=batch_size, shards={"data": 4})
+    sweep.best.load_into(model=model)
+
+
+if __name__ == "__main__":
+    torch.manual_seed(0)
+    model = create_model()
+    train(model)
+    torch.save(model.state_dict(), "model.pt")
