@@ -243,6 +243,13 @@ class OwnOptimizers(ChildTest):
         by_epoch = type("Step", (Base,), {"create_optimizers": lambda step: create(step.G, "epoch")})
         self.assert_refused(by_epoch, "interval", "'epoch'")
 
+    def test_Lightnings_dictionary_means_epochs_unless_it_says_otherwise(self):
+        def create(step):
+            adam = optim.Adam(step.G.parameters())
+            return {"optimizer": adam, "lr_scheduler": optim.lr_scheduler.StepLR(adam, 2), "monitor": "loss"}
+
+        self.assert_refused(type("Step", (Base,), {"create_optimizers": create}), "interval", "'epoch'")
+
     def test_float32_state_of_bf16_weights(self):
         class Step(Base):
             optimizers = {}

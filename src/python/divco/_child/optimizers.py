@@ -273,7 +273,12 @@ def _is_optimizer(value: object) -> bool:
 
 
 def _flatten(result: Any) -> Iterator[Any]:
-    if isinstance(result, Mapping) and result.keys() & _LIGHTNING_OPTIONS.keys() and "scheduler" in result:
+    if isinstance(result, Mapping) and result.get("lr_scheduler") is not None:
+        given = result["lr_scheduler"]
+        options = given if isinstance(given, Mapping) else {"scheduler": given}
+        others = [part for key, part in result.items() if key not in ("lr_scheduler", "monitor")]
+        yield from _flatten([*others, {"interval": "epoch", **options}])  # Lightning's default
+    elif isinstance(result, Mapping) and result.keys() & _LIGHTNING_OPTIONS.keys() and "scheduler" in result:
         _check_lightning_options(result)
         yield from _flatten([result["scheduler"], result.get("optimizer")])
     elif isinstance(result, (list, tuple, Mapping)):
@@ -292,7 +297,7 @@ def _check_lightning_options(options: Mapping[str, Any]) -> None:
         if options.get(name, allowed) != allowed:
             raise StepError(
                 f"create_optimizers: a scheduler's {name} is {options[name]!r}, but divco moves schedulers once in "
-                f"each step; count its schedule in steps, and set {name} to {allowed!r}"
+                f"each step; count its schedule in steps, and give it as {{'scheduler': ..., {name!r}: {allowed!r}}}"
             )
 
 
