@@ -174,6 +174,37 @@ public sealed partial class Communicator : IDisposable
     }
 
     /// <summary>
+    /// Waits for a collective whose bytes take another route, and watches the peers meanwhile. A peer that leaves counts as lost, so another
+    /// collective must follow.
+    /// </summary>
+    /// <param name="operation">Identifies the collective. Must be greater than in the previous call.</param>
+    /// <param name="start">Starts the collective, without waiting for it.</param>
+    /// <param name="poll">Waits for a fraction of a second. Returns true if the collective has ended.</param>
+    /// <exception cref="PeerLostException">A peer left or went silent.</exception>
+    /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
+    public void Supervise(Operation operation, Action start, Func<bool> poll)
+    {
+        Begin(Collective.Direct, operation);
+        try
+        {
+            Kill?.TriggerAt(Device, operation, KillPhase.BeforeSend);
+            start();
+            Kill?.TriggerAt(Device, operation, KillPhase.AfterFirstChunk);
+            while (!poll())
+            {
+                _mailbox.CheckPeers(operation, due: [.. Enumerable.Repeat(1, Size)], _started);
+            }
+
+            End(Collective.Direct);
+        }
+        catch (Exception exception)
+        {
+            Fail(exception);
+            throw;
+        }
+    }
+
+    /// <summary>
     /// Leaves the quorum, and waits until peers have received all sent messages, for at most <see cref="ExchangeTimeouts.Flush"/>.
     /// After a failed or cancelled call, unsent messages are dropped and the peers receive the reason immediately.
     /// </summary>

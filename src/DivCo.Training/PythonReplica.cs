@@ -119,7 +119,8 @@ public sealed class PythonReplica : Replica
         });
     }
 
-    internal override IStepRunner OpenSteps(TrainingRun run) => new PythonStepRunner(_state, run.Communicator);
+    internal override IStepRunner OpenSteps(TrainingRun run) =>
+        new PythonStepRunner(_state, run.Communicator, run.Route);
 
     internal override void Audit(CancellationToken abort) => _state.Audit(abort);
 

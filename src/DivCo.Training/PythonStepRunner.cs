@@ -1,10 +1,7 @@
-using System.Buffers.Binary;
-using System.Text.Json;
-using System.Text.Json.Serialization;
+using System.Diagnostics;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol;
 using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training;
@@ -15,33 +12,30 @@ namespace DivCo.Training;
 /// </summary>
 internal sealed class PythonStepRunner : IStepRunner
 {
-    // Numbers of an update's collectives, before that of its gradient.
-    private const int FingerprintBucket = 0,
-        HeaderBucket = 1,
-        ResultBucket = 2;
-
-    private const int MaxResultBytes = 16 << 20;
-
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
-        TypeInfoResolver = UntrustedJson.WithoutNulls,
-    };
-
     private readonly PythonState _state;
     private readonly Communicator _communicator;
+    private readonly RouteSettings _settings;
+    private readonly RankMessages _messages;
+    private readonly DirectRoute _direct;
     private readonly int[] _shards;
     private readonly TreeNode[] _nodes;
 
     /// <summary>False if this rank has all shards. A GPU then keeps its sums and its losses, and never waits.</summary>
     private readonly bool _shares;
-    private bool _hasCompared;
+    private bool _hasBegun;
+    private bool _mayAdvise;
+    private TimeSpan _updateTime;
+    private TimeSpan _grpcTime;
     private TimeSpan _loaderWait;
 
-    public PythonStepRunner(PythonState state, Communicator communicator)
+    public PythonStepRunner(PythonState state, Communicator communicator, RouteSettings settings)
     {
         _state = state;
         _communicator = communicator;
+        _settings = settings;
+        _messages = new(state, communicator);
+        _direct = new(state, communicator, _messages, settings);
+        _mayAdvise = settings.Advises && communicator.Rank == 0;
         var range = ShardRanges.For(state.Config.DataShards, communicator.Size, communicator.Rank);
         _shards = [.. Enumerable.Range(range.Start, range.Count)];
         _nodes = ReductionTree.Decompose(range);
@@ -58,7 +52,7 @@ internal sealed class PythonStepRunner : IStepRunner
     /// <exception cref="ChildException">The child has failed, or an audit has.</exception>
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
-        CompareWorkers();
+        Begin(abort);
         var step = _state.Step;
         if (_state.Next == 0 && _state.Schedule.IsAudited(step))
         {
@@ -71,7 +65,9 @@ internal sealed class PythonStepRunner : IStepRunner
         do
         {
             using var loan = _state.Python.Borrow(abort);
+            var start = Stopwatch.GetTimestamp();
             stop = RunUpdate(batches, later, stopRequested);
+            _updateTime += Stopwatch.GetElapsedTime(start);
             later = null;
         } while (_state.Next != 0);
         return stop;
@@ -79,17 +75,30 @@ internal sealed class PythonStepRunner : IStepRunner
 
     public void Dispose() { }
 
-    /// <summary>Checks once that all ranks have created the same step, and compute the same bits with it.</summary>
-    private void CompareWorkers()
+    /// <summary>Compares the workers and chooses their route, before the first step.</summary>
+    private void Begin(CancellationToken abort)
     {
-        if (_hasCompared || _communicator.Size == 1)
+        if (_hasBegun)
         {
             return;
         }
 
-        _hasCompared = true;
+        _hasBegun = true;
+        CompareWorkers();
+        using var loan = _state.Python.Borrow(abort);
+        _direct.Open();
+    }
+
+    /// <summary>Checks that all ranks have created the same step, and compute the same bits with it.</summary>
+    private void CompareWorkers()
+    {
+        if (_communicator.Size == 1)
+        {
+            return;
+        }
+
         var own = _state.ComputeFingerprint();
-        var all = _communicator.GatherRecords(new Operation(_state.Updates, FingerprintBucket), own, _ => own.Length);
+        var all = _messages.Gather(own);
         if (_communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)
         {
             throw new ChildException(
@@ -126,8 +135,17 @@ internal sealed class PythonStepRunner : IStepRunner
         ShardResults[] all = [own];
         if (_shares)
         {
-            (all, stop) = GatherResults(own, stop);
-            AddUp(update);
+            var ranks = _messages.Gather(new RankResults(own, stop));
+            all = [.. ranks.Select(rank => rank.Shards)];
+            stop = ranks[0].Stop;
+            if (!_direct.IsOpen)
+            {
+                AddUp(update);
+            }
+            else if (!_direct.TryAddUp())
+            {
+                return RunUpdate(batches, later: null, stopRequested);
+            }
         }
 
         // 3. Apply the total.
@@ -144,31 +162,25 @@ internal sealed class PythonStepRunner : IStepRunner
         return stop;
     }
 
-    /// <summary>Returns the results of all ranks, and the wish of rank 0 to stop.</summary>
-    private (ShardResults[] All, bool Stop) GatherResults(ShardResults own, bool stop)
+    private void AddUp(UpdateDefinition update)
     {
-        var record = JsonSerializer.SerializeToUtf8Bytes(own, _json);
-        if (record.Length > MaxResultBytes)
-        {
-            throw Child.Reject($"its losses have {record.Length} bytes");
-        }
-
-        byte[] header = [Convert.ToByte(stop), .. BitConverter.GetBytes(record.Length)];
-        var headers = _communicator.GatherRecords(new(_state.Updates, HeaderBucket), header, _ => header.Length);
-        var records = _communicator.GatherRecords(new(_state.Updates, ResultBucket), record, ReadLength);
-        return ([.. records.Select(bytes => UntrustedJson.Parse<ShardResults>(bytes, _json))], headers[0][0] != 0);
-
-        int ReadLength(int rank) =>
-            Math.Clamp(BinaryPrimitives.ReadInt32LittleEndian(headers[rank].AsSpan(1)), 1, MaxResultBytes);
-    }
-
-    private void AddUp(UpdateDefinition update) =>
+        var start = Stopwatch.GetTimestamp();
         _communicator.AllReduce(
-            new Operation(_state.Updates, ScriptedKill.FirstGradientBucket),
+            _messages.Next(ScriptedKill.FirstGradientBucket),
             [.. _nodes.Select((node, slot) => (node, _state.Sums.Get(slot, update.Length)))],
             _state.Config.DataShards,
             _state.Sums.Get(slot: 0, update.Length).Span
         );
+        _grpcTime += Stopwatch.GetElapsedTime(start);
+        if (_mayAdvise && RouteChoice.Advise(_grpcTime, _updateTime) is { } advice)
+        {
+            _mayAdvise = false;
+            _settings.Remark(advice);
+        }
+    }
+
+    /// <param name="Stop">True if the rank wants all ranks to stop after this step.</param>
+    private sealed record RankResults(ShardResults Shards, bool Stop);
 
     /// <param name="Record">Null if the numbers stay on a GPU.</param>
     private sealed record Applied(ChildRecord? Record);

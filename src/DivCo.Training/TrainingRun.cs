@@ -2,6 +2,7 @@ using DivCo.Collectives;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
+using DivCo.Training.PythonSteps;
 using DivCo.Training.Steps;
 
 namespace DivCo.Training;
@@ -34,6 +35,9 @@ public sealed record TrainingRun
 
     /// <summary>The connection of this rank to the other ranks. Only the training uses it. The caller disposes it.</summary>
     public required Communicator Communicator { get; init; }
+
+    /// <summary>The route of a Python step's gradients.</summary>
+    public RouteSettings Route { get; init; } = new();
 
     /// <summary>The folder for the checkpoints that rank 0 writes.</summary>
     public required CheckpointFolder Checkpoints { get; init; }

@@ -129,6 +129,11 @@ internal sealed class ServerSettings
     )]
     public bool AllowCode { get; init; }
 
+    [Description(
+        "Allow resources.route: direct between machines; it has no TLS, so anyone on the network can read and change the gradients"
+    )]
+    public bool AllowDirectRoute { get; init; }
+
     [Description("Python that runs steps, with PyTorch and their libraries (default: DIVCO_PYTHON, or else python3)")]
     public string? Python { get; init; }
 

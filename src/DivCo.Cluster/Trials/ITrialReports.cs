@@ -23,8 +23,11 @@ public interface ITrialReports : ILeaseHolder
     /// <summary>Records skipped updates. A call can be repeated. Returns null or a reason, like <see cref="Report"/>.</summary>
     Task<Obstacle?> ReportSkips(uint epoch, TrialSkip[] skips);
 
-    /// <summary>Records which tensors a worker has taken from the trial's source, so that users see it.</summary>
-    Task ReportStart(string taken);
+    /// <summary>Records a remark for users, such as the tensors that a worker has taken from the trial's source. A call can be repeated.</summary>
+    Task ReportRemark(string remark);
+
+    /// <summary>Records a fault of the direct route, so that later quorums use gRPC.</summary>
+    Task ReportRouteFault(string cause);
 
     /// <summary>
     /// Records that a worker's device has run out of memory. Returns after the trial has polled its workers, so it knows if that worker is leaving.

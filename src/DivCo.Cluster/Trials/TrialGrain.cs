@@ -168,7 +168,9 @@ internal sealed class TrialGrain(
         return obstacle;
     }
 
-    public Task ReportStart(string taken) => Write(State.AddRemark(taken));
+    public Task ReportRemark(string remark) => Write(State.AddRemark(remark));
+
+    public Task ReportRouteFault(string cause) => Write(RouteFallback.Record(State, cause));
 
     public async Task ReportShortage(uint epoch, string cause)
     {

@@ -72,6 +72,9 @@ public sealed record TrialState
 
     public MemoryShortages Shortages { get; init; } = new();
 
+    /// <summary>True if the direct route has had a fault in this run.</summary>
+    public bool HasRouteFailed { get; init; }
+
     public ServerFindings Servers { get; init; } = new();
 
     /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>

@@ -7,4 +7,5 @@ internal enum Collective
     GatherSlices,
     GatherRecords,
     Swap,
+    Direct,
 }

@@ -165,6 +165,16 @@ internal sealed class Mailbox : IDisposable
         }
     }
 
+    /// <summary>Throws like <see cref="Take"/>, but neither waits nor takes a message.</summary>
+    public void CheckPeers(Operation operation, ReadOnlySpan<int> due, long started)
+    {
+        lock (_gate)
+        {
+            _abort.ThrowIfCancellationRequested();
+            _ = ThrowIfLost(operation, due, started);
+        }
+    }
+
     public void Dispose()
     {
         lock (_gate)

@@ -75,6 +75,14 @@ internal static class CombinationRules
             );
         }
 
+        if (spec.Resources.Route == SweepSpecRules.DirectRoute && !PythonStepFields.HasStep(spec))
+        {
+            yield return new(
+                "resources.route",
+                "is only used with trial.step, because built-in tasks copy between the GPUs of a server anyway; remove it"
+            );
+        }
+
         if (spec.Parameters.Count == 0 && spec.Limits.MaxTrials > 1)
         {
             yield return new(

@@ -203,6 +203,14 @@ public static class SweepFields
             OtherNames = ["dataloader_num_workers", "loader_workers"],
         },
         new(
+            "resources.route",
+            new FieldRule.Names(SweepSpecRules.GrpcRoute, SweepSpecRules.DirectRoute),
+            "Exchange the gradients of your step through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights."
+        )
+        {
+            Default = new(SweepSpecRules.GrpcRoute),
+        },
+        new(
             "resources.priority",
             new FieldRule.Range(-SweepLimits.MaxPriority, SweepLimits.MaxPriority),
             "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."

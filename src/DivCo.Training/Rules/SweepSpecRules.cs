@@ -33,6 +33,12 @@ public static class SweepSpecRules
     /// </summary>
     public const string OneShard = "one_shard";
 
+    /// <summary>The value of <c>resources.route</c> with which the servers exchange the gradients.</summary>
+    public const string GrpcRoute = "grpc";
+
+    /// <summary>The value of <c>resources.route</c> with which the children of a Python step exchange the gradients.</summary>
+    public const string DirectRoute = "direct";
+
     /// <summary>
     /// Returns all violations in the order of the fields, or none if the sweep can run. Missing fields count as their defaults.
     /// </summary>

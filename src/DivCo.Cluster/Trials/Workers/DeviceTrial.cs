@@ -381,7 +381,7 @@ internal abstract class DeviceTrial<TReplica>(
             sweep.CheckLinks(folder);
             var taken = replica.StartFrom(new SourceCheckpoint(folder, origin, replica.Config, replica.Dataset));
             Log.LogInformation("{Trial} {Taken}", Ticket.TrialId, taken);
-            Grain.ReportStart(taken).Ignore();
+            Grain.ReportRemark(taken).Ignore();
         }
         catch (CheckpointException e) when (e.Fault != CheckpointFault.Storage)
         {

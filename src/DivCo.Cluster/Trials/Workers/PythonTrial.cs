@@ -6,6 +6,7 @@ using DivCo.Training;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.PythonSteps;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
@@ -30,6 +31,9 @@ internal sealed class PythonTrial(
 
     /// <summary>The fault for which the device must restart. Null if there was none.</summary>
     private DeviceFault? _fault;
+
+    /// <summary>True after a fault of the direct route. It keeps this worker's quorums on gRPC even if the trial has missed the report.</summary>
+    private bool _hasRouteFailed;
 
     /// <summary>
     /// Cancelled when the trial loses the device. Only this ends the start of a child, because a start that each new quorum cancels could hang for
@@ -146,6 +150,23 @@ internal sealed class PythonTrial(
         }
     }
 
+    protected override TrainingRun CreateRun(Communicator communicator)
+    {
+        // The CPU devices of one server add up their sums in its memory, and no other route is faster.
+        var isInMemory = Owner.Gpu is null && communicator.Quorum.Addresses.Distinct().Count() == 1;
+        var route = new RouteSettings
+        {
+            WantsDirect = Resources.Route == SweepSpecRules.DirectRoute && !_hasRouteFailed,
+            MayLeaveMachine = Options.Settings.AllowDirectRoute,
+            Deadline = TimeSpan.FromMinutes(Math.Min(2, Options.Patience.TotalMinutes / 3)),
+            Advises = !Resources.HasRoute && !isInMemory,
+            Proved = () => Log.LogInformation("{Trial}: {Device} has proved the direct route", Ticket.TrialId, Place),
+            Failed = ReportRouteFault,
+            Remark = remark => Grain.ReportRemark(remark).Ignore(),
+        };
+        return base.CreateRun(communicator) with { Route = route };
+    }
+
     protected override void SaveNewestStep(uint epoch)
     {
         if (!Replica!.IsBetweenSteps)
@@ -180,6 +201,13 @@ internal sealed class PythonTrial(
         }
 
         return (QuorumExit.Failed, failure.Message);
+    }
+
+    private void ReportRouteFault(string cause)
+    {
+        _hasRouteFailed = true;
+        Log.LogWarning("{Trial}: the direct route failed ({Cause})", Ticket.TrialId, cause);
+        Deliver(Grain.ReportRouteFault(cause));
     }
 
     /// <summary>Makes the device restart. The attempt doesn't count as a failure, because <see cref="FaultBlame"/> bounds these faults.</summary>

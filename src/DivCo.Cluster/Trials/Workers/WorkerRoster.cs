@@ -79,7 +79,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
             trialId,
             state.Order!.TrialHash,
             state.Order.Trial,
-            ShortageLimit.ChooseResources(state),
+            RouteFallback.Apply(state, ShortageLimit.ChooseResources(state)),
             state.Lease!.Token
         )
         {

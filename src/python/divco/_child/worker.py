@@ -28,6 +28,7 @@ from .losses import Losses
 from .modules import Module
 from .optimizers import Optimizers
 from .origins import TimeLimitError
+from .route import Membership, Route
 from .sampling import Checkpoint, Session, copy_buffers, describe_images, read_rows
 from .seeds import Generators
 from .state import Source, State, StoredFile
@@ -57,6 +58,7 @@ class Worker:
         self._data_seconds = 0.0
         self._watch: StateWatch | None = None
         self._bad_row: RowError | None = None
+        self._route: Route | None = None
 
     def open(
         self,
@@ -201,7 +203,7 @@ class Worker:
             self.rows.loaders.plan(map(self._to_request, [*batches.values(), *later]))
         self._computed = self.training.compute(step, update, nodes, lambda shard: self.read_batch(batches[str(shard)]))
         self.device.check()
-        if shares:
+        if shares and not self._route:
             self.training.slots.download(len(nodes), self._places[update].layout.length)
         return {
             "unreached": sorted(self._computed.unreached),
@@ -215,7 +217,7 @@ class Worker:
         Returns the update's "record". That of a GPU is None, and waits for `read_records`.
         """
         computed = self._computed
-        if shares:
+        if shares and not self._route:
             self.training.slots.upload(self._places[computed.update].layout.length)
 
         def change_state() -> Record:
@@ -235,6 +237,28 @@ class Worker:
         records = tensors.read_numbers(self._records)
         self._records = []
         return records
+
+    def open_route(self, **membership: Any) -> None:
+        """Keeps the sums on the device until `close_route`. This and the next three messages only start a task."""
+        self._route = Route(self.device, Membership(**membership))
+
+    def connect_route(self, *, port: int) -> None:
+        self._route.connect(port)
+
+    def prove_route(self, file: int, *, length: int) -> None:
+        self._route.add_up_file(file, length)
+
+    def exchange(self) -> None:
+        length = self._places[self._computed.update].layout.length
+        self._route.add_up([self.training.slots[slot][:length] for slot in range(self._route.count)])
+
+    def poll_route(self, *, seconds: float) -> Json:
+        return self._route.poll(seconds)
+
+    def close_route(self) -> None:
+        if self._route:
+            self._route.close()
+        self._route = None
 
     def name_rows(self, *, batches: list[Json], seconds: float) -> list[str]:
         """Returns the names of the rows in batches of the own Dataset. Reads rows only while there is time."""

@@ -1,0 +1,139 @@
+using DivCo.EndToEnd.Tests.Processes;
+using DivCo.Protocol.V1;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Real servers train the step of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
+public sealed class DirectRouteTests : IAsyncDisposable
+{
+    private const string Direct = "workers: 2, route: direct";
+
+    /// <summary>The hashes of a single worker, with and without GPUs. The tests of a class run one at a time.</summary>
+    private static readonly Dictionary<bool, Hashes> _alone = [];
+
+    private readonly Scenario _scenario = new();
+
+    /// <summary>Number of times that a worker has proved the route.</summary>
+    private int Proofs =>
+        _scenario
+            .Servers.SelectMany(server => server.Process.Errors.Lines.Concat(server.Process.Output.Lines))
+            .Count(line => line.Contains("proved the direct route", StringComparison.Ordinal));
+
+    public ValueTask DisposeAsync() => _scenario.DisposeAsync();
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task After_an_error_in_an_exchange_the_workers_go_on_over_gRPC()
+    {
+        await Serve("only", devices: 2);
+        var trial = await Train(Direct, "exchange: error");
+        Assert.Mentions(trial.Remark, "over gRPC", "an exchange");
+        Assert.Equal(2, Proofs);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_proof_that_always_fails_leads_to_gRPC()
+    {
+        await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
+        Assert.Mentions((await Train(Direct, "proof: bits")).Remark, "over gRPC", "proof", "other bits");
+        Assert.Mentions((await Train(Direct, "proof: kill")).Remark, "over gRPC", "killed");
+        Assert.Mentions((await Train(Direct, "proof: stall")).Remark, "over gRPC", "proof", "15 s");
+        Assert.Mentions((await Train(Direct, "proof: freeze")).Remark, "over gRPC", "answer", "15 s");
+        Assert.Equal(0, Proofs);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_child_that_is_killed_or_frozen_in_an_exchange_leads_to_gRPC()
+    {
+        await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
+        Assert.Mentions((await Train(Direct, "exchange: kill")).Remark, "over gRPC", "killed");
+        Assert.Mentions((await Train(Direct, "exchange: freeze")).Remark, "over gRPC", "answer", "15 s");
+        Assert.Equal(4, Proofs);
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("kill_server")]
+    [InlineData("freeze_server")]
+    public async Task After_a_server_is_lost_in_an_exchange_the_others_prove_a_new_group(string fault)
+    {
+        await Serve("north", devices: 2);
+        await Serve("south", devices: 1);
+        var trial = await Train("workers: 3, elastic: {min: 2, max: 3}, route: direct", $"exchange: {fault}");
+        Assert.DoesNotContain("gRPC", trial.Remark, StringComparison.Ordinal);
+        Assert.True(File.Exists(Path.Combine(_scenario.Folder, $"struck-{fault}")));
+        Assert.InRange(Proofs, 3 + 2, int.MaxValue);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Between_machines_every_server_must_allow_the_route()
+    {
+        var obstacle = Network.FindSkipReason();
+        Assert.SkipWhen(obstacle is not null, obstacle ?? "");
+        using var network = new Network();
+        await Serve("north", devices: 1, network.Node("north"), "--allow-direct-route");
+        var strict = await Serve("south", devices: 1, network.Node("south"));
+        Assert.Mentions((await Train(Direct)).Remark, "over gRPC", "TLS", "--allow-direct-route");
+        Assert.Equal(0, Proofs);
+
+        await strict.Stop();
+        await Serve("west", devices: 1, network.Node("west"), "--allow-direct-route");
+        Assert.DoesNotContain("gRPC", (await Train(Direct)).Remark, StringComparison.Ordinal);
+        Assert.Equal(2, Proofs);
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task GPUs_without_a_working_NCCL_go_on_over_gRPC()
+    {
+        SmallStep.InstallOnGpus(_scenario, gpus: 2);
+        await _scenario.Server("only", options: ["--allow-code", "--steps-only", "--devices", "cuda:0,1"]);
+        Assert.Mentions((await Train(Direct)).Remark, "over gRPC");
+    }
+
+    private Task<Server> Serve(string name, int devices, NetworkNode? node = null, params string[] options)
+    {
+        Python.Require("torch");
+        _scenario.Environment["DIVCO_PYTHON"] = Python.Program;
+        return _scenario.Server(name, devices, node, options: ["--allow-code", "--steps-only", .. options]);
+    }
+
+    /// <summary>Trains a trial, and compares its hashes with those of a single worker.</summary>
+    private async Task<Trial> Train(string resources, string fault = "")
+    {
+        var hasGpus = _scenario.Environment.ContainsKey("NULLGPU_LOG");
+        var expected = _alone.GetValueOrDefault(hasGpus) ?? Hashes.From(await Run("workers: 1", fault: ""));
+        _alone[hasGpus] = expected;
+        var sweep = await Run(resources, fault);
+        var trial = sweep.Status.Trials.Single();
+        TestContext.Current.TestOutputHelper!.WriteLine($"{fault}: {trial.Remark}");
+        Assert.Equal(expected, Hashes.From(sweep));
+        return trial;
+    }
+
+    /// <summary>With seven shards, the ranks have different numbers of sums.</summary>
+    private async Task<Sweep> Run(string resources, string fault)
+    {
+        var sweep = await _scenario.Submit(
+            $$"""
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: own}
+            spec:
+              metric: {name: loss_g}
+              resources: { {{resources}} }
+              trial:
+                step: {{Installation.Repository}}/tests/python/route_steps.py:Struck
+                arguments: { {{fault}} }
+                dataset: {name: modes}
+                batch_size: 14
+                shards: {data: 7}
+                steps: 6
+            """
+        );
+        return await sweep.WaitForSuccess();
+    }
+}

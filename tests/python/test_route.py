@@ -1,0 +1,76 @@
+"""Tests the direct route with gloo. All ranks are in this process; DirectRouteTests has real servers and kills."""
+
+import contextlib
+import os
+import socket
+import unittest
+from unittest import mock
+
+import torch
+from divco._child.gpu import Device
+from divco._child.route import Membership, Route
+
+PATIENCE_SECONDS = 120
+
+
+def list_listening_hosts():
+    hosts = []
+    for file in map(int, os.listdir("/proc/self/fd")):
+        with contextlib.suppress(OSError):
+            one = socket.socket(fileno=file)
+            if one.family != socket.AF_UNIX and one.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+                hosts.append(one.getsockname()[0])
+            one.detach()
+    return hosts
+
+
+class RouteTests(unittest.TestCase):
+    def connect(self, counts, pairs):
+        hosts = ["127.0.0.1"] * len(counts)
+        places = [Membership(rank, hosts, True, counts, pairs, PATIENCE_SECONDS) for rank in range(len(counts))]
+        routes = [Route(Device("cpu"), place) for place in places]
+        port = self.finish(routes)["port"]
+        for route in routes:
+            route.connect(port)
+        self.finish(routes)
+        return routes
+
+    def finish(self, routes):
+        tasks = [route.poll(PATIENCE_SECONDS) for route in routes]
+        self.assertEqual([(task["is_done"], task.get("fault")) for task in tasks], [(True, None)] * len(routes))
+        return tasks[0]
+
+    @mock.patch("divco._child.route._PIECE", 1000)
+    def test_all_ranks_get_the_bits_of_the_given_order_for_any_length(self):
+        routes = self.connect([2, 3, 1], [[0, [1, 2]], [3, [4, 5]]])
+        for length in (1, 65, 192, 1000, 2001):
+            sums = torch.randn(6, length, generator=torch.Generator().manual_seed(length))
+            sums[:, 0] = -0.0
+            a, b, c, d, e, f = sums
+            expected = (a + (b + c)) + (d + (e + f))
+            for route, own in zip(routes, ([a, b], [c, d, e], [f])):
+                route.add_up(own)
+            self.finish(routes)
+            for total in (a, c, f):
+                self.assertTrue(torch.equal(total.view(torch.int32), expected.view(torch.int32)), length)
+
+    def test_a_late_peer_changes_nothing_after_the_route_is_closed(self):
+        early, late = self.connect([1, 1], [0, 1])
+        own = torch.ones(1000)
+        early.add_up([own])
+        self.assertFalse(early.poll(0)["is_done"])
+        early.close()
+        late.add_up([torch.ones(1000)])
+        self.assertTrue(early.poll(PATIENCE_SECONDS)["is_done"])
+        self.assertTrue(late.poll(PATIENCE_SECONDS)["is_done"])
+        self.assertEqual(own.unique().tolist(), [1])
+
+    def test_the_group_is_private_and_listens_only_on_loopback(self):
+        for route in self.connect([1, 1], [0, 1]):
+            self.addCleanup(route.close)
+        self.assertFalse(torch.distributed.is_initialized())
+        self.assertEqual(set(list_listening_hosts()), {"127.0.0.1"})
+
+
+if __name__ == "__main__":
+    unittest.main()
