@@ -19,13 +19,20 @@ public sealed class GpuScriptTests
         Assert.True(part != "graphs" || scenario.GpuLog.Events.Count(entry => entry.Kind == "captured") >= 3);
     }
 
-    [Fact]
-    public async Task The_part_for_a_step_in_Python_passes()
+    [Theory]
+    [InlineData("step", "1-to-2: [0-9a-f]{16}")]
+    [InlineData("route", "2-killed: [0-9a-f]{16}")]
+    [InlineData("ddp", "times DDP; [0-9.]+ times deterministic DDP; [0-9a-f]{16}")]
+    public async Task A_part_for_a_step_in_Python_passes_and_fills_the_table(string part, string result)
     {
         Assert.SkipWhen(NullGpus.Python is null, "needs PyTorch for CUDA; see tests/null-gpu/README.md");
         await using var scenario = CreateScenario();
         scenario.Environment["PYTHON"] = NullGpus.Python;
-        await Run(scenario, "step");
+        await Run(scenario, part);
+        var table = File.ReadAllText(Path.Combine(scenario.Results, "table.md"));
+        TestContext.Current.TestOutputHelper!.WriteLine(table);
+        Assert.Mentions(table, "divco", "driver", "PyTorch 2.", $"| {part} | outcome | passed");
+        Assert.Matches(result, table);
     }
 
     [Theory]

@@ -1,0 +1,191 @@
+"""Measures a transformer's step on several workers, on each route of divco and with DDP. Prints JSON.
+
+    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1] [--runs 3] [--small]
+
+Without GPUs, each side has two CPU workers, and DDP uses gloo. The sides take turns. The time is that on the clock,
+from the end of the warm-up to the end of the last step. It includes divco's audits and reports, but no checkpoint.
+"""
+
+import argparse
+import datetime
+import itertools
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+import divco
+import torch
+from divco._program import find_program
+from torch import distributed, nn
+from torch.utils import data
+
+CHANNELS = 16
+PATIENCE_SECONDS = 1200
+
+# Rows are those of one worker. The size for GPUs is that of DiT-B/2.
+SIZES = {
+    "small": {"width": 64, "depth": 1, "tokens": 4, "rows": 2, "warm_up": 2, "steps": 6},
+    "cpu": {"width": 256, "depth": 4, "tokens": 32, "rows": 8, "warm_up": 20, "steps": 80},
+    "gpu": {"width": 768, "depth": 12, "tokens": 256, "rows": 16, "warm_up": 20, "steps": 300},
+}
+
+
+class Denoiser(nn.Module):
+    def __init__(self, size):
+        super().__init__()
+        self.tokens = SIZES[size]["tokens"]
+        width = SIZES[size]["width"]
+        blocks = [
+            nn.TransformerEncoderLayer(width, width // 64, 4 * width, 0.0, "gelu", batch_first=True, norm_first=True)
+            for _ in range(SIZES[size]["depth"])
+        ]
+        self.net = nn.Sequential(nn.Linear(CHANNELS, width), *blocks, nn.Linear(width, CHANNELS))
+
+    def load_data(self):
+        return data.StackDataset(tokens=torch.randn(4096, self.tokens, CHANNELS))
+
+    @divco.update("net")
+    def denoise(self, batch):
+        noise = torch.randn_like(batch["tokens"])
+        return nn.functional.mse_loss(self.net(batch["tokens"] + noise), noise)
+
+
+def train_ddp(rank, options, is_deterministic, folder):
+    """Trains as one rank of DDP, and writes the seconds of a step into the folder."""
+    size = SIZES[options.size]
+    device = torch.device(f"cuda:{options.gpus[rank]}" if options.gpus else "cpu")
+    torch.set_num_threads(1)
+    if is_deterministic:
+        os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"
+        torch.use_deterministic_algorithms(True)
+        torch.utils.deterministic.fill_uninitialized_memory = False
+    if options.gpus:
+        torch.cuda.set_device(device)
+
+    os.environ.update(GLOO_SOCKET_IFNAME="lo", NCCL_SOCKET_IFNAME="=lo")
+    backend = "nccl" if options.gpus and not options.small else "gloo"  # a null GPU has no NCCL
+    distributed.init_process_group(backend, f"file://{folder}/store", rank=rank, world_size=options.workers)
+    step = Denoiser(options.size).to(device)
+    step.net = nn.parallel.DistributedDataParallel(step.net)
+    optimizer = torch.optim.Adam(step.parameters(), 2e-4, fused=True)
+    rows = step.load_data()
+    loader = data.DataLoader(rows, size["rows"], sampler=data.DistributedSampler(rows), pin_memory=bool(options.gpus))
+    batches = itertools.chain.from_iterable(itertools.repeat(loader))
+
+    def train(steps):
+        start = time.perf_counter()
+        for batch in itertools.islice(batches, steps):
+            with torch.autocast(device.type, torch.bfloat16, enabled=options.precision == "bf16"):
+                loss = step.denoise({"tokens": batch["tokens"].to(device, non_blocking=True)})
+            optimizer.zero_grad()
+            loss.backward()
+            optimizer.step()
+        loss.item()  # waits for a GPU
+        return (time.perf_counter() - start) / steps
+
+    train(size["warm_up"])
+    (folder / f"seconds-{rank}").write_text(str(train(size["steps"] - size["warm_up"])))
+    distributed.destroy_process_group()
+
+
+def measure_ddp(options, folder, is_deterministic):
+    torch.multiprocessing.spawn(train_ddp, (options, is_deterministic, folder), options.workers)
+    return {"seconds": float((folder / "seconds-0").read_text())}
+
+
+def measure_divco(options, folder, route, processes):
+    size = SIZES[options.size]
+    trial = {
+        "step": f"{os.path.abspath(__file__)}:Denoiser",
+        "arguments": {"size": options.size},
+        "dataset": {"name": "python"},
+        "batch_size": options.workers * size["rows"],
+        "shards": {"data": options.workers},
+        "precision": options.precision,
+        "steps": size["steps"],
+        "report_every": size["warm_up"],
+        "checkpoint": {"every": size["steps"]},
+    }
+    resources = {"workers": options.workers, "route": route}
+    spec = {"metric": {"name": "loss_denoise"}, "resources": resources, "trial": trial}
+    sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "ddp"}, "spec": spec}
+    (folder / "sweep.yaml").write_text(json.dumps(sweep))
+    devices = f"cuda:{','.join(options.gpus)}" if options.gpus else f"cpu:{options.workers}"
+    command = [options.divco or find_program(), "run", "sweep.yaml", "-o", "json"]
+    command += [f"--devices={devices}", f"--processes={processes}", "--results=results"]
+    variables = os.environ | {"DIVCO_STEPS": f"{folder}/steps", "DIVCO_PYTHON": sys.executable}
+    run = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    if run.returncode != 0:
+        sys.exit(run.stderr)
+
+    (result,) = json.loads(run.stdout.splitlines()[-1])["status"]["trials"]
+    times = read_report_times(folder)
+    return {
+        "seconds": (times[size["steps"]] - times[size["warm_up"]]) / (size["steps"] - size["warm_up"]),
+        "state_sha256": result["checkpoint"]["state_sha256"],
+        "remark": result.get("remark", ""),
+    }
+
+
+def read_report_times(folder):
+    """Returns the time of each step's first report, in seconds."""
+    (file,) = folder.glob("results/*/trials/0/metrics.jsonl")
+    reports = map(json.loads, reversed(file.read_text().splitlines()))
+    return {report["step"]: datetime.datetime.fromisoformat(report["at"]).timestamp() for report in reports}
+
+
+def list_sides(options):
+    """Returns a function and its last arguments for each side. One server needs no sockets on the route grpc."""
+    sides = {"DDP": (measure_ddp, False)}
+    if options.gpus:
+        sides["deterministic DDP"] = (measure_ddp, True)
+    sides["grpc, one server"] = (measure_divco, "grpc", 1)
+    if options.workers > 1:
+        sides["grpc, two servers"] = (measure_divco, "grpc", 2)
+        sides["direct"] = (measure_divco, "direct", 1)
+    return sides
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--gpus", type=lambda text: text.split(","), default=[], help="numbers of GPUs, such as 0,1")
+    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--small", action="store_true", help="only test this script")
+    parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
+    options = parser.parse_args()
+    options.workers = len(options.gpus) or 2
+    options.size = "gpu" if options.gpus else "cpu"
+    if options.small:
+        options.size = "small"
+    has_bf16 = options.gpus and torch.cuda.get_device_capability(int(options.gpus[0])) >= (8, 0)
+    options.precision = "bf16" if has_bf16 else "tf32"
+    return options
+
+
+def main():
+    options = parse_options()
+    sides = list_sides(options)
+    runs = {side: [] for side in sides}
+    for _, (side, (measure, *arguments)) in itertools.product(range(options.runs), sides.items()):
+        with tempfile.TemporaryDirectory() as folder:
+            runs[side].append(measure(options, pathlib.Path(folder), *arguments))
+        print(f"{side}: {runs[side][-1]}", file=sys.stderr)
+
+    medians = {side: statistics.median(run["seconds"] for run in runs[side]) for side in sides}
+    peers = [side for side in sides if side.endswith("DDP")]
+    results = {}
+    for side, seconds in medians.items():
+        ratios = {peer: seconds / medians[peer] for peer in peers if side not in peers}
+        results[side] = {"step_seconds": seconds, "ratios": ratios, "runs": runs[side]}
+    print(json.dumps({"workers": options.workers, "precision": options.precision, "sides": results}))
+    if len({run["state_sha256"] for side in sides if side not in peers for run in runs[side]}) > 1:
+        sys.exit("the runs of divco have different hashes")
+
+
+if __name__ == "__main__":
+    main()
