@@ -45,9 +45,11 @@ class Struck(FourUpdates):
 
     goal = sample = measure = None  # they would take most of the time
 
-    def __init__(self, proof="none", exchange="none"):
+    def __init__(self, proof="none", exchange="none", uses_gloo=False):
         super().__init__()
         module = importlib.import_module("divco._child.route")
+        if uses_gloo:
+            module._create_nccl = module._create_gloo
         swap_parts = module.Route._swap_parts
         calls = collections.Counter()
 

@@ -87,11 +87,13 @@ public sealed class DirectRouteTests : IAsyncDisposable
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task GPUs_without_a_working_NCCL_go_on_over_gRPC()
+    public async Task Null_GPUs_take_the_route_with_gloo_and_leave_it_when_NCCL_fails()
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 2);
         await _scenario.Server("only", options: ["--allow-code", "--steps-only", "--devices", "cuda:0,1"]);
-        Assert.Mentions((await Train(Direct)).Remark, "over gRPC");
+        Assert.Mentions((await Train(Direct, "uses_gloo: true, exchange: error")).Remark, "over gRPC", "an exchange");
+        Assert.Empty(_scenario.GpuLog.Problems);
+        Assert.Mentions((await Train(Direct)).Remark, "over gRPC", "NCCL error");
     }
 
     private Task<Server> Serve(string name, int devices, NetworkNode? node = null, params string[] options)
@@ -102,20 +104,20 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     /// <summary>Trains a trial, and compares its hashes with those of a single worker.</summary>
-    private async Task<Trial> Train(string resources, string fault = "")
+    private async Task<Trial> Train(string resources, string arguments = "")
     {
         var hasGpus = _scenario.Environment.ContainsKey("NULLGPU_LOG");
-        var expected = _alone.GetValueOrDefault(hasGpus) ?? Hashes.From(await Run("workers: 1", fault: ""));
+        var expected = _alone.GetValueOrDefault(hasGpus) ?? Hashes.From(await Run("workers: 1", arguments: ""));
         _alone[hasGpus] = expected;
-        var sweep = await Run(resources, fault);
+        var sweep = await Run(resources, arguments);
         var trial = sweep.Status.Trials.Single();
-        TestContext.Current.TestOutputHelper!.WriteLine($"{fault}: {trial.Remark}");
+        TestContext.Current.TestOutputHelper!.WriteLine($"{arguments}: {trial.Remark}");
         Assert.Equal(expected, Hashes.From(sweep));
         return trial;
     }
 
     /// <summary>With seven shards, the ranks have different numbers of sums.</summary>
-    private async Task<Sweep> Run(string resources, string fault)
+    private async Task<Sweep> Run(string resources, string arguments)
     {
         var sweep = await _scenario.Submit(
             $$"""
@@ -127,7 +129,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
               resources: { {{resources}} }
               trial:
                 step: {{Installation.Repository}}/tests/python/route_steps.py:Struck
-                arguments: { {{fault}} }
+                arguments: { {{arguments}} }
                 dataset: {name: modes}
                 batch_size: 14
                 shards: {data: 7}
