@@ -38,6 +38,10 @@ SIZES = {
 class Denoiser(nn.Module):
     def __init__(self, size):
         super().__init__()
+        if size == "small":  # a null GPU has no values for fused attention
+            torch.backends.cuda.enable_flash_sdp(False)
+            torch.backends.cuda.enable_mem_efficient_sdp(False)
+            torch.backends.cuda.enable_cudnn_sdp(False)
         self.tokens = SIZES[size]["tokens"]
         width = SIZES[size]["width"]
         blocks = [
@@ -68,10 +72,11 @@ def train_ddp(rank, options, is_deterministic, folder):
         torch.cuda.set_device(device)
 
     os.environ.update(GLOO_SOCKET_IFNAME="lo", NCCL_SOCKET_IFNAME="=lo")
-    backend = "nccl" if options.gpus and not options.small else "gloo"  # a null GPU has no NCCL
+    backend = "nccl" if options.gpus else "gloo"
     distributed.init_process_group(backend, f"file://{folder}/store", rank=rank, world_size=options.workers)
     step = Denoiser(options.size).to(device)
-    step.net = nn.parallel.DistributedDataParallel(step.net)
+    if not (options.small and options.gpus):  # a null GPU can't run DDP's collectives
+        step.net = nn.parallel.DistributedDataParallel(step.net)
     optimizer = torch.optim.Adam(step.parameters(), 2e-4, fused=True)
     rows = step.load_data()
     loader = data.DataLoader(rows, size["rows"], sampler=data.DistributedSampler(rows), pin_memory=bool(options.gpus))
@@ -155,7 +160,7 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--gpus", type=lambda text: text.split(","), default=[], help="numbers of GPUs, such as 0,1")
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--small", action="store_true", help="only test this script")
+    parser.add_argument("--small", action="store_true", help="only test this script; its times mean nothing")
     parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
     options = parser.parse_args()
     options.workers = len(options.gpus) or 2
