@@ -151,6 +151,9 @@ def projection(length):
 class RandomCache(Base):
     named = "projection"
 
+    def setup(self):
+        projection.cache_clear()  # a real child is a new process, but the stand-in's children share this one
+
     def loss(self, x, y, batch):
         return super().loss(x * projection(8), y, batch)
 
