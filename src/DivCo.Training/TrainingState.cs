@@ -360,13 +360,12 @@ internal sealed class TrainingState : IDisposable
         var changed = running.Zip(sum.NormStatistics, ComputeStatistics).ToList();
 
         // The squares are float32, like Adam's second moments. If they overflow here, they might there.
-        var magnitudes = stack([
-            .. parts.Select(part => part.dot(part)),
-            .. changed.Select(values => values.abs().max()),
-        ]);
+        var squares = Array.ConvertAll(parts, part => part.dot(part));
+        var magnitudes = stack([.. squares, .. changed.Select(values => values.abs().max())]);
         var verdict = UpdateVerdict.Create(magnitudes);
+        Clip(update, parts.Zip(squares));
         return new Change(
-            Clip(update, parts),
+            update.Trained.Zip(parts).ToDictionary(),
             Task.Inputs.GetOrCreate(nameof(Adam), CreateRates)[0],
             [.. changed.Zip(running, (values, before) => where(verdict.IsApplied, values, before.Buffer))],
             verdict,
@@ -389,22 +388,15 @@ internal sealed class TrainingState : IDisposable
         return new UpdateNumbers(Task.Updates[index], losses, values, _timeline);
     }
 
-    /// <summary>Limits the norm of each network's gradient.</summary>
-    /// <param name="parts">The gradient of each of the update's trained tensors.</param>
-    private Dictionary<FlatTensors, Tensor> Clip(GanUpdate update, Tensor[] parts)
+    /// <summary>Limits the norm of each network's gradient, in place.</summary>
+    /// <param name="parts">The gradient of each of the update's trained tensors, with the sum of its squares.</param>
+    private void Clip(GanUpdate update, IEnumerable<(Tensor Values, Tensor Square)> parts)
     {
-        Dictionary<FlatTensors, Tensor> gradients = [];
-        foreach (var network in update.Trained.Zip(parts).GroupBy(part => Task.GetNetwork(part.First)))
+        var networks = update.Trained.Zip(parts).GroupBy(part => Task.GetNetwork(part.First), part => part.Second);
+        foreach (var network in networks)
         {
-            var limit = Task.Config.GetOptimizer(network.Key).ClipNorm;
-            var clipped = GradientClipping.Apply([.. network.Select(part => part.Second)], limit);
-            foreach (var (position, (tensors, _)) in network.Index())
-            {
-                gradients[tensors] = clipped[position];
-            }
+            GradientClipping.Apply([.. network], Task.Config.GetOptimizer(network.Key).ClipNorm);
         }
-
-        return gradients;
     }
 
     /// <summary>Returns the learning rate of each group of each update in a step, in host memory.</summary>

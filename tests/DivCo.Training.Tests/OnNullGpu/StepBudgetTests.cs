@@ -33,6 +33,19 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     public Task One_GPU_needs_few_launches_for_unpaired_images() =>
         One_GPU_needs_few_launches_and_hardly_waits("unpaired", launches: 28, kernels: 6400);
 
+    /// <summary>Clipping writes to the sum that other GPUs have just copied from, so this also looks for races.</summary>
+    [Fact]
+    public async Task Two_GPUs_clip_their_gradients_without_waits_or_downloads()
+    {
+        var wide = Wide();
+        var ranks = await Count(wide with { Config = wide.Config with { Optimizers = TestTrials.TwoOptimizers } }, 2);
+        Assert.All(ranks, rank =>
+        {
+            Assert.Equal(Counted / 4, rank.Counted.Waits);
+            Assert.Equal(0, rank.Counted.DownPageable + rank.Counted.DownPinned);
+        });
+    }
+
     [Fact]
     public async Task Eight_GPUs_copy_at_the_same_time_and_no_more_than_a_ring()
     {
