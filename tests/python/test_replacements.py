@@ -4,11 +4,9 @@ PYTHONPATH=src/python python tests/python/test_replacements.py OnCpu
 PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_replacements.py OnGpu
 """
 
-import contextlib
 import functools
 import itertools
 import unittest
-import warnings
 
 import torch
 from divco._child import replacements
@@ -100,28 +98,19 @@ def differentiate(function, x, penalizes):
     return [tensor.detach().cpu() for tensor in (output, gradient, *second)]
 
 
-@contextlib.contextmanager
-def replace(backend):
-    library = replacements.register(backend)
-    try:
-        yield
-    finally:
-        library._destroy()
-
-
 class OnCpu(unittest.TestCase):
     def test_the_first_two_derivatives_are_those_of_pytorch(self):
         for shape, function in list_cases(is_thorough=True):
             with self.subTest(function=function, shape=shape):
                 penalizes = function.func is not warp  # PyTorch has no second derivative for it
                 expected = differentiate(function, draw(shape), penalizes)
-                with replace("CPU"):
+                with replacements.register("CPU"):
                     assert_close(differentiate(function, draw(shape), penalizes), expected)
 
     def test_grid_sample_gets_a_second_derivative(self):
         for mode in ("bilinear", "bicubic"):
             function = functools.partial(warp, mode=mode, align_corners=False)
-            with replace("CPU"):
+            with replacements.register("CPU"):
                 torch.autograd.gradgradcheck(function, draw((2, 1, 3, 4)).requires_grad_())
 
 
@@ -133,9 +122,9 @@ class OnGpu(unittest.TestCase):
         for shape, function in list_cases(is_thorough=False):
             with self.subTest(function=function, shape=shape):
                 x = draw(shape).float()
-                with replace("CPU"):
+                with replacements.register("CPU"):
                     expected = differentiate(function, x, penalizes=True)
-                with replace("CUDA"):
+                with replacements.register("CUDA"):
                     found = differentiate(function, x.cuda(), penalizes=True)
                 assert_close(found, expected, rtol=1e-3, atol=1e-3)
 
@@ -143,19 +132,17 @@ class OnGpu(unittest.TestCase):
         for shape, function in list_cases(is_thorough=False):
             with self.subTest(function=function, shape=shape), torch.autocast("cuda", torch.bfloat16):
                 x = draw(shape).bfloat16().cuda()
-                torch.use_deterministic_algorithms(True, warn_only=True)
-                with warnings.catch_warnings():
-                    warnings.simplefilter("ignore")
-                    expected = differentiate(function, x, penalizes=False)
+                torch.use_deterministic_algorithms(False)
+                expected = differentiate(function, x, penalizes=False)
                 torch.use_deterministic_algorithms(True)
-                with replace("CUDA"):
+                with replacements.register("CUDA"):
                     found = differentiate(function, x, penalizes=False)
                 self.assertEqual([tensor.dtype for tensor in found], [tensor.dtype for tensor in expected])
 
     def test_they_work_in_a_checkpoint_and_in_inference_mode(self):
         x = draw(IMAGE).float()
         function = functools.partial(checkpoint, warp, use_reentrant=False, align_corners=False)
-        with replace("CUDA"):
+        with replacements.register("CUDA"):
             assert_close(differentiate(function, x.cuda(), False), differentiate(function, x, False))
             with torch.inference_mode():
                 assert_close(classify(x.cuda()).cpu(), classify(x))

@@ -1,5 +1,6 @@
 """The device of a child. Everything that differs between a GPU and a CPU thread is here."""
 
+import contextlib
 import re
 import sys
 
@@ -30,7 +31,7 @@ class Device:
         self.is_gpu = name == "cuda"
         self._has_started = False
         self._counts_shortages = False
-        self._replacements: torch.library.Library | None = None
+        self._replacements: contextlib.ExitStack | None = None
         if self.is_gpu and torch.version.cuda is None:
             raise MissingError(
                 f"{_describe_pytorch()} only supports CPUs; install one for CUDA there, "
@@ -56,7 +57,7 @@ class Device:
     def stop(self) -> None:
         """Gives PyTorch its own operators back. Only a process that outlives its worker needs this."""
         if self._replacements is not None:
-            self._replacements._destroy()
+            self._replacements.close()
             self._replacements = None
 
     def upload(self, tensor: Tensor) -> Tensor:

@@ -5,10 +5,13 @@ the forward pass, with their own checks and autocast's types. The replacements c
 so have second derivatives. Their results differ from PyTorch's only by rounding.
 """
 
+import contextlib
 import functools
 import math
+from unittest import mock
 
 import torch
+from torch._decomp import decompositions
 from torch.nn import functional as F
 
 aten = torch.ops.aten
@@ -25,7 +28,7 @@ def register(backend="CUDA"):
         backend: The dispatcher's name for the type of device. Only tests use another one.
 
     Returns:
-        A `torch.library.Library`. The replacements last as long as this object.
+        A `contextlib.ExitStack`. Keep it, and close it to get PyTorch's own operators back.
     """
     gradients = {
         "_adaptive_avg_pool2d_backward": functools.partial(_adaptive_average_gradient, 2),
@@ -59,7 +62,18 @@ def register(backend="CUDA"):
 
     # Inference mode skips autograd's keys.
     library.impl("nll_loss2d", _map_loss, backend)
-    return library
+    undo = contextlib.ExitStack()
+    undo.callback(library._destroy)
+
+    # In deterministic mode, F.interpolate calls this function, which indexes all neighbours of each pixel. That takes
+    # many times the kernel's time and memory. If a later PyTorch has another name for it, only the speed is lost.
+    undo.enter_context(mock.patch.object(decompositions, "_upsample_linear_vec", _resize_linearly, create=True))
+    return undo
+
+
+def _resize_linearly(input, output_size, align_corners, scale_factors):
+    kernels = {3: aten.upsample_linear1d, 4: aten.upsample_bilinear2d, 5: aten.upsample_trilinear3d}
+    return kernels[input.dim()].vec(input, output_size, align_corners, scale_factors)
 
 
 def _without_autocast(function, device_type):
@@ -89,7 +103,12 @@ def _spread(gradient, sizes, create_weights):
     for number, size in enumerate(sizes):
         axis = number - len(sizes)
         weights = create_weights(number, size, result)
-        result = (result.movedim(axis, -1) @ weights).movedim(-1, axis)
+        if axis == -1:
+            result = result @ weights
+        else:  # moving the axis to the end would copy the gradient
+            rows = result.flatten(axis + 1)
+            product = weights.T.expand(*rows.shape[:-2], -1, -1) @ rows
+            result = product.unflatten(-1, result.shape[axis + 1 :])
     return result.to(gradient.dtype).contiguous()
 
 
