@@ -126,6 +126,8 @@ public sealed class PythonReplica : Replica
 
     internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
 
+    internal override byte[] ComputeChecksum() => _state.ComputeChecksum();
+
     internal override IReadOnlyList<string> NameRows(int step, Deadline deadline)
     {
         if (Dataset is not null)

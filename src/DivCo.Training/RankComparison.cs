@@ -13,7 +13,7 @@ internal static class RankComparison
 
     /// <summary>Throws unless all ranks agree. Call it between two steps.</summary>
     /// <param name="hasDiverged">True if this rank has found a <see cref="Divergence"/>.</param>
-    /// <param name="comparesStates">True to compare the hashes of the states too. That reads each rank's whole state.</param>
+    /// <param name="comparesStates">True to compare the checksums of the states too. That reads each rank's whole state.</param>
     /// <exception cref="DivergedException">Only some ranks have diverged, and the trial doesn't promise equal bits.</exception>
     /// <exception cref="DifferentStatesException">The ranks differ, although they should have equal bits.</exception>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
@@ -32,7 +32,7 @@ internal static class RankComparison
                 : new DivergedException(problem);
         }
 
-        if (findings.DistinctBy(finding => finding.Sha256).Count() > 1)
+        if (findings.DistinctBy(finding => finding.Checksum).Count() > 1)
         {
             throw new DifferentStatesException(
                 $"the workers have different weights after step {replica.Step}, so its checkpoint isn't saved"
@@ -43,12 +43,12 @@ internal static class RankComparison
     private static List<Finding> Gather(TrainingRun run, bool hasDiverged, bool comparesStates)
     {
         var replica = run.Replica;
-        var sha256 = comparesStates && replica.PromisesEqualBits ? replica.Sha256() : "";
-        byte[] own = [Convert.ToByte(hasDiverged), .. Convert.FromHexString(sha256)];
+        var checksum = comparesStates && replica.PromisesEqualBits ? replica.ComputeChecksum() : [];
+        byte[] own = [Convert.ToByte(hasDiverged), .. checksum];
         var records = run.Communicator.GatherRecords(new Operation(replica.Updates - 1, Bucket), own, _ => own.Length);
         return [.. records.Select(record => new Finding(record[0] != 0, Convert.ToHexString(record.AsSpan(1))))];
     }
 
-    /// <param name="Sha256">The hash of the rank's state. Empty if the states aren't compared.</param>
-    private sealed record Finding(bool HasDiverged, string Sha256);
+    /// <param name="Checksum">The checksum of the rank's state. Empty if the states aren't compared.</param>
+    private sealed record Finding(bool HasDiverged, string Checksum);
 }

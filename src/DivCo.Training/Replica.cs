@@ -193,6 +193,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Returns the names of the state's tensors that have a NaN or an infinity. Call it between two steps.</summary>
     internal abstract IReadOnlyList<string> ListNonFinite();
 
+    /// <summary>Returns bytes by which the workers of a trial compare their states. Unlike <see cref="Sha256"/>, they may come from the device.</summary>
+    internal virtual byte[] ComputeChecksum() => Convert.FromHexString(Sha256());
+
     /// <summary>
     /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
     /// computation when it ends, so that a worker can halt or save its state right away.

@@ -73,6 +73,11 @@ class OwnOptimizer(BadGradient):
         return optim.SGD(self.G.parameters(), lr=0.05, momentum=0.9)
 
 
+class OwnFusedAdam(BadGradient):
+    def create_optimizers(self):
+        return optim.AdamW(self.G.parameters(), lr=3e-3, fused=True)
+
+
 class WithTeacher(BadGradient):
     def setup(self):
         super().setup()
@@ -147,7 +152,7 @@ class OnCpu(ChildTest):
         return stand_in.Trial(create, device=self.device, **settings)
 
     def test_a_skipped_update_changes_nothing_and_the_rest_trains_as_without_it(self):
-        for case in (BadGradient, HugeGradient, BadBuffer, BadWideBuffer, OwnOptimizer, WithTeacher):
+        for case in (BadGradient, HugeGradient, BadBuffer, BadWideBuffer, OwnOptimizer, OwnFusedAdam, WithTeacher):
             for shards in (1, 2):
                 with self.subTest(case.__name__, shards=shards):
                     trial = self.start(case, shards=shards).train(3)
@@ -174,7 +179,8 @@ class OnCpu(ChildTest):
 
     def test_a_state_that_is_not_finite_is_named(self):
         trial = self.start(SpoilsItsTeacher).train(2)
-        self.assertEqual(["teacher.weight"], trial.children[0].send("list_state")["non_finite"])
+        for message in ("list_state", "inspect_state"):
+            self.assertEqual(["teacher.weight"], trial.children[0].send(message)["non_finite"])
 
     def test_a_record_has_the_norm_before_clipping_and_the_rate(self):
         for case, rate in [(BadGradient, 3e-3), (OwnOptimizer, 0.05)]:

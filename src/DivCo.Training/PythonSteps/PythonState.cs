@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -23,6 +24,9 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Null unless the child has written <see cref="_files"/>.</summary>
     private ListedState? _listed;
+
+    /// <summary>Null unless the child has inspected the current state.</summary>
+    private InspectedState? _inspected;
 
     /// <summary>Null unless the current state has passed an audit.</summary>
     private IReadOnlyDictionary<string, string>? _proof;
@@ -126,11 +130,11 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
-    public IReadOnlyList<string> ListNonFinite()
-    {
-        _ = _listed is null ? Save() : Files;
-        return _listed!.NonFinite;
-    }
+    public IReadOnlyList<string> ListNonFinite() => _listed?.NonFinite ?? Inspect().NonFinite;
+
+    /// <inheritdoc cref="Replica.ComputeChecksum"/>
+    /// <remarks>The hash gives the child's text a fixed length.</remarks>
+    public byte[] ComputeChecksum() => SHA256.HashData(Encoding.UTF8.GetBytes(Inspect().Checksum));
 
     /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
     public byte[] ComputeFingerprint()
@@ -326,6 +330,17 @@ internal sealed class PythonState : IDisposable
         return Python.Child.Call<Dictionary<string, string>>(kind, request);
     }
 
+    private InspectedState Inspect()
+    {
+        if (_inspected is null)
+        {
+            using var loan = Python.Borrow(CancellationToken.None);
+            _inspected = Python.Child.Call<InspectedState>("inspect_state", new { });
+        }
+
+        return _inspected;
+    }
+
     private StateFiles Save()
     {
         using var loan = Python.Borrow(CancellationToken.None);
@@ -399,8 +414,11 @@ internal sealed class PythonState : IDisposable
         _files?.Dispose();
         _files = null;
         _listed = null;
+        _inspected = null;
         _proof = null;
     }
+
+    private sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
 
     private sealed record ListedState(
         IReadOnlyList<TensorEntry> Weights,

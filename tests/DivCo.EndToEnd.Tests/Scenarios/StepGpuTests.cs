@@ -11,6 +11,7 @@ public sealed class StepGpuTests
     [InlineData("test_replacements.py", "OnGpu")]
     [InlineData("test_child_gpu.py", "Faults")]
     [InlineData("test_skips.py", "OnGpu")]
+    [InlineData("test_budgets.py", "OnGpu")]
     public async Task The_child_alone_passes(string file, string tests)
     {
         await using var scenario = CreateScenario(gpus: 1);

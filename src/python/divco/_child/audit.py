@@ -54,6 +54,8 @@ class Auditor:
         self._state = state
         self._first = self._take_snapshot([])
         self._rewound: dict[str, object] = {}
+        self._originals: dict[str, Tensor] = {}
+        """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
 
     def rewind(self) -> None:
         """Makes Python's objects those of a new child. Only a complete state may follow."""
@@ -119,11 +121,24 @@ class Auditor:
             roots, [*training.step.tensors.values(), *ignored], training.generators.by_path.values()
         )
 
+    def _keep_originals(self) -> None:
+        """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""
+        step = self._training.step
+        mutable = self._state.mutable
+        untrained = [name for name in mutable if name in step.parameters and name not in step.trained]
+        unchanged = self._state.list_unchanged([name for name in untrained if _is_writable(mutable[name])])
+        self._originals = {name: self._originals[name] for name in unchanged if name in self._originals}
+        for name in unchanged:
+            if name not in self._originals:
+                self._originals[name] = mutable[name].detach().to("cpu", copy=True)
+
     @contextlib.contextmanager
     def _undoing(self) -> Iterator[Callable[[], None]]:
         """Yields a function that returns to the present state. Mutes prints, which would show a step twice."""
         state = self._state
-        groups = [state.mutable, state.copies, state.capture().tensors, self._training.optimizers.averages]
+        self._keep_originals()
+        changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
+        groups = [changing, state.copies, state.capture().tensors, self._training.optimizers.averages]
         live = [tensor for group in groups for tensor in group.values() if _is_writable(tensor)]
         copies = [tensor.detach().to("cpu", copy=True) for tensor in live]
         now = self._take_snapshot(live)
@@ -135,6 +150,8 @@ class Auditor:
                 with torch.no_grad():
                     for tensor, copy in zip(live, copies):
                         _restore(tensor, copy)
+                    for name in self._originals.keys() - state.list_unchanged(self._originals):
+                        _restore(state.mutable[name], self._originals[name])
             except (torch.OutOfMemoryError, MemoryError) as error:
                 raise LostStateError("the step ran out of memory while it undid a rehearsal") from error
 

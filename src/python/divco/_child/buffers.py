@@ -125,8 +125,7 @@ class BufferChanges:
 
 
 def _copy(targets: list[Tensor], sources: list[Tensor]) -> None:
-    if targets:
-        torch._foreach_copy_(targets, sources)
+    tensors.call_by_type(torch._foreach_copy_, targets, sources)
 
 
 def _encode(tensor: Tensor) -> Tensor:

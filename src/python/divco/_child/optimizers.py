@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import inspect
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -20,6 +21,7 @@ AVERAGE = ".average"
 """The ending of an average's name in checkpoints."""
 
 _FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
+_WIDENED_BYTES = 32 << 20
 _LIGHTNING_OPTIONS = {"interval": "step", "frequency": 1}
 """The options that configure_optimizers may give a scheduler, with the values that mean what divco does."""
 
@@ -52,6 +54,21 @@ class Entry:
     def is_schedule_free(self) -> bool:
         """True if the optimizer has other weights for evaluation than for training."""
         return all(callable(getattr(self.optimizer, name, None)) for name in ("train", "eval"))
+
+    @property
+    def is_plain(self) -> bool:
+        """True if the optimizer's step runs only PyTorch's own code."""
+        optimizer = self.optimizer
+        if not type(optimizer).__module__.startswith("torch.optim."):
+            return False
+        return not optimizer._optimizer_step_pre_hooks and not optimizer._optimizer_step_post_hooks
+
+    @property
+    def can_skip_on_device(self) -> bool:
+        """True for a fused Adam, which reads from the device whether to skip, unless a scheduler needs the loss."""
+        is_adam = self.is_plain and isinstance(self.optimizer, torch.optim.Adam)
+        needs_loss = any(isinstance(scheduler, ReduceLROnPlateau) for scheduler in self.schedulers)
+        return is_adam and not needs_loss and all(group["fused"] for group in self.optimizer.param_groups)
 
     @property
     def factor(self) -> float:
@@ -127,10 +144,12 @@ class Optimizers:
         return controls
 
     def can_skip_on_device(self, update: str) -> bool:
-        """Returns True if an update only has our fused Adam, which reads from the device whether to skip."""
-        entries = {entry.network: entry for entry in self.entries}
-        networks = self._step.updates[update].networks
-        return all(network in entries and entries[network].optimizer.defaults["fused"] for network in networks)
+        """Returns True if no optimizer of an update needs to know on the host whether it's skipped."""
+        return all(entry.can_skip_on_device for entry in self._list_entries(update))
+
+    def may_keep_gradients(self, update: str) -> bool:
+        """Returns True if an optimizer of an update may refer to a gradient after its step."""
+        return not all(entry.is_plain for entry in self._list_entries(update))
 
     def read_rates(self, update: str, rates: Mapping[str, float]) -> dict[str, float | Tensor]:
         """Returns `rates`, but for a network with the user's optimizer the rate of the first group that trains it."""
@@ -148,20 +167,34 @@ class Optimizers:
             self._holds[network].masked_fill_(is_skipped, 1)
 
     @torch.no_grad()
-    def step(self, update: str, rates: Mapping[str, float], loss: Tensor, is_skipped: Tensor | None) -> None:
+    def clip(self, update: str, norms: Mapping[str, Tensor]) -> None:
+        """Scales the gradients in place: first all of an update together, then those of each network.
+
+        Args:
+            norms: The norm of each network's gradient before any clipping.
+        """
+        mark = self._step.updates[update]
+        limits = [] if mark.clip is None else [(mark.networks, mark.clip)]
+        limits += [([network], self._clips[network]) for network in mark.networks if network in self._clips]
+        scaled: set[str] = set()
+        for networks, limit in limits:
+            names = [name for network in networks for name in self._step.networks[network]]
+            weights = [self._step.parameters[name] for name in dict.fromkeys(names)]
+            if len(weights) == len(names) and scaled.isdisjoint(names):
+                norm = functools.reduce(torch.hypot, [norms[network] for network in networks])
+                torch.nn.utils.clip_grads_with_norm_(weights, limit, norm)
+            else:  # the known norms count a shared weight twice, or are out of date
+                torch.nn.utils.clip_grad_norm_(weights, limit)
+            scaled.update(names)
+
+    @torch.no_grad()
+    def step(self, rates: Mapping[str, float], loss: Tensor, is_skipped: Tensor | None) -> None:
         """Applies the gradients that the weights have.
 
         Args:
             rates: The learning rate of each network.
             is_skipped: If this is True on the device, nothing changes. Needs `can_skip_on_device`.
         """
-        mark = self._step.updates[update]
-        if mark.clip is not None:
-            _clip(self._step.list_weights(update), mark.clip)
-        for network in mark.networks:
-            if network in self._clips:
-                _clip(self._step.networks[network], self._clips[network])
-
         for entry in self.entries:
             if any(self._step.parameters[name].grad is not None for name in entry.weights):
                 with _skipping(entry.optimizer, is_skipped):
@@ -183,8 +216,8 @@ class Optimizers:
             for group, names in self._by_decay[network].items():
                 if group in decays:
                     averages = [self.averages[name] for name in names]
-                    targets = [self._step.parameters[name].to(self.averages[name].dtype) for name in names]
-                    _interpolate(averages, targets, 1 - decays[group], hold)
+                    weights = [self._step.parameters[name] for name in names]
+                    _move_averages(averages, weights, 1 - decays[group], hold)
             hold.zero_()
 
     def read_evaluation_weights(self) -> dict[str, Tensor]:
@@ -196,6 +229,10 @@ class Optimizers:
                     trained = [name for name in entry.weights if name in self._step.trained]
                     found |= {name: self._step.parameters[name].detach().to("cpu", copy=True) for name in trained}
         return found | self.averages
+
+    def _list_entries(self, update: str) -> list[Entry]:
+        weights = self._step.list_weights(update).keys()
+        return [entry for entry in self.entries if not weights.isdisjoint(entry.weights)]
 
     def _step_adam(self, entry: Entry, rates: Mapping[str, float]) -> None:
         """Calls Adam once for the weights of each rate. It keeps a count for each weight."""
@@ -312,10 +349,6 @@ def _check(optimizer: Optimizer) -> None:
         raise StepError(f"create_optimizers: {name} needs sparse gradients, but their sums are dense; use Adam")
 
 
-def _clip(weights: Mapping[str, Tensor], limit: float) -> None:
-    torch.nn.utils.clip_grad_norm_(list(weights.values()), limit)
-
-
 @contextlib.contextmanager
 def _skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]:
     """Lets a fused optimizer skip its step on the device, as torch.amp.GradScaler does."""
@@ -327,6 +360,19 @@ def _skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]
         yield
     finally:
         del optimizer.found_inf
+
+
+def _move_averages(averages: list[Tensor], weights: list[Tensor], share: float, hold: Tensor) -> None:
+    """Like `_interpolate`, but the weights may have 16 bits. It widens only a few of those at a time."""
+    targets = []
+    widened_bytes = 0
+    for end, (average, weight) in enumerate(zip(averages, weights), 1):
+        targets.append(weight.to(average.dtype))
+        widened_bytes += 0 if weight.dtype == average.dtype else average.nbytes
+        if widened_bytes >= _WIDENED_BYTES or end == len(averages):
+            _interpolate(averages[end - len(targets) : end], targets, share, hold)
+            targets = []
+            widened_bytes = 0
 
 
 def _interpolate(averages: list[Tensor], targets: list[Tensor], share: float, hold: Tensor) -> None:

@@ -8,7 +8,7 @@ import dataclasses
 import json
 import math
 import warnings
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -104,6 +104,11 @@ class State:
         now = tensors.checksum_each({name: live[name] for name in self._fixed})
         return [name for name in now if now[name] != self._fixed[name]]
 
+    def list_unchanged(self, names: Collection[str]) -> list[str]:
+        """Returns those of some untrained tensors that still have their initial values."""
+        now = self._fixed | tensors.checksum_each({name: self.mutable[name] for name in names if name in self.mutable})
+        return [name for name in names if now[name] == self.initial[name]]
+
     def list_non_finite(self, stored: Mapping[str, Tensor]) -> list[str]:
         """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one."""
         changing = {name: tensor for name, tensor in stored.items() if name not in self._fixed}
@@ -112,11 +117,8 @@ class State:
 
     def list_frozen(self) -> dict[str, str]:
         """Returns the checksums of the tensors that a checkpoint leaves out, because the step's code creates them."""
-        candidates = {name: old for name, old in self.initial.items() if name not in self._always_stored}
-        now = self._fixed | tensors.checksum_each(
-            {name: self.mutable[name] for name in candidates & self.mutable.keys()}
-        )
-        return {name: old for name, old in candidates.items() if now[name] == old}
+        candidates = [name for name in self.initial if name not in self._always_stored]
+        return {name: self.initial[name] for name in self.list_unchanged(candidates)}
 
     def list_keys(self) -> dict[str, list[str]]:
         """Returns the keys that each tensor has in the module's state_dict, unless its only key is its name."""

@@ -7,6 +7,7 @@ import torch
 from torch import Tensor
 
 from .gpu import Device
+from .tensors import call_by_type
 
 _ALIGNMENT = 64  # elements; kernels may depend on the alignment of their inputs
 _EXACT_IN_FLOAT32 = (torch.float32, torch.bfloat16, torch.float16)
@@ -19,12 +20,17 @@ class Layout:
         self.length = 0
         self._places: list[tuple[Sequence[int], Sequence[int], int]] = []
         self._views: dict[int, list[Tensor]] = {}
+        self._gaps: list[slice] = []
+        self._gap_views: dict[int, list[Tensor]] = {}
 
     def add(self, like: Tensor) -> int:
         """Reserves a place with the shape of a real tensor and its order in memory. Returns the place's number."""
         strides = torch.empty_like(like, device="meta").stride()
         self._places.append((like.shape, strides, self.length))
-        self.length += -(-like.numel() // _ALIGNMENT) * _ALIGNMENT
+        end = self.length + like.numel()
+        self.length = -(-end // _ALIGNMENT) * _ALIGNMENT
+        if end < self.length:
+            self._gaps.append(slice(end, self.length))
         return len(self._places) - 1
 
     def find_ranges(self, places: Iterable[int]) -> list[slice]:
@@ -47,18 +53,27 @@ class Layout:
 
     def fill(self, vector: Tensor, parts: dict[int, Tensor]) -> None:
         """Overwrites a vector with the parts of one shard, by the numbers of their places."""
-        vector[: self.length].fill_(-0.0)  # x + -0.0 is x, bit for bit
+        for missing in self.find_ranges(range(len(self._places)) - parts.keys()):
+            vector[missing].fill_(-0.0)  # x + -0.0 is x, bit for bit
+        self._clear_gaps(vector)
         self._combine(torch._foreach_copy_, vector, parts)
 
     def add_to(self, vector: Tensor, parts: dict[int, Tensor]) -> None:
         """Gives the same bits as `fill` on another vector, and the sum of both."""
         self._combine(torch._foreach_add_, vector, parts)
 
+    def _clear_gaps(self, vector: Tensor) -> None:
+        """Norms and checksums include the gaps, in which another update may have left its values."""
+        key = vector.data_ptr()
+        if key not in self._gap_views:
+            self._gap_views[key] = [vector[gap] for gap in self._gaps]
+        if self._gaps:
+            torch._foreach_zero_(self._gap_views[key])
+
     def _combine(self, operator, vector: Tensor, parts: dict[int, Tensor]) -> None:
         views = self.split(vector)
         values = [part if part.dtype in _EXACT_IN_FLOAT32 else part.float() for part in parts.values()]
-        if parts:
-            operator([views[place] for place in parts], values)
+        call_by_type(operator, [views[place] for place in parts], values)
 
 
 class Slots:

@@ -2,6 +2,7 @@
 
 import ctypes
 import hashlib
+import itertools
 import os
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -99,12 +100,17 @@ def checksum(tensor: Tensor) -> str:
 
 
 def checksum_each(tensors: Mapping[str, Tensor]) -> dict[str, str]:
-    """Returns the `checksum` of each tensor."""
+    """Returns the `checksum` of each tensor. A GPU waits only once."""
+    condensed = {name: _condense(tensor) for name, tensor in tensors.items()}
+    if on_gpu := {name: data for name, data in condensed.items() if data.is_cuda}:
+        joined = torch.cat(list(on_gpu.values())).cpu()
+        condensed.update(zip(on_gpu, joined.split([len(data) for data in on_gpu.values()])))
+
     found = {}
     for name, tensor in tensors.items():
-        condensed = _condense(tensor).cpu()
+        data = condensed[name].cpu()
         digest = hashlib.sha256(f"{tensor.dtype} {list(tensor.shape)}".encode())
-        digest.update(view_memory(condensed))
+        digest.update(view_memory(data))
         found[name] = digest.hexdigest()[:_DIGITS]
     return found
 
@@ -137,6 +143,14 @@ def _condense(tensor: Tensor) -> Tensor:
     table = aligned[:whole].view(torch.int64).view(-1, _COLUMNS)
     sums = torch.cat([table.sum(0), table.sum(1)])
     return torch.cat([sums.view(torch.uint8), data[whole:]])
+
+
+def call_by_type(operator: Callable[..., None], targets: list[Tensor], sources: list[Tensor]) -> None:
+    """Calls a foreach operator for each type of the sources. Mixed types would cost a kernel for each tensor."""
+    types = [source.dtype for source in sources]
+    for dtype in dict.fromkeys(types):
+        chosen = [one is dtype for one in types]
+        operator(list(itertools.compress(targets, chosen)), list(itertools.compress(sources, chosen)))
 
 
 def read_numbers(tree: Any) -> Any:

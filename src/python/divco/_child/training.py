@@ -145,6 +145,7 @@ class Training:
         record = self._examine(update, views[places.loss], buffers)
         record |= {"losses": computed.curves, "rates": self.optimizers.read_rates(update, rates)}
 
+        norms = record["norms"]
         is_skipped = record["has_bad_gradient"] | record["has_bad_buffers"]
         self.optimizers.hold_averages(update, is_skipped)
         if not is_skipped.is_cuda or self.step.afters[update] or not self.optimizers.can_skip_on_device(update):
@@ -154,7 +155,7 @@ class Training:
             is_skipped = None
 
         # The user's optimizer may keep a gradient, but the next update overwrites the slot.
-        must_copy = bool(self.optimizers.own_networks)
+        must_copy = self.optimizers.may_keep_gradients(update)
         for position, (weight, place) in enumerate(zip(places.weights, places.gradients)):
             if position not in unreached:
                 gradient = torch.view_as_complex(views[place]) if weight.is_complex() else views[place]
@@ -162,7 +163,8 @@ class Training:
 
         self.buffers.assign(buffers, is_skipped)
         self.generators.seed(self.seed, computed.step, update, "apply")
-        self.optimizers.step(update, rates, views[places.loss], is_skipped)
+        self.optimizers.clip(update, norms)
+        self.optimizers.step(rates, views[places.loss], is_skipped)
         self.step.prepare(None)
         for method in self.step.afters[update]:
             self.buffers.call_after(method, create_number(computed.step))

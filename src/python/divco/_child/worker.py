@@ -304,6 +304,15 @@ class Worker:
         with self._checking_device():
             return self.auditor.rehearse(Plan(updates, decays, lambda: self.read_batch(batch)))
 
+    def inspect_state(self) -> Json:
+        """Returns a checksum of a checkpoint's tensors, and those that aren't finite. They stay on the device."""
+        weights, optimizer, _ = self.state.list_files()
+        named = [pair for file in (weights, optimizer) for pair in sorted(tensors.checksum_each(file).items())]
+        return {
+            "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
+            "non_finite": self.state.list_non_finite(weights | optimizer),
+        }
+
     def list_state(self) -> Json:
         """Describes the tensors of a checkpoint's two files. `write_state` must follow."""
         weights, optimizer, frozen = self.state.list_files()

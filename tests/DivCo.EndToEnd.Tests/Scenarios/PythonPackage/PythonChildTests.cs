@@ -1,6 +1,6 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Runs the classes of tests/python/test_child.py, test_skips.py and test_examination.py.</summary>
+/// <summary>Runs the classes of tests/python/test_child.py, test_skips.py, test_budgets.py and test_examination.py.</summary>
 public sealed class PythonChildTests
 {
     [Fact]
@@ -25,6 +25,14 @@ public sealed class PythonChildTests
         Python.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_skips.py", "OnCpu");
+    }
+
+    [Fact]
+    public async Task A_child_copies_and_exchanges_no_more_than_it_must()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_budgets.py", "OnCpu");
     }
 
     [Fact]

@@ -1,0 +1,225 @@
+"""Counts the copies and the waits of a child. PythonChildTests and StepGpuTests run it; by hand:
+
+PYTHONPATH=src/python python tests/python/test_budgets.py OnCpu
+PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_budgets.py OnGpu
+"""
+
+import collections
+import contextlib
+import ctypes
+import json
+import math
+import unittest
+from unittest import mock
+
+import divco
+import torch
+from divco._child import optimizers
+from ordinary_steps import Base
+from stand_in import Trial
+from test_child import ChildTest
+from torch import nn, optim
+from torch.nn import functional as F
+from torch.profiler import profile
+
+WIDTH = 256
+MATRIX_BYTES = 4 * WIDTH * WIDTH
+SKIPPED_STEP = 2
+
+
+def create_network(matrices):
+    hidden = [nn.Linear(WIDTH, WIDTH) for _ in range(matrices)]
+    return nn.Sequential(nn.Linear(8, WIDTH), *hidden, nn.Linear(WIDTH, 4))
+
+
+class Wide(Base):
+    """Has clipping, an average, a skipped step, a second update, and frozen weights inside and outside a network."""
+
+    optimizers = {"G": {"clip": 0.01, "average": 0.9}}
+
+    def setup(self):
+        self.G = create_network(3)
+        self.G[1].requires_grad_(False)
+        self.D = nn.Linear(4, 1)
+        self.base = create_network(16).requires_grad_(False)
+
+    def loss(self, x, y, batch):
+        factor = math.nan if batch["step"] == SKIPPED_STEP else 1
+        return factor * self.D(self.G(x) + self.base(x)).square()
+
+    @divco.update("D")
+    def d(self, batch):
+        return self.D(self.G(batch["x"])).square()
+
+
+class OwnAdam(Wide):
+    def create_optimizers(self):
+        return optim.AdamW(self.G.parameters(), fused=True)
+
+
+class WithAfter(Wide):
+    @divco.after("g")
+    def follow(self, step):
+        if step == 3:
+            self.base[1].weight.data.mul_(0.5)
+
+
+class InBf16(Wide):
+    def setup(self):
+        super().setup()
+        self.G.bfloat16()
+
+
+class ClippedTwice(Base):
+    """Unlike Adam, SGD shows the length of its gradient."""
+
+    optimizers = {"G": {"clip": 0.02}}
+
+    def setup(self):
+        self.H = nn.Linear(4, 4)
+
+    def create_optimizers(self):
+        return optim.SGD(self.parameters(), lr=1)
+
+    @divco.update("G", "H", clip=0.1)
+    def g(self, batch):
+        return F.mse_loss(self.H(self.G(batch["x"])), batch["y"])
+
+
+def compute(trial, update, shares=False):
+    batches = {shard: trial.find_batch(shard) for shard in (0, 1)}
+    fields = {"step": trial.step, "nodes": [[0, 1]], "batches": batches, "later": [], "shares": shares}
+    trial.children[0].send("compute", update=update, **fields)
+
+
+def apply(trial, shares=False):
+    rates = {"G": 1e-3, "D": 1e-3}
+    trial.children[0].send("apply", unreached=[], rates=rates, decays=trial.list_decays(), shares=shares)
+    trial.step += 1
+
+
+class OnCpu(ChildTest):
+    def test_clipping_an_optimizer_and_an_average_allocate_no_matrix(self):
+        for case in (Wide, OwnAdam):
+            with self.subTest(case.__name__):
+                trial = Trial(case).train(1)
+                compute(trial, "g")
+                with profile(profile_memory=True) as profiled:
+                    apply(trial)
+                largest = max(event.cpu_memory_usage for event in profiled.events())
+                self.assertIn(largest, range(1, MATRIX_BYTES // 10))
+
+    def test_a_sum_has_only_the_weights_that_its_update_trains(self):
+        matrices = {update["name"]: round(4 * update["length"] / MATRIX_BYTES) for update in Trial(Wide).updates}
+        self.assertEqual({"g": 2, "d": 0}, matrices)
+
+    def test_the_known_norms_clip_as_PyTorch_does(self):
+        self.assert_as_in_pytorch(Trial(ClippedTwice).train(3), ClippedTwice)
+
+    def test_an_average_in_pieces_has_the_same_bits(self):
+        whole = Trial(InBf16, precision="bf16").train(2).hash()
+        with mock.patch.object(optimizers, "_WIDENED_BYTES", MATRIX_BYTES):
+            self.assertEqual(whole, Trial(InBf16, precision="bf16").train(2).hash())
+
+    def test_an_audit_undoes_the_first_change_of_a_frozen_weight(self):
+        self.assertEqual(Trial(WithAfter).train(5).hash(), Trial(WithAfter).train(5, audits=[1, 3, 4]).hash())
+
+    def test_the_checksum_of_a_state_survives_loading_and_shows_one_flipped_bit(self):
+        trial = Trial(Wide).train(2)
+        expected = trial.children[0].send("inspect_state")
+        other = Trial(Wide).load(2, trial.save())
+        self.assertEqual(expected, other.children[0].send("inspect_state"))
+        for file, name in [(0, "G.2.weight"), (0, "G.2.weight.average"), (1, "G.2.weight.exp_avg")]:
+            checkpoint = trial.save()
+            checkpoint[file][name].view(torch.int32)[7, 9] ^= 1
+            self.assertNotEqual(expected, other.load(2, checkpoint).children[0].send("inspect_state"))
+
+
+def read_counters():
+    text = ctypes.create_string_buffer(1024)
+    ctypes.CDLL(None).nullgpu_counters(0, text, ctypes.c_size_t(len(text)))
+    return collections.Counter(json.loads(text.value))
+
+
+@contextlib.contextmanager
+def counting():
+    """Yields the null GPU's counts for a block, with the bytes that go "up" and "down", and the "extra" memory."""
+    counts = collections.Counter()
+    torch.cuda.reset_peak_memory_stats()
+    allocated = torch.cuda.memory_allocated()
+    before = read_counters()
+    yield counts
+    counts.update(read_counters() - before)
+    counts["up"] = counts["up_pinned"] + counts["up_pageable"]
+    counts["down"] = counts["down_pinned"] + counts["down_pageable"]
+    counts["extra"] = torch.cuda.max_memory_allocated() - allocated
+
+
+class OnGpu(ChildTest):
+    def start(self, create):
+        trial = Trial(create, device="cuda")
+        self.addCleanup(self.stop, trial.children[0].worker)
+        return trial.train(1)
+
+    def stop(self, worker):
+        worker.device.wait()  # an upload may still read the worker's shared memory
+        worker.device.stop()
+
+    def assert_ordinary_steps(self, create, waits):
+        trial = self.start(create)
+        for _ in range(2):
+            with counting() as computed:
+                compute(trial, "g")
+            with counting() as applied:
+                apply(trial)
+            both = computed + applied
+            self.assertEqual(waits, both["waits"])
+            self.assertLess(both["up"] + both["down"], 1024)
+            self.assertLess(applied["extra"], MATRIX_BYTES / 10)
+        records = trial.children[0].send("read_records")
+        self.assertEqual([False, True], [record["has_bad_gradient"] for record in records])
+
+    def test_clipping_averages_and_skips_need_no_wait_and_no_copy(self):
+        self.assert_ordinary_steps(Wide, waits=0)
+
+    def test_nor_does_an_own_fused_Adam(self):
+        self.assert_ordinary_steps(OwnAdam, waits=0)
+
+    def test_a_method_after_an_update_costs_one_wait(self):
+        self.assert_ordinary_steps(WithAfter, waits=1)
+
+    def test_an_update_exchanges_only_the_weights_that_it_trains(self):
+        trial = self.start(Wide)
+        for update, matrices in [("g", 2), ("d", 0)]:
+            with counting() as counts:
+                compute(trial, update, shares=True)
+                apply(trial, shares=True)
+            self.assertAlmostEqual(matrices, counts["down"] / MATRIX_BYTES, delta=0.1)
+            self.assertAlmostEqual(matrices, counts["up"] / MATRIX_BYTES, delta=0.1)
+
+    def test_an_audit_copies_no_frozen_weights(self):
+        trial = self.start(WithAfter)
+        with counting() as counts:
+            trial.check("audit")
+
+        # Two matrices have two moments and an average each, and both rehearsals are undone.
+        self.assertLess(counts["up"] / MATRIX_BYTES, 2 * 8 + 2)
+        self.assertLess(counts["down"] / MATRIX_BYTES, 8 + 8)
+
+    def test_the_checksum_of_a_state_needs_no_copy_and_few_waits(self):
+        trial = self.start(Wide)
+        with counting() as counts:
+            trial.children[0].send("inspect_state")
+        self.assertLess(counts["down"], MATRIX_BYTES / 2)
+        self.assertLessEqual(counts["waits"], 3)
+
+    def test_bilinear_resizing_keeps_its_kernel(self):
+        self.start(Base)
+        images = torch.zeros(2, 3, 8, 8, device="cuda")
+        with counting() as counts:
+            F.interpolate(images, scale_factor=2, mode="bilinear")
+        self.assertEqual(1, counts["kernels"])
+
+
+if __name__ == "__main__":
+    unittest.main()
