@@ -120,10 +120,12 @@ def measure_divco(options, folder, route, processes):
     spec = {"metric": {"name": "loss_denoise"}, "resources": resources, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "ddp"}, "spec": spec}
     (folder / "sweep.yaml").write_text(json.dumps(sweep))
-    devices = f"cuda:{','.join(options.gpus)}" if options.gpus else f"cpu:{options.workers}"
+    devices = "gpu" if options.gpus else f"cpu:{options.workers // processes}"  # each server gets all named devices
     command = [options.divco or find_program(), "run", "sweep.yaml", "-o", "json"]
     command += [f"--devices={devices}", f"--processes={processes}", "--results=results"]
     variables = os.environ | {"DIVCO_STEPS": f"{folder}/steps", "DIVCO_PYTHON": sys.executable}
+    if options.gpus:
+        variables["CUDA_VISIBLE_DEVICES"] = select_gpus(options.gpus)
     run = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     if run.returncode != 0:
         sys.exit(run.stderr)
@@ -135,6 +137,12 @@ def measure_divco(options, folder, route, processes):
         "state_sha256": result["checkpoint"]["state_sha256"],
         "remark": result.get("remark", ""),
     }
+
+
+def select_gpus(numbers):
+    """Returns the value of CUDA_VISIBLE_DEVICES that shows only these of the visible GPUs."""
+    visible = os.environ.get("CUDA_VISIBLE_DEVICES")
+    return ",".join(visible.split(",")[int(number)] if visible else number for number in numbers)
 
 
 def read_report_times(folder):
