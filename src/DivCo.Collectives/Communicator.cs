@@ -47,6 +47,9 @@ public sealed partial class Communicator : IDisposable
 
     public Quorum Quorum => _mailbox.Quorum;
 
+    /// <summary>The latest collective. The next one must be greater.</summary>
+    public Operation LastOperation => _channel.Operation;
+
     /// <summary>Time spent in collectives so far.</summary>
     public ExchangeTime Time => new(_whole, _mailbox.Waited);
 

@@ -1,9 +1,7 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
 using Figures = (
     System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
     System.Collections.Generic.IReadOnlyDictionary<string, string> LeftOut
@@ -13,17 +11,18 @@ namespace DivCo.Training;
 
 /// <summary>
 /// Adds results to saved checkpoints and reports them: a picture of sample images, the metrics of these samples, and an evaluation. It runs on rank 0,
-/// on a thread of its own, and reads the weights from disk. So the results are the same whether this run saved the checkpoint or an earlier one did.
+/// on a thread of its own. Unless the ranks have made the samples together, it makes them from the weights on disk. The results are the same.
 /// </summary>
 /// <remarks>
-/// Checkpoints are reported in the order of the calls, and never without their sample metrics. So a sweep's decisions don't depend on failures.
+/// Checkpoints are reported in the order of the calls, and only those for recovery lack sample metrics. So a sweep's decisions don't depend on failures.
 /// </remarks>
-internal sealed class CheckpointResults(TrainingRun run) : IDisposable
+internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAbort) : IDisposable
 {
     private readonly JobThread _thread = new("checkpoint results");
-    private readonly CancellationTokenSource _leaving = new();
-    private Judge? _judge;
-    private OwnMetrics? _ownMetrics;
+    private readonly CancellationTokenSource _leaving = CancellationTokenSource.CreateLinkedTokenSource(runAbort);
+
+    /// <summary>The maker of this rank's samples. The training thread may use it while no job is unfinished.</summary>
+    public CheckpointSamples Samples => field ??= new(run, _leaving.Token);
 
     /// <summary>Total time that the training thread has waited for jobs.</summary>
     public TimeSpan Waited { get; private set; }
@@ -33,12 +32,14 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
 
     /// <summary>Adds the picture and the sample metrics to a checkpoint if it lacks them, and reports the checkpoint.</summary>
     /// <param name="saved">Completes when the checkpoint is on disk.</param>
+    /// <param name="made">The samples of its state. Null to make them from its files.</param>
     /// <returns>The checkpoint with these results.</returns>
-    public Task<WrittenCheckpoint?> AddSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint =>
+    public Task<WrittenCheckpoint?> AddSamples(Task<WrittenCheckpoint?> saved, FinishSamples? made = null) =>
+        Enqueue(saved, checkpoint =>
         {
             if (!checkpoint.HasSampleMetrics || !File.Exists(PicturePath(checkpoint.Manifest.Step)))
             {
-                checkpoint = WriteSamples(checkpoint);
+                checkpoint = WriteSamples(checkpoint, made ?? Samples.MakeAlone(checkpoint));
             }
 
             return NotEvaluated is { } reason && checkpoint.Evaluation is null
@@ -49,6 +50,9 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
                 : checkpoint;
         });
 
+    /// <summary>Reports a checkpoint that only serves recovery, after the results of all earlier ones.</summary>
+    public void ReportWithoutSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint => checkpoint);
+
     /// <summary>Adds the metrics of an evaluation to a checkpoint, and reports the checkpoint again.</summary>
     /// <param name="sampled">The result of <see cref="AddSamples"/>.</param>
     /// <param name="compute">Computes the metrics, on the thread of this class.</param>
@@ -58,23 +62,16 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     ) => Enqueue(sampled, checkpoint => WriteEvaluation(checkpoint, compute(checkpoint, _leaving.Token)));
 
     /// <summary>Writes the picture of the current state, and returns the metrics of its samples. Call it on the training thread, before any job.</summary>
-    public IReadOnlyDictionary<string, double> SampleStart(CancellationToken abort)
+    /// <param name="finish">Null if there are no samples.</param>
+    public IReadOnlyDictionary<string, double> SampleStart(FinishSamples? finish)
     {
-        using var onAbort = abort.Register(Cancel);
         var start = Stopwatch.GetTimestamp();
-        var example = OpenJudge(run.GetHeldOut(_leaving.Token)).Example;
-        var finish = run.Replica.UseSampler(
-            checkpoint: null,
-            example,
-            sampler => sampler.Probe.Outputs.Count > 0 ? MakeSamples(sampler) : null,
-            _leaving.Token
-        );
         if (finish is null)
         {
             return new Dictionary<string, double>();
         }
 
-        var (png, sets) = run.Replica.ComputeResult(finish);
+        var (png, sets) = run.Replica.ComputeResult(finish.Invoke);
         var metrics = Write(() =>
         {
             WritePicture(PicturePath(run.Replica.Step), png);
@@ -129,7 +126,7 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
     {
         Cancel();
         _thread.Dispose();
-        _ownMetrics?.Dispose();
+        Samples.Dispose();
         _leaving.Dispose();
     }
 
@@ -171,21 +168,9 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
             )
         );
 
-    private Judge OpenJudge(Dataset? test)
-    {
-        if (_judge is null)
-        {
-            var (training, heldOut) = run.Replica.OpenRows(test);
-            _judge = new Judge(training, heldOut, _leaving.Token) { Megapixels = run.Replica.Config.HeldOutMegapixels };
-        }
-
-        return _judge;
-    }
-
-    private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint)
+    private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint, FinishSamples finish)
     {
         var test = run.GetHeldOut(_leaving.Token);
-        var finish = run.Replica.UseSampler(checkpoint, OpenJudge(test).Example, MakeSamples, _leaving.Token);
         var (png, sets) = finish();
         var badRows = sets.SelectMany(set => set.BadRows).ToDictionary();
         return Write(() =>
@@ -199,26 +184,6 @@ internal sealed class CheckpointResults(TrainingRun run) : IDisposable
                 badRows
             );
         });
-    }
-
-    /// <summary>Returns a function that finishes the picture and the metrics without the sampler, so that a Python step can train meanwhile.</summary>
-    private Func<(byte[] Png, IReadOnlyList<MetricSet> Sets)> MakeSamples(Sampler sampler)
-    {
-        var config = run.Replica.Config;
-        var draw = _judge!.PreparePicture(sampler, config);
-        var judge = _judge.PrepareMetrics(sampler, seed: 0);
-        List<MetricSet> own = [];
-        if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
-        {
-            _ownMetrics ??= new(config.Metrics, sampler.Host);
-            own.Add(_judge.MeasureOwn(sampler, _ownMetrics));
-        }
-
-        return () =>
-        {
-            var (png, diversity) = draw();
-            return (png, [.. own, .. judge(), diversity]);
-        };
     }
 
     /// <summary>Writes a result unless the run has ended or the GPU has run short of memory. If the disk is full, retries only the write.</summary>

@@ -8,20 +8,17 @@ namespace DivCo.Training;
 /// </summary>
 internal static class RankComparison
 {
-    /// <summary>The number of the check's collective: after those of an update, and before those of an evaluation.</summary>
-    private const int Bucket = ShardedEvaluation.FirstBucket - 1;
-
     /// <summary>Throws unless all ranks agree. Call it between two steps.</summary>
     /// <param name="hasDiverged">True if this rank has found a <see cref="Divergence"/>.</param>
     /// <param name="comparesStates">True to compare the checksums of the states too. That reads each rank's whole state.</param>
     /// <exception cref="DivergedException">Only some ranks have diverged, and the trial doesn't promise equal bits.</exception>
     /// <exception cref="DifferentStatesException">The ranks differ, although they should have equal bits.</exception>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public static void Check(TrainingRun run, bool hasDiverged, bool comparesStates)
+    public static void Check(TrainingRun run, PauseExchange exchange, bool hasDiverged, bool comparesStates)
     {
         var replica = run.Replica;
         var members = run.Communicator.Quorum.Members;
-        var findings = members.Count == 1 ? [] : Gather(run, hasDiverged, comparesStates);
+        var findings = members.Count == 1 ? [] : Gather(run, exchange, hasDiverged, comparesStates);
         var diverged = members.Zip(findings).Where(rank => rank.Second.HasDiverged).Select(rank => rank.First).ToList();
         if (diverged.Count > 0 && diverged.Count < members.Count)
         {
@@ -40,12 +37,12 @@ internal static class RankComparison
         }
     }
 
-    private static List<Finding> Gather(TrainingRun run, bool hasDiverged, bool comparesStates)
+    private static List<Finding> Gather(TrainingRun run, PauseExchange exchange, bool hasDiverged, bool comparesStates)
     {
         var replica = run.Replica;
         var checksum = comparesStates && replica.PromisesEqualBits ? replica.ComputeChecksum() : [];
         byte[] own = [Convert.ToByte(hasDiverged), .. checksum];
-        var records = run.Communicator.GatherRecords(new Operation(replica.Updates - 1, Bucket), own, _ => own.Length);
+        var records = exchange.Gather(own);
         return [.. records.Select(record => new Finding(record[0] != 0, Convert.ToHexString(record.AsSpan(1))))];
     }
 

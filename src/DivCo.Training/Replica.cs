@@ -68,6 +68,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;
 
+    /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
+    internal TimeSpan UnsavedTime { get; set; }
+
     /// <summary>The numbers of all updates so far. Reading them waits for a GPU that has new ones.</summary>
     internal abstract TrainingHistory History { get; set; }
 
@@ -126,6 +129,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         _loadedUpdates = Updates;
         IsInexact = manifest.Inexact == true || !ComputesAlike(manifest);
         RecentReports = [];
+        UnsavedTime = TimeSpan.Zero;
         return CheckpointManifest.StateHash(
             manifest.WeightsSha256,
             manifest.Files[CheckpointReader.OptimizerFile].Sha256,
@@ -140,6 +144,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         _loadedUpdates = -1;
         IsInexact = false;
         RecentReports = [];
+        UnsavedTime = TimeSpan.Zero;
     }
 
     /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>

@@ -23,26 +23,28 @@ namespace DivCo.Training;
 /// </remarks>
 internal sealed class ShardedEvaluation
 {
-    /// <summary>The number of the first collective of an evaluation. Lower numbers belong to the step before it.</summary>
-    public const int FirstBucket = 1 << 30;
-
     /// <summary>The most images whose results each rank sends in one message.</summary>
     public const int ImagesPerMessage = 100;
-
-    private static readonly TimeSpan _waitPeriod = TimeSpan.FromSeconds(1);
 
     private readonly TrainingRun _run;
     private readonly Evaluator _evaluator;
     private readonly DataRow _example;
     private readonly CheckpointResults? _results;
-    private int _collectives;
+    private readonly PauseExchange _exchange;
 
-    private ShardedEvaluation(TrainingRun run, Evaluator evaluator, DataRow example, CheckpointResults? results)
+    private ShardedEvaluation(
+        TrainingRun run,
+        Evaluator evaluator,
+        DataRow example,
+        CheckpointResults? results,
+        PauseExchange exchange
+    )
     {
         _run = run;
         _evaluator = evaluator;
         _example = example;
         _results = results;
+        _exchange = exchange;
     }
 
     private GeneratedImages Images => _evaluator.Images;
@@ -50,7 +52,12 @@ internal sealed class ShardedEvaluation
     /// <summary>Opens the networks of a run's evaluation. Returns null if the trial isn't evaluated.</summary>
     /// <param name="results">Adds the metrics to the checkpoints, or the reason why they get none. Null on all ranks but 0.</param>
     /// <exception cref="EvaluationException">A setting is out of range, or a network can't be used.</exception>
-    public static ShardedEvaluation? Open(TrainingRun run, CheckpointResults? results, CancellationToken abort)
+    public static ShardedEvaluation? Open(
+        TrainingRun run,
+        CheckpointResults? results,
+        PauseExchange exchange,
+        CancellationToken abort
+    )
     {
         if (run.Evaluation is not { } wanted)
         {
@@ -74,7 +81,7 @@ internal sealed class ShardedEvaluation
             return null;
         }
 
-        return new(run, replica.Evaluator, example, results);
+        return new(run, replica.Evaluator, example, results, exchange);
 
         Evaluator? OpenEvaluator(Sampler sampler) =>
             sampler.Probe.HasImage ? new(wanted.Settings, sampler, training, test, wanted.CacheFolder) : null;
@@ -112,27 +119,6 @@ internal sealed class ShardedEvaluation
             );
             return ComputeMetrics(outcome, leaving);
         });
-
-    /// <summary>Waits until rank 0 has at most <paramref name="unfinished"/> results left to compute. All ranks must call it after the same update.</summary>
-    /// <remarks>
-    /// An evaluation can keep rank 0 busy for longer than a collective or a worker without progress may take. So rank 0 regularly notifies the
-    /// others, which count that as progress. If its computation hangs, its own lack of progress ends the run.
-    /// </remarks>
-    /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public void WaitForResults(int unfinished, CancellationToken abort)
-    {
-        var isDone = false;
-        while (!isDone)
-        {
-            byte[] own = _results is null ? [] : [Convert.ToByte(_results.Wait(unfinished, _waitPeriod, abort))];
-            var records = _run.Communicator.GatherRecords(NextOperation(), own, rank => rank == 0 ? 1 : 0);
-            isDone = records[0][0] != 0;
-            if (_results is null)
-            {
-                ComputeCounter.Add();
-            }
-        }
-    }
 
     /// <summary>Returns true if the same computation would fail again, and the training can continue without it.</summary>
     private static bool IsFinal(Exception failure) =>
@@ -215,12 +201,10 @@ internal sealed class ShardedEvaluation
             end += result.Length;
         }
 
-        return _run.Communicator.GatherRecords(NextOperation(), record, CountBytes);
+        return _exchange.Gather(record, CountBytes);
 
         int CountBytes(int rank) => 1 + ListCalls(calls, rank).Sum(call => call.Bytes(Images.Shape));
     }
-
-    private Operation NextOperation() => new(_run.Replica.Updates - 1, FirstBucket + _collectives++);
 
     /// <summary>Returns the result of each call, from the records of all ranks.</summary>
     private IEnumerable<byte[]> Split(IReadOnlyList<EvaluationCall> calls, IReadOnlyList<byte[]> records)

@@ -19,8 +19,9 @@ namespace DivCo.Training;
 /// If the trial is evaluated, each run loads the networks for the evaluation before its first step.
 /// </para>
 /// <para>
-/// Rank 0 saves the weights right after the step that they belong to. The picture and the metrics follow in the background. If a run ends before
-/// that, the next run computes what's missing.
+/// Rank 0 saves the weights right after the step that they belong to. Then all ranks make the samples, and the picture and the metrics follow in
+/// the background. If a run ends before that, the next run computes what's missing. A checkpoint of the <see cref="RecoveryClock"/> gets no samples
+/// and no audit, so no result depends on the time.
 /// </para>
 /// </remarks>
 public static class TrainingLoop
@@ -37,7 +38,7 @@ public static class TrainingLoop
     /// </exception>
     public static TrainingOutcome Run(TrainingRun run, CancellationToken abort)
     {
-        var results = run.Communicator.Rank == 0 ? new CheckpointResults(run) : null;
+        var results = run.Communicator.Rank == 0 ? new CheckpointResults(run, abort) : null;
         run.Replica.ReplaceResults(results);
         try
         {
@@ -99,7 +100,11 @@ public static class TrainingLoop
         var config = replica.Config;
         var isFirst = run.Communicator.Rank == 0;
         using var steps = replica.OpenSteps(run);
-        var evaluation = ShardedEvaluation.Open(run, results, abort);
+        var exchange = new PauseExchange(run, results);
+        var evaluation = ShardedEvaluation.Open(run, results, exchange, abort);
+        using var memberSamples = isFirst ? null : new CheckpointSamples(run, abort);
+        var samples = memberSamples ?? results!.Samples;
+        var clock = new RecoveryClock(run, exchange);
         using var telemetry = new StepTelemetry(run, () => steps.DataWait, () => steps.HiddenExchange, Waited);
         var metrics = new ReportedMetrics(config.BatchSize, () => replica.History.ListMetrics());
         var stop = false;
@@ -110,7 +115,7 @@ public static class TrainingLoop
             && replica.Step == StartFields.GetFirstStep(config.Spec)
         )
         {
-            MeasureStart(results, replica.Updates > 0 ? evaluation : null, abort);
+            MeasureStart(results, samples, exchange, replica.Updates > 0 ? evaluation : null, abort);
         }
 
         if (isFirst)
@@ -119,10 +124,10 @@ public static class TrainingLoop
             CompleteCheckpoints(run, end, recorder!, results!, evaluation, abort);
         }
 
-        // An evaluation that an earlier run left undone would block rank 0 in the middle of a step, where the others can't wait for long.
+        // Results that an earlier run left undone would block rank 0 in the middle of a step, where the others can't wait for long.
         if (run.Communicator.Size > 1 && replica.Updates > 0)
         {
-            evaluation?.WaitForResults(unfinished: 0, abort);
+            exchange.WaitForResults(unfinished: 0, abort);
         }
 
         while (replica.Step < end && !stop)
@@ -136,13 +141,15 @@ public static class TrainingLoop
             }
 
             metrics.BeginStep();
+            clock.BeginStep();
             stop = steps.Run(run.StopRequested, abort);
 
             var last = stop || replica.Step == end;
             var isCheckpoint = last || replica.Step % config.CheckpointEvery == 0;
             var isReport = last || replica.Step % config.ReportEvery == 0;
             var isRead = isCheckpoint || isReport || replica.Step % SkipLimit.CheckEvery == 0;
-            metrics.EndStep(isRead);
+            var isRecovery = clock.EndStep() && !isCheckpoint;
+            metrics.EndStep(isRead || isRecovery);
             if (isFirst)
             {
                 replica.Explainer.ReportSkips(run, abort);
@@ -174,7 +181,7 @@ public static class TrainingLoop
             if (isRead)
             {
                 // Check before writing a checkpoint: a wrong one would replace a good one.
-                RankComparison.Check(run, hasDiverged: divergence is not null, comparesStates: isCheckpoint);
+                RankComparison.Check(run, exchange, hasDiverged: divergence is not null, comparesStates: isCheckpoint);
             }
 
             if (divergence is not null && !isFirst)
@@ -193,14 +200,22 @@ public static class TrainingLoop
             if (isCheckpoint)
             {
                 var saved = recorder?.Save(metrics.Latest, abort);
-                var sampled = results?.AddSamples(saved!);
+                replica.UnsavedTime = TimeSpan.Zero;
+
+                // A single rank makes its samples in the background.
+                var made = run.Communicator.Size > 1 ? samples.MakeTogether(exchange, needsOutputs: false) : null;
+                var sampled = results?.AddSamples(saved!, made);
                 if (evaluation?.IsDue(replica.Step, last) ?? false)
                 {
                     evaluation.Evaluate(sampled, abort);
                 }
 
-                evaluation?.WaitForResults(replica.ResultsBacklog, abort);
-                results?.Wait(replica.ResultsBacklog, abort);
+                exchange.WaitForResults(replica.ResultsBacklog, abort);
+            }
+
+            if (isRecovery)
+            {
+                SaveForRecovery();
             }
 
             telemetry.EndStep();
@@ -218,23 +233,41 @@ public static class TrainingLoop
         };
 
         TimeSpan Waited() => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
+
+        // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
+        void SaveForRecovery()
+        {
+            var hasDiverged = Divergence.Find(replica, checksState: true) is not null;
+            RankComparison.Check(run, exchange, hasDiverged, comparesStates: true);
+            replica.UnsavedTime = TimeSpan.Zero;
+            if (isFirst && !hasDiverged)
+            {
+                results!.ReportWithoutSamples(recorder!.Save(metrics.Latest, abort));
+            }
+        }
     }
 
     /// <summary>Gives the trial's initial state the picture and the metrics of a checkpoint, so that users see whether the training improves it.</summary>
     /// <param name="results">Null on all ranks but 0.</param>
-    /// <param name="evaluation">Null to leave out its metrics. Ranks can only exchange them after an update.</param>
-    private static void MeasureStart(CheckpointResults? results, ShardedEvaluation? evaluation, CancellationToken abort)
+    /// <param name="evaluation">Null to leave out its metrics.</param>
+    private static void MeasureStart(
+        CheckpointResults? results,
+        CheckpointSamples samples,
+        PauseExchange exchange,
+        ShardedEvaluation? evaluation,
+        CancellationToken abort
+    )
     {
-        var sampled = results?.SampleStart(abort);
+        var made = samples.MakeTogether(exchange, needsOutputs: true);
+        var sampled = results?.SampleStart(made);
         var evaluate = evaluation?.Prepare(abort);
         results?.ReportStart(sampled!, evaluate);
-        evaluation?.WaitForResults(unfinished: 0, abort);
-        results?.Wait(unfinished: 0, abort);
+        exchange.WaitForResults(unfinished: 0, abort);
     }
 
     /// <summary>
-    /// Completes what earlier runs left undone. Each checkpoint up to the current step gets the picture and the metrics that it lacks, and is
-    /// reported again. If the current state should have a checkpoint but has none, it's saved.
+    /// Completes what earlier runs left undone. Each checkpoint up to the current step is reported again, and those of fixed steps get
+    /// the results that they lack. If the current state should have a checkpoint but has none, it's saved.
     /// </summary>
     /// <param name="end">The last step of this run.</param>
     private static void CompleteCheckpoints(
@@ -275,6 +308,12 @@ public static class TrainingLoop
 
         void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)
         {
+            if (step != end && step % replica.Config.CheckpointEvery != 0)
+            {
+                results.ReportWithoutSamples(checkpoint);
+                return;
+            }
+
             var sampled = results.AddSamples(checkpoint);
             if (!isEvaluated && evaluation?.IsDue(step, isLast: step == end) == true)
             {

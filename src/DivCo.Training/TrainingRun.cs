@@ -13,6 +13,8 @@ namespace DivCo.Training;
 /// </summary>
 public sealed record TrainingRun
 {
+    public const double UsualRecoveryMinutes = 10;
+
     /// <summary>
     /// The state that this rank trains. At the start, it's the same on all ranks. Only the training thread uses it. The caller disposes it.
     /// </summary>
@@ -54,6 +56,9 @@ public sealed record TrainingRun
     /// </summary>
     public string? Trial { get; init; }
 
+    /// <summary>The training time after which a state is saved only for recovery. If the ranks differ, the shortest time counts.</summary>
+    public TimeSpan RecoveryInterval { get; init; } = TimeSpan.FromMinutes(UsualRecoveryMinutes);
+
     /// <summary>Blocks rank 0 while its output can't be written.</summary>
     public OutputGate Output { get; init; } = new();
 
@@ -63,8 +68,8 @@ public sealed record TrainingRun
     public TrialEvaluation? Evaluation { get; init; }
 
     /// <summary>
-    /// Returns the test split, for the pictures and the metrics of checkpoints, or null to use the training data. Called on rank 0,
-    /// on a background thread, for each checkpoint. It must always return the same.
+    /// Returns the test split, for the pictures and the metrics of checkpoints, or null to use the training data. Called on any thread,
+    /// for each checkpoint. It must always return the same.
     /// </summary>
     public Func<CancellationToken, Dataset?> GetHeldOut { get; init; } = _ => null;
 
@@ -94,6 +99,7 @@ public sealed record TrainingRun
 
     /// <summary>
     /// Called on rank 0, on a background thread, when a saved checkpoint has its sample metrics, and again when its evaluation metrics are added.
+    /// A checkpoint that only serves recovery is reported without them.
     /// A run first calls it for the checkpoints that are already on disk, because an earlier run may not have delivered them.
     /// </summary>
     public required Action<WrittenCheckpoint> CheckpointWritten { get; init; }

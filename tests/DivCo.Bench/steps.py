@@ -28,7 +28,7 @@ from torch import nn
 
 STEPS = 8
 WARM_UP = 3
-INTERVAL = 200  # the default of checkpoint.every
+INTERVAL = 200  # steps between two checkpoints
 TURN = 20  # divco's steps between two measurements of PyTorch
 PATIENCE_SECONDS = 600
 

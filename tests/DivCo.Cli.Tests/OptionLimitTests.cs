@@ -67,6 +67,7 @@ public sealed class OptionLimitTests : IDisposable
             "api_port" or "exchange_port" or "admin_port" or "silo_port" or "gateway_port" => largest
                 == System.Net.IPEndPoint.MaxPort,
             "idle_minutes" => TimeSpan.FromMinutes(settings.IdleMinutes!.Value).TotalMilliseconds < int.MaxValue, // the longest wait of a timer
+            "recovery_minutes" => TimeSpan.FromMinutes(settings.RecoveryMinutes) < TimeSpan.MaxValue,
             "stall_minutes" => TimeSpan.FromMinutes(settings.StallMinutes).TotalMilliseconds < int.MaxValue,
             "upload_gigabytes" => $"{(long)(settings.UploadGigabytes * 1e9)}".Length <= 16, // the digits in the name of a part
             "parent_pid" or "stop_after_step" => (int?)property.GetValue(settings) == int.MaxValue, // they are only compared

@@ -97,6 +97,15 @@ def probe(sample, **attributes):
 
 
 class Sessions(unittest.TestCase):
+    def test_the_probe_counts_how_often_a_sample_passes_through_the_networks(self):
+        class Iterating(Plain):
+            def sample(self, batch):
+                return [Plain.sample(self, batch) for _ in range(7)][-1]
+
+        trial = stand_in.Trial(Iterating, shards=1)
+        with sampling(trial, save(trial)) as messages:
+            self.assertEqual(7, messages.probe()["passes"])
+
     def test_the_training_does_not_depend_on_its_samples(self):
         trial = stand_in.Trial(Meddling).train(1)
         checkpoint = save(trial)

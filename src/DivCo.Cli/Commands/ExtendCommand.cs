@@ -5,6 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Commands;
 
@@ -76,6 +77,12 @@ internal static class ExtendCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
+        if (request.Spec is not null && CheckpointSteps.DependOnStep(request.Spec))
+        {
+            var stored = (await connection.GetSweep(request.Id!)).Spec;
+            request.Spec = CheckpointSteps.Fill(request.Spec, stored.Trial.Checkpoint?.Every);
+        }
+
         if (request.Spec is not null)
         {
             request.Spec = await SweepUpload.SendAsync(connection, request.Spec, terminal, cancel);

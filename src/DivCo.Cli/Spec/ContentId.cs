@@ -36,8 +36,9 @@ internal static class ContentId
         var source = await FindSourceAsync(spec.Trial, sweeps, start);
         var reading = Task.Run(() => (string[])[SweepDocument.Write(HashWeights(spec)), .. HashImages(spec)], cancel);
 
-        // Suggested steps may be measured later, so they don't stand for the same sweep as given ones.
-        string[] inputs = [.. await reading.WaitAsync(cancel), source, .. file.Suggestions.Keys];
+        // Suggested steps may be measured or counted later, so they don't stand for the same sweep as given ones.
+        string[] counted = CheckpointSteps.DependOnStep(file.Spec) ? [CheckpointSteps.Path] : [];
+        string[] inputs = [.. await reading.WaitAsync(cancel), source, .. file.Suggestions.Keys, .. counted];
         var hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', inputs))));
         var name = spec.Name[..Math.Min(spec.Name.Length, SweepId.MaxLength - 1 - Digits)];
         return $"{name}-{hash[..Digits]}";

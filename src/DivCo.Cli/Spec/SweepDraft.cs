@@ -153,10 +153,10 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             .ListEntries()
             .Aggregate(Suggested, (rest, parameter) => rest.Without(TrialKeys(parameter.Key)));
 
-        // A step has its own optimizers and metrics.
+        // A step has its own optimizers and metrics, and its samples decide how often it can afford a checkpoint.
         if (IsGiven(PythonStepFields.Path))
         {
-            suggested = suggested.Without(TrialKeys("optimizer")).Without(TrialKeys("evaluation"));
+            suggested = Remove(suggested, ["optimizer", "evaluation", "checkpoint"]);
         }
 
         // The suggested rates of single networks would come before the user's rate for all of them.

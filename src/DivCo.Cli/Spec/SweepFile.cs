@@ -26,6 +26,9 @@ internal sealed record SweepFile(
     /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
 
+    /// <summary>The most passes through its networks that a sample of one of the sweep's steps takes. Null until a child has counted them.</summary>
+    public int? SamplePasses { get; init; }
+
     /// <summary>A sample of the own Dataset of the sweep's step. Null if it has none, and until a child has read it.</summary>
     public DataSurvey? DatasetSurvey { get; init; }
 

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
+using DivCo.Training;
 
 namespace DivCo.Cluster.Options;
 
@@ -180,6 +181,12 @@ internal sealed class ServerSettings
         Range(0.1, 10080, ErrorMessage = "must be from 0.1 to 10080 minutes")
     ]
     public double StallMinutes { get; init; } = 5;
+
+    [
+        Description("Minutes of training after which a trial saves a checkpoint that only serves recovery"),
+        Range(0.0001, 10080, ErrorMessage = "must be from 0.0001 to 10080 minutes")
+    ]
+    public double RecoveryMinutes { get; init; } = TrainingRun.UsualRecoveryMinutes;
 
     [
         Description("Stop trials after this step, with a checkpoint; used by 'divco verify'"),

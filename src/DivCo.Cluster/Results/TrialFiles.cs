@@ -25,7 +25,7 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
             Path = folders.GetCheckpoint(entry.Name),
             Step = entry.Step,
             Epoch = entry.Epoch,
-            Metrics = { entry.Metrics },
+            Metrics = { entry.HasMetrics ? entry.Metrics : [] }, // its losses alone must not make it the best one
             WeightsSha256 = entry.WeightsSha256,
             StateSha256 = entry.StateSha256,
             WrittenAt = entry.WrittenAt.ToTimestamp(),

@@ -29,7 +29,10 @@ internal static class CheckpointLedger
         }
 
         var taken = CheckpointEntry.ToHistory(all.Values);
-        var last = taken.TakeLast(trial.Checkpoint.KeepLast);
+
+        // A checkpoint for recovery stays only while it's the newest, and takes the place of no other.
+        var measured = taken.FindAll(entry => !entry.IsForRecovery(trial));
+        var last = measured.TakeLast(trial.Checkpoint.KeepLast).Concat(taken.TakeLast(1));
         var best = taken
             .Where(entry => entry.HasMetrics && GetMetricValue(entry, spec) is not null)
             .OrderBy(entry => TrialScores.ToScore(spec.Metric, GetMetricValue(entry, spec)!.Value))
@@ -40,8 +43,10 @@ internal static class CheckpointLedger
             .ToHashSet();
 
         // Checkpoints whose value isn't finite must not replace the last one that had a value.
-        var valued = taken.FindAll(entry => GetMetricValue(entry, spec) is not null);
-        var hasLostValue = taken.Exists(entry => !double.IsFinite(entry.Metrics.GetValueOrDefault(spec.Metric.Name)));
+        var valued = measured.FindAll(entry => GetMetricValue(entry, spec) is not null);
+        var hasLostValue = measured.Exists(entry =>
+            !double.IsFinite(entry.Metrics.GetValueOrDefault(spec.Metric.Name))
+        );
         if (hasLostValue && valued.Count > 0 && !valued.Exists(entry => kept.Contains(entry.Name)))
         {
             kept.Add(valued[^1].Name);

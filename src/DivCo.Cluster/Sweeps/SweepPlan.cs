@@ -353,6 +353,7 @@ internal static class SweepPlan
         || before.FirstEpoch != after.FirstEpoch
         || !before.Checkpoints.Select(entry => entry.Name).SequenceEqual(after.Checkpoints.Select(entry => entry.Name))
         // A checkpoint may get more metrics after it was reported.
+        || before.Checkpoints.Count(entry => entry.HasMetrics) != after.Checkpoints.Count(entry => entry.HasMetrics)
         || before.Checkpoints.Sum(entry => entry.Metrics.Count) != after.Checkpoints.Sum(entry => entry.Metrics.Count);
 
     /// <summary>

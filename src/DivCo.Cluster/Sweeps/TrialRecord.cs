@@ -43,6 +43,9 @@ public sealed record TrialRecord
     /// <summary>The checkpoints that are kept, oldest first.</summary>
     public IReadOnlyList<CheckpointEntry> Checkpoints { get; init; } = [];
 
+    /// <summary>The newest kept checkpoint that has its metrics. Null if there is none.</summary>
+    internal CheckpointEntry? LastMeasured => Checkpoints.LastOrDefault(entry => entry.HasMetrics);
+
     /// <summary>Recent metrics that show whether the trial has collapsed.</summary>
     public CollapseWatch Collapse { get; init; } = new();
 

@@ -37,17 +37,21 @@ public sealed record CheckpointEntry(
     public bool HasOnlyMetrics { get; init; }
 
     /// <summary>
-    /// False if the checkpoint was found on disk before it got the metrics of its sample images. A trial can resume from it, but no rule may judge or
-    /// drop it yet. The trial's next run computes the metrics and reports the checkpoint again.
+    /// False if the checkpoint lacks the metrics of its sample images. A trial can resume from it, but no rule may judge it. Unless it
+    /// <see cref="IsForRecovery"/>, the trial's next run computes the metrics and reports the checkpoint again.
     /// </summary>
     public bool HasMetrics { get; init; } = true;
+
+    /// <summary>Returns true if the clock or a shutdown has chosen this step, so that it gets no metrics.</summary>
+    public bool IsForRecovery(TrialSpec trial) => !HasMetrics && !ResultReuse.HasCheckpoint(trial, Step);
 
     /// <summary>Returns true if the trial will still add metrics: those of the sample images, or those of an evaluation that is due at this step.</summary>
     public bool AwaitsMetrics(TrialSpec trial)
     {
         var isDue =
             trial.Evaluation is { Every: > 0 } evaluation && (Step == trial.Steps || Step % evaluation.Every == 0);
-        return !HasMetrics || (isDue && LeftOut is null && !Metrics.Keys.Any(MetricNames.IsEvaluated));
+        var awaitsEvaluation = isDue && LeftOut is null && !Metrics.Keys.Any(MetricNames.IsEvaluated);
+        return HasMetrics ? awaitsEvaluation : !IsForRecovery(trial);
     }
 
     /// <summary>Hardware class that computed the weights. Only devices of this class can continue the training exactly.</summary>
@@ -91,7 +95,12 @@ public sealed record CheckpointEntry(
 
     /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics.</summary>
     public bool Completes(CheckpointEntry known) =>
-        known.Name == Name && (Metrics.Count > known.Metrics.Count || (LeftOut is not null && known.LeftOut is null));
+        known.Name == Name
+        && (
+            (HasMetrics && !known.HasMetrics)
+            || Metrics.Count > known.Metrics.Count
+            || (LeftOut is not null && known.LeftOut is null)
+        );
 
     /// <summary>Returns true if the ledger, the sweep's list of kept checkpoints, already has this checkpoint with these metrics, or a newer one.</summary>
     public bool IsStale(IEnumerable<CheckpointEntry> ledger) =>

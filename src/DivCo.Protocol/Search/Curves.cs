@@ -15,6 +15,10 @@ public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, 
     /// <summary>The first step from <see cref="MinSteps"/> on at which trials can be compared.</summary>
     public int FirstRung => (MinSteps + CheckpointEvery - 1) / CheckpointEvery * CheckpointEvery;
 
+    /// <summary>Returns the <see cref="MinSteps"/> of trials with so many steps.</summary>
+    public static int GetMinSteps(EarlyTerminate rule, int steps) =>
+        rule.HasMinSteps ? rule.MinSteps : Math.Max(1, steps / 9);
+
     /// <param name="spec">A spec with early_terminate, whose defaults are set.</param>
     public static Curves Create(SweepSpec spec, IReadOnlyList<Curve> trials)
     {
@@ -25,7 +29,7 @@ public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, 
             .Append(spec.Metric.Name)
             .Any(MetricNames.IsEvaluated);
         var every = Math.Max(1, isEvaluated ? trial.Evaluation.Every : trial.Checkpoint.Every);
-        return new Curves(trials, rule.HasMinSteps ? rule.MinSteps : Math.Max(1, trial.Steps / 9), rule.Eta, every)
+        return new Curves(trials, GetMinSteps(rule, trial.Steps), rule.Eta, every)
         {
             Left = spec.Limits.MaxTrials - trials.Count,
         };

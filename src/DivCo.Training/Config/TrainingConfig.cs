@@ -132,11 +132,11 @@ public sealed record TrainingConfig
 
     /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
     [Setting(
-        "checkpoint.every",
+        CheckpointSteps.Path,
         "Steps between two checkpoints, each with a picture of samples.",
         Min = 1,
-        Max = 10_000_000,
-        Default = 200,
+        Max = CheckpointSteps.Most,
+        DefaultFrom = nameof(CheckpointEveryDefault),
         OtherNames = ["save_every", "save_steps", "checkpoint_interval"]
     )]
     public required int CheckpointEvery { get; init; }
@@ -315,6 +315,12 @@ public sealed record TrainingConfig
                     { Encoder: "generator" or "content" } => 0.01,
                     _ => 0.03,
                 },
+        };
+
+    internal static FieldDefault CheckpointEveryDefault =>
+        new("1000; more if samples would take over a tenth of the time, fewer if early_terminate needs them")
+        {
+            OfSweep = spec => CheckpointSteps.Choose(spec),
         };
 
     internal static FieldDefault SeedDefault => new("seed of the sweep") { OfSweep = spec => spec.Seed };

@@ -7,8 +7,8 @@ using Measures = System.Collections.Generic.IReadOnlyDictionary<string, double>;
 namespace DivCo.Training.Evaluation;
 
 /// <summary>
-/// The choice of images for the default metric: see <see cref="ImageDistance"/>. The real images and the conditions depend only on the data, and one
-/// thread computes everything in fixed batches. So the same weights always get the same values.
+/// The choice of images for the default metric: see <see cref="ImageDistance"/>. The real images and the conditions depend only on the data, and
+/// everything is computed in fixed batches. So the same weights always get the same values.
 /// </summary>
 /// <param name="heldOut">Null if there are no held-out rows.</param>
 internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, CancellationToken abort)
@@ -225,25 +225,31 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             var rows = isByClass
                 ? data.ChooseByClass(most, MostClasses)
                 : RealImages.Choose(data.CountDifferent(name), most, seed: 0);
-            var images = Describe(sampler, comparison, comparison.ReadReal(name, rows));
+
+            // Other workers may have these descriptions already.
+            var images = Describe(sampler.Alone, comparison, comparison.ReadReal(name, rows));
             return new(rows, images, comparison.Fit == FitKind.Label ? FindLabels(data, rows) : null);
         }
     }
 
     public ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
     {
-        List<ImageDescription> all = [];
-        foreach (var batch in images.Chunk(comparison.CountBatch(MostDescribed)))
+        var results = sampler.Share(images.Chunk(comparison.CountBatch(MostDescribed)), DescribeBatch);
+        return [.. results.Select(result => Unpack(result.Tensors))];
+
+        IReadOnlyList<SampleResult> DescribeBatch(float[][] batch)
         {
             abort.ThrowIfCancellationRequested();
             var described = sampler.Describe(comparison.Image, comparison.Form.ArePhotos, Comparison.Join(batch));
-            foreach (var (image, (features, layout)) in batch.Zip(described))
-            {
-                all.Add(new(features, layout, ImageDescription.CreateThumbnail(image, comparison.Form.Size)));
-            }
+            var thumbnails = batch.Select(image => ImageDescription.CreateThumbnail(image, comparison.Form.Size));
+            return [.. described.Zip(thumbnails, (one, thumbnail) => Pack(one.Features, one.Layout, thumbnail))];
         }
 
-        return [.. all];
+        static SampleResult Pack(params float[][] parts) =>
+            new(Array.ConvertAll(parts, part => RowTensor.FromFloats("", [part.Length], part)));
+
+        static ImageDescription Unpack(IReadOnlyList<RowTensor> parts) =>
+            new(parts[0].ToFloats(), parts[1].ToFloats(), parts[2].ToFloats());
     }
 
     /// <summary>An image to generate.</summary>

@@ -43,6 +43,9 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     /// <summary>The limit for the whole rows that metrics use, as in <c>held_out_megapixels</c>.</summary>
     public double Megapixels { get; init; } = TrainingConfig.UsualMegapixels;
 
+    /// <summary>Number of rows from which the judge chooses.</summary>
+    internal int RowCount => _rows.Count;
+
     private WholeJudge Whole => field ??= new(_rows, _distance, Megapixels, abort);
 
     private string RowName => heldOut is null ? "training row" : "test row";
@@ -157,7 +160,8 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
 
     /// <summary>Returns the mean of each of a trial's own metrics. All trials and checkpoints compute them from the same rows and latents.</summary>
     /// <param name="sampler">A sampler that generates an image of the data.</param>
-    internal MetricSet MeasureOwn(Sampler sampler, OwnMetrics metrics)
+    /// <param name="metrics">Null for a worker that only helps to make the samples.</param>
+    internal MetricSet MeasureOwn(Sampler sampler, OwnMetrics? metrics)
     {
         var comparison = new Comparison(sampler.Probe, _rows);
         return Average("own metrics", "their rows", [.. comparison.Names.SelectMany(Measure)]);
@@ -174,7 +178,9 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             var batches = draws
                 .Zip(sampler.Sample(draws, request), (draw, sample) => ListInputs(comparison, name, draw, sample))
                 .Chunk(_rows.Dataset is null ? 1 : comparison.CountBatch(MostOwnMetricRows))
-                .Select(batch => metrics.Measure([.. batch[0].Select((_, input) => Stack(batch, input))], abort));
+                .Select(batch =>
+                    metrics?.Measure([.. batch[0].Select((_, input) => Stack(batch, input))], abort) ?? []
+                );
             return batches
                 .SelectMany(batch => batch)
                 .GroupBy(metric => metric.Key, metric => metric.Value)

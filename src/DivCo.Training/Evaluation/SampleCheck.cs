@@ -15,6 +15,9 @@ public sealed record SampleCheck(
     IReadOnlyList<string> Warnings
 )
 {
+    /// <inheritdoc cref="SampleProbe.Passes"/>
+    public int? Passes { get; init; }
+
     /// <param name="heldOut">Null if there are no held-out rows.</param>
     /// <exception cref="TrainingConfigException">Own metrics can't be computed, or have the names of results of <c>measure</c>.</exception>
     internal static SampleCheck Create(TrainingConfig config, SampleProbe probe, DataRows training, DataRows? heldOut)
@@ -35,7 +38,7 @@ public sealed record SampleCheck(
             metrics.AddRange(MetricNames.Evaluated.Where(metric => isEvaluated && Exists(metric, comparison)));
         }
 
-        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)]);
+        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)]) { Passes = probe.Passes };
     }
 
     private static void CheckOwnMetrics(TrainingConfig config, SampleProbe probe)

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Config;
 using DivCo.Training.Data;
@@ -14,7 +15,12 @@ public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dat
     /// <summary>The reason why a Python step with its own Dataset isn't evaluated.</summary>
     internal const string NoHeldOutRows = "needs held-out rows; give divco.Data the argument held_out";
 
-    internal static FieldDefault EveryDefault => new("checkpoint.every") { OfTrial = trial => trial.Checkpoint?.Every };
+    internal static FieldDefault EveryDefault =>
+        new("checkpoint.every")
+        {
+            OfTrial = FindCheckpointEvery,
+            OfSweep = spec => spec.Trial.Evaluation is null ? null : FindCheckpointEvery(spec.Trial),
+        };
 
     internal static FieldRule NetworkRule => UploadFields.EvaluationRule;
 
@@ -68,4 +74,6 @@ public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dat
         ModuleFile? FileOf(string value) =>
             value is "" or UploadFields.BuiltIn ? null : ModuleFile.Parse(value, locate);
     }
+
+    private static object? FindCheckpointEvery(TrialSpec trial) => ParameterPath.Get(trial, CheckpointSteps.Path);
 }

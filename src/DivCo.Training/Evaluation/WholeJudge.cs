@@ -46,7 +46,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             return default;
         }
 
-        var tiled = TiledSampler.Create(sampler, rows.Grid, rows.Get(0), TileOptions.Default);
+        var tiled = TiledSampler.Create(sampler.Alone, rows.Grid, rows.Get(0), TileOptions.Default);
         if (tiled is not { Obstacle: null })
         {
             return (null, tiled?.Obstacle ?? "samples don't depend on a tensor that varies in size");
@@ -101,16 +101,23 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         var picture = new SamplePicture(config, probe.SampleRates, chosen.Select(Read));
         var fitting = megapixels * 1e6 / PictureParts / chosen.Sum(row => plan.Rule.Data.CountPixels(row.Size));
         var draws = probe.IsRandom ? (int)Math.Clamp(fitting, 1, PictureDraws) : 1;
-        for (var position = 0; position < draws * chosen.Count; position++)
+        foreach (
+            var (position, sample) in plan.Sampler.Share(Enumerable.Range(0, draws * chosen.Count), Sample).Index()
+        )
+        {
+            picture.AddDraw(position % chosen.Count, sample.Tensors);
+        }
+
+        return picture;
+
+        IReadOnlyList<SampleResult> Sample(int position)
         {
             abort.ThrowIfCancellationRequested();
             var (number, row) = Math.DivRem(position, chosen.Count);
             var draw = new Draw(Read(chosen[row]), chosen[row].Index, number);
             var request = new SampleRequest(config.Seed, SampleRequest.Shown) { Position = position };
-            picture.AddDraw(row, plan.Tiled.Sample([draw], request).Single().Tensors);
+            return [.. plan.Tiled.Sample([draw], request)];
         }
-
-        return picture;
 
         DataRow Read(Chosen row) => plan.Read(row.Index, leader, row.Size);
     }
@@ -126,10 +133,10 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         Dictionary<int, Measures> measured = [];
         if (comparison is null || windows.Exists(some => some.Count < ImageDistance.LeastHeldOut))
         {
-            var count = plan.Sampler.Probe.Measures.Count > 0 ? directions[0].Rows.Count : 0;
-            for (var position = 0; position < count; position++)
+            var samples = plan.Sampler.Probe.Measures.Count > 0 ? SampleAll(direction: 0, names: []) : [];
+            foreach (var (row, sample) in samples)
             {
-                Sample(direction: 0, position, names: null);
+                measured[row.Index] = sample.Measures;
             }
 
             return (null, measured);
@@ -140,11 +147,9 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
 
         DistanceJudge.Direction Generate(string name, int direction)
         {
-            var (leader, chosen) = directions[direction];
+            var leader = directions[direction].Leader;
             var byRow = windows[direction].ToLookup(window => window.Row);
-            var images = chosen.SelectMany(
-                (row, position) => Cut(plan.Rule.Outputs, Sample(direction, position, [name]), name, byRow[row])
-            );
+            var images = SampleAll(direction, [name]).SelectMany(one => TakeWindows(one.Row, one.Sample));
             var described = distance.Describe(plan.Sampler, comparison, images);
             var sources = GetReference(plan, comparison, comparison.GetSource(name), leader, windows[direction]);
             return new(
@@ -153,6 +158,16 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
                 sources,
                 comparison.Fit == FitKind.Input ? GetDomain(name) : sources
             );
+
+            IEnumerable<float[]> TakeWindows(Chosen row, SampleResult sample)
+            {
+                if (sample.Measures.Count > 0)
+                {
+                    measured[row.Index] = sample.Measures;
+                }
+
+                return Cut(plan.Rule.Outputs, sample.Tensors, name, byRow[row]);
+            }
         }
 
         DistanceJudge.Reference GetDomain(string name)
@@ -165,7 +180,14 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             return GetReference(plan, comparison, name, leader: name, real);
         }
 
-        IReadOnlyList<RowTensor> Sample(int direction, int position, string[]? names)
+        IEnumerable<(Chosen Row, SampleResult Sample)> SampleAll(int direction, string[] names)
+        {
+            var chosen = directions[direction].Rows;
+            var positions = Enumerable.Range(0, chosen.Count);
+            return chosen.Zip(plan.Sampler.Share(positions, position => [Sample(direction, position, names)]));
+        }
+
+        SampleResult Sample(int direction, int position, string[] names)
         {
             abort.ThrowIfCancellationRequested();
             var (leader, chosen) = directions[direction];
@@ -179,12 +201,8 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             };
             var draw = new Draw(row, (direction * rows.Count) + index, Number: 0);
             var sample = plan.Tiled.Sample([draw], request).Single().Tensors;
-            if (measures)
-            {
-                measured[index] = plan.Sampler.Measure(row, sample, position);
-            }
-
-            return sample;
+            List<RowTensor> named = [.. sample.Where(tensor => names.Contains(tensor.Field.Name))];
+            return measures ? new(named, plan.Sampler.Measure(row, sample, position)) : new(named);
         }
     }
 
@@ -303,7 +321,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             var images = byRow.SelectMany(row =>
                 Cut(plan.Rule.Data, plan.Read(row.Key.Index, leader, row.Key.Size).Read(), name, row)
             );
-            var described = distance.Describe(plan.Sampler, comparison, images);
+            var described = distance.Describe(plan.Sampler.Alone, comparison, images);
             reference = _references[key] = new(
                 [.. windows.Select(window => window.Row.Index)],
                 described,

@@ -76,7 +76,7 @@ public sealed class PythonStepSampler : Sampler
     {
         // The random numbers of a row depend on the size of its batch.
         var fillsBatches = Probe.IsRandom && request is { Series: SampleRequest.Shown, Position: null };
-        var first = request.Position ?? 0;
+        var first = request.Position ?? request.Skipped;
         foreach (var (rows, later) in LookAhead(draws.Select(draw => draw.Row).Chunk(Probe.Rows)))
         {
             _abort.ThrowIfCancellationRequested();

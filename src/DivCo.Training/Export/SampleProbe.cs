@@ -31,6 +31,9 @@ public sealed record SampleProbe(
     /// <summary>The rate in Hz of each tensor of the data or of a sample that is a sound.</summary>
     public IReadOnlyDictionary<string, int> SampleRates { get; init; } = new Dictionary<string, int>();
 
+    /// <summary>How often a Python step's sample passes through its networks, such as 50 for 50 denoising steps. Null if unknown.</summary>
+    public int? Passes { get; init; }
+
     /// <summary>True if a sample is an image of the data, so that it can be compared with real ones.</summary>
     public bool HasImage => GeneratedImages.Any();
 

@@ -25,6 +25,9 @@ internal sealed record SampleRequest(ulong Seed, int Series)
     /// <summary>Number of samples, from the start of the series, for which a Python step calls <c>measure</c>.</summary>
     public int Measured { get; init; }
 
+    /// <summary>Number of draws of the series that come before the given ones, in whole batches.</summary>
+    public int Skipped { get; init; }
+
     /// <summary>The position of the first draw in its series, for whole rows and tiles. Nothing fills their batches. Null for other rows.</summary>
     public long? Position { get; init; }
 }

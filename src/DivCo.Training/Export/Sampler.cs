@@ -19,6 +19,16 @@ public abstract class Sampler
     /// <summary>The place for children that compute features or metrics.</summary>
     internal abstract ChildHost Host { get; }
 
+    /// <summary>The sampler that computes everything on this worker.</summary>
+    internal virtual Sampler Alone => this;
+
+    /// <summary>Returns the results of independent jobs, in their order. Other workers of the trial may compute some of them.</summary>
+    /// <param name="compute">Computes one job. It may make samples only with <see cref="Alone"/>.</param>
+    internal virtual IEnumerable<SampleResult> Share<T>(
+        IEnumerable<T> jobs,
+        Func<T, IReadOnlyList<SampleResult>> compute
+    ) => jobs.SelectMany(compute);
+
     /// <summary>Returns a sample for each draw. Batches are computed as their samples are taken. Equal arguments give equal bits.</summary>
     internal abstract IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request);
 

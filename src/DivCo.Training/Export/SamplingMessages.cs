@@ -69,7 +69,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         );
         TensorField[] fields = [.. probe.Batch, .. probe.Outputs];
         var rates = Sound.ResolveRates(found.SampleRate, found.SampleRates, fields, areComplete: measures);
-        return probe with { SampleRates = rates };
+        return probe with { SampleRates = rates, Passes = found.Passes };
     }
 
     /// <summary>Returns rows of the step's own Dataset. It needs no <see cref="Begin"/>.</summary>
@@ -272,6 +272,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         bool IsRandom,
         IReadOnlyList<string> Measures,
         int Rows,
+        int? Passes,
         double? SampleRate,
         IReadOnlyDictionary<string, double> SampleRates
     );

@@ -10,7 +10,6 @@ namespace DivCo.Training.Rules;
 internal static class EvaluationRules
 {
     private const string Every = "evaluation.every";
-    private const string CheckpointEvery = "checkpoint.every";
 
     public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         (
@@ -40,7 +39,7 @@ internal static class EvaluationRules
     private static Violation? CheckInterval(FieldValues space) =>
         (
             from every in space.Integers(Every)
-            from checkpoint in space.Integers(CheckpointEvery)
+            from checkpoint in space.Integers(CheckpointSteps.Path)
             where every > 0 && checkpoint > 0 && every % checkpoint != 0
             select new Violation(
                 space.FieldOf(Every),

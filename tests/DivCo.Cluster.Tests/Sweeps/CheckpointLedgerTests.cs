@@ -70,7 +70,19 @@ public sealed class CheckpointLedgerTests
     {
         var bare = Specs.Checkpoint(20, 0) with { HasMetrics = false };
         CheckpointEntry[] all = [Specs.Checkpoint(10, 1), bare, Specs.Checkpoint(30, 2), Specs.Checkpoint(40, 3)];
-        Assert.Empty(CheckpointLedger.Update([], all, Specs.Random(), _policy).Dropped);
+        Assert.Empty(CheckpointLedger.Update([], all, Specs.Random(), Specs.Random().Trial).Dropped);
+    }
+
+    [Fact]
+    public void A_checkpoint_for_recovery_is_never_the_best_and_stays_only_while_it_is_the_newest()
+    {
+        var spec = Specs.Random();
+        CheckpointEntry[] measured = [Specs.Checkpoint(10, 1), Specs.Checkpoint(20, 2), Specs.Checkpoint(30, 3)];
+        var (ledger, dropped) = CheckpointLedger.Update(measured, [Save(13), Save(33), Save(36)], spec, spec.Trial);
+        Assert.Equal([10, 20, 30, 36], ledger.Select(entry => entry.Step));
+        Assert.Equal([13, 33], dropped.Select(entry => entry.Step));
+
+        static CheckpointEntry Save(int step) => Specs.Checkpoint(step, lossG: 0) with { HasMetrics = false };
     }
 
     [Fact]

@@ -68,6 +68,7 @@ public sealed class LateMetricsTests
         var trial = new TrialSpec
         {
             Steps = 50,
+            Checkpoint = new() { Every = 10 },
             Evaluation = new EvaluationSpec { Every = 20 },
         };
         CheckpointEntry[] entries =

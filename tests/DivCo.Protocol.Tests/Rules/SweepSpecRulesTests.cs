@@ -197,7 +197,7 @@ public sealed class SweepSpecRulesTests
     )]
     [InlineData("""{"trial": {"evaluation": {"samples": 99}}}""", "trial.evaluation.samples", "at least 100")]
     [InlineData(
-        """{"trial": {"evaluation": {"every": 300}}}""",
+        """{"trial": {"checkpoint": {"every": 200}, "evaluation": {"every": 300}}}""",
         "trial.evaluation.every",
         "checkpoint.every 200",
         "400"

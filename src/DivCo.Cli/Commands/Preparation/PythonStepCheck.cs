@@ -218,6 +218,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
+            file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
@@ -280,7 +281,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             [.. replica.Summary, .. samples.Remarks],
             [.. replica.Warnings, .. samples.Warnings],
             [.. samples.Metrics, .. replica.LossNames],
-            replica.Survey
+            replica.Survey,
+            samples.Passes ?? CheckpointSteps.AssumedPasses
         );
         CheckCache.Write(key, rehearsal);
         return rehearsal;
@@ -309,6 +311,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
         IReadOnlyList<string> Metrics,
-        DataSurvey? Survey
+        DataSurvey? Survey,
+        int Passes
     );
 }

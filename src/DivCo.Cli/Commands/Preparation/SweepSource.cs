@@ -19,7 +19,8 @@ namespace DivCo.Cli.Commands;
 internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
 {
     /// <summary>True if <see cref="Continue"/> may take values from the earlier sweep.</summary>
-    public bool DependsOnEarlierSweep => Proposal is not null || CommandLine.GetValue(Arguments.IdFromContent);
+    public bool DependsOnEarlierSweep =>
+        Proposal is not null || Given.IsGiven(PythonStepFields.Path) || CommandLine.GetValue(Arguments.IdFromContent);
 
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) =>
@@ -146,19 +147,28 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         CancellationToken cancel
     )
     {
+        var passes = file.SamplePasses;
+
         // GPUs differ too much in speed for an estimate.
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
         {
             file = ResolveAgain(file, await Proposal.MeasureAsync(file.Spec, terminal, cancel));
         }
 
-        if (file.Suggestions.Count > 0)
+        var spec = file.Spec;
+        var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}").ToList();
+        if (CheckpointSteps.DependOnStep(spec))
         {
-            var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}");
+            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, passes));
+            chosen.Add($"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}");
+        }
+
+        if (chosen.Count > 0)
+        {
             terminal.WriteInfo($"chosen by divco, unless you set them: {string.Join(", ", chosen)}");
         }
 
-        return file.Spec;
+        return spec;
     }
 
     /// <summary>Returns the spec with which an earlier sweep continues. The server refuses it if that sweep has other settings or inputs.</summary>
@@ -184,7 +194,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
             }
         }
 
-        return spec;
+        return CheckpointSteps.Fill(spec, earlier.Trial?.Checkpoint?.Every);
     }
 
     private static SweepDraft ReadDraft(string source) =>

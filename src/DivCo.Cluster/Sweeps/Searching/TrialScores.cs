@@ -172,12 +172,11 @@ internal static class TrialScores
     /// </summary>
     public static StepValues? GetLatestValues(TrialRecord trial, IReadOnlyList<Metric> metrics)
     {
-        if (trial.Values.Count > 0 || trial.Checkpoints.Count == 0)
+        if (trial.Values.Count > 0 || trial.LastMeasured is not { } last)
         {
             return trial.Values.LastOrDefault();
         }
 
-        var last = trial.Checkpoints[^1];
         return new StepValues(
             last.Step,
             [.. metrics.Select(metric => last.Metrics.GetValueOrDefault(metric.Name, double.NaN))]

@@ -247,7 +247,7 @@ internal static class TrialSearch
             {
                 running.Add(new Result(trial.Index, point, double.NaN));
             }
-            else if (trial.Phase == TrialPhase.Failed || trial.Values.Count > 0 || trial.Checkpoints.Count > 0)
+            else if (trial.Phase == TrialPhase.Failed || trial.Values.Count > 0 || trial.LastMeasured is not null)
             {
                 finished.Add(new Result(trial.Index, point, scores[trial.Index]));
             }

@@ -15,7 +15,7 @@ internal static class StartComparison
         IReadOnlyList<CheckpointEntry> kept
     )
     {
-        var measured = kept.Where(one => double.IsFinite(Score(one.Metrics))).ToList();
+        var measured = kept.Where(one => one.HasMetrics && double.IsFinite(Score(one.Metrics))).ToList();
         if (start is null || measured is not [.., var last] || !(Score(last.Metrics) > Score(start)))
         {
             return null;

@@ -177,7 +177,11 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         if (trial.Checkpoints is [.., var newest])
         {
             view.Checkpoint = CreateCheckpoint(trial.Index, newest);
-            view.Sample = GetFolders(trial.Index).GetPicture(newest.Step);
+        }
+
+        if (trial.LastMeasured is { } measured)
+        {
+            view.Sample = GetFolders(trial.Index).GetPicture(measured.Step);
         }
 
         return view;
@@ -193,10 +197,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         yield return MetricNames.WarnOfCopies(trial.Report.Metrics);
-        if (trial.Checkpoints is [.., var newest])
-        {
-            yield return newest.BadRows;
-        }
+        yield return trial.LastMeasured?.BadRows;
 
         // Commands print a remark whenever it changes, so those with numbers wait for the trial's end.
         foreach (var metric in trial.Phase.HasEnded() ? TrialScores.MetricsOf(spec) : [])
@@ -226,7 +227,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             reasons.Add(advice);
         }
 
-        if (trial.Checkpoints.Count > 0 && trial.Checkpoints[^1].LeftOut is { } leftOut)
+        if (trial.LastMeasured?.LeftOut is { } leftOut)
         {
             reasons.Add(leftOut);
         }

@@ -280,6 +280,7 @@ internal abstract class DeviceTrial<TReplica>(
             CheckpointUnreadable = e =>
                 Log.LogWarning("{Trial}: a checkpoint gets no metrics: {Message}", Ticket.TrialId, e.Message),
             Output = Output,
+            RecoveryInterval = TimeSpan.FromMinutes(options.Settings.RecoveryMinutes),
             ExplanationTime = TimeSpan.FromMinutes(Math.Min(1, options.Patience.TotalMinutes / 5)),
             StartFromSource = () => StartFromSource(Replica!),
             StopRequested = () => false,

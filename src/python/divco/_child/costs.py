@@ -1,6 +1,11 @@
-"""Watches a call for what makes it expensive on larger inputs. The server chooses the size of tiles from that."""
+"""Watches a call for what makes it expensive. The server chooses tiles and the steps of checkpoints from that."""
 
-from torch import Tensor
+import collections
+import contextlib
+from collections.abc import Iterator
+
+import torch
+from torch import Tensor, nn
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
@@ -35,3 +40,14 @@ class CostWatch(TorchDispatchMode):
         elif name in _FUSED_LAYERS:
             self.attended.add(args[0].size(-2))
         return result
+
+
+@contextlib.contextmanager
+def counting_calls(module: nn.Module) -> Iterator[collections.Counter[int]]:
+    """Yields the number of calls of each layer that has weights, by its id. Scripted layers can't be counted."""
+    calls = collections.Counter()
+    with contextlib.ExitStack() as hooks:
+        for layer in module.modules():
+            if not isinstance(layer, torch.jit.ScriptModule) and next(layer.parameters(), None) is not None:
+                hooks.enter_context(layer.register_forward_pre_hook(lambda called, _: calls.update([id(called)])))
+        yield calls

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor, nn
 
 from . import features, objects, tensors, trees
-from .costs import CostWatch
+from .costs import CostWatch, counting_calls
 from .data import Request, Rows
 from .errors import ChangedError, StepError, format_names, summarize
 from .gpu import Device
@@ -150,6 +150,7 @@ class Session:
             "sized": The names of the tensors of which it reads no more than the shape.
             "is_random", "measures": True if it draws random numbers; the names of the results of `measure`.
             "rows": The most rows that a batch may have: `count`, or 1.
+            "passes": The most calls of one layer, such as 50 for 50 denoising steps. None if none was seen.
             "sample_rate", "sample_rates": The step's attribute if it's a number, and if it's a dictionary.
         """
         single = self._read(file, batch)
@@ -160,7 +161,8 @@ class Session:
         watched = _WatchedBatch(create_batch(self._read(file, batch, copies), self._number), self._step)
         self._generators.seed("probe")
         before = objects.Snapshot({"generators": list(self._generators.by_path.values())})
-        results = self._call_sample(watched)
+        with counting_calls(self._step.module) as calls:
+            results = self._call_sample(watched)
         is_random = bool(before.list_changes())
         if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
             count = copies = 1
@@ -173,6 +175,7 @@ class Session:
             "is_random": is_random,
             "measures": list(self._call_measure(single, sample)) if measures else [],
             "rows": count,
+            "passes": max(calls.values(), default=None) if results else 0,
             **_read_sample_rate(self._step),
         }
 

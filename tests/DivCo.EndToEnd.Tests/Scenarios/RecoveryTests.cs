@@ -1,0 +1,45 @@
+using System.Text.Json.Nodes;
+
+namespace DivCo.EndToEnd.Tests.Scenarios;
+
+/// <summary>Checkpoints by the clock, and samples on all workers. Also runs the classes of tests/python/test_checkpoints.py.</summary>
+public sealed class RecoveryTests
+{
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task After_a_kill_of_everything_a_trial_goes_on_from_the_clock_and_measures_only_fixed_steps()
+    {
+        await using var scenario = new Scenario();
+        var undisturbed = await BaselineRun.Short.Hashes();
+        scenario.Environment["DIVCO_SERVER_RECOVERY_MINUTES"] = "0.0001";
+        var north = await scenario.Server("north");
+        var south = await scenario.Server("south");
+        var sweep = await scenario.Submit(Specs.Tiny(steps: 60, every: 59), "--id", "clock");
+        await sweep.WaitForCheckpoint(step: 4);
+        await north.Kill();
+        await south.Kill();
+
+        await north.Start();
+        await south.Start();
+        Assert.Equal(undisturbed, Hashes.From(await sweep.WaitForSuccess()));
+        var file = Path.Combine(scenario.Results, "clock", "trials", "0", "metrics.jsonl");
+        var lines = await File.ReadAllLinesAsync(file, TestContext.Current.CancellationToken);
+        var measured = lines.Where(line => line.Contains("image_distance", StringComparison.Ordinal));
+        Assert.Equal([59, 60], measured.Select(line => (int)JsonNode.Parse(line)!["step"]!));
+        var epochs = Array.ConvertAll(lines, line => (int)JsonNode.Parse(line)!["epoch"]!);
+        Assert.True(epochs[0] < epochs[^1], "the first steps were repeated");
+        Assert.Equal([59, 60], (await sweep.ListCheckpoints()).Select(checkpoint => checkpoint.Step));
+        await Deadline.Until("the deletion of the others", () => CheckpointFiles.Names(scenario, "clock").Count() == 2);
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("Workers")]
+    [InlineData("Clock")]
+    public async Task Results_of_Python_steps_depend_on_neither_the_workers_nor_the_clock(string tests)
+    {
+        Python.Require("pandas");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_checkpoints.py", tests);
+    }
+}

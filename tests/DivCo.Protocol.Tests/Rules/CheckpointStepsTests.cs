@@ -1,0 +1,53 @@
+using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
+
+namespace DivCo.Protocol.Tests.Rules;
+
+public sealed class CheckpointStepsTests
+{
+    [Theory]
+    [InlineData(32, 1)]
+    [InlineData(32, 50)]
+    [InlineData(1, 50)]
+    [InlineData(256, 1000)]
+    public void Samples_take_less_than_a_tenth_of_all_passes(int batch, int passes)
+    {
+        var every = CheckpointSteps.Choose(new() { Trial = new() { BatchSize = batch } }, passes);
+        var sampling = 288.0 * passes;
+        Assert.InRange(sampling / (sampling + (3.0 * batch * every)), 0.002, 0.1);
+    }
+
+    [Theory]
+    [InlineData(50, 50)]
+    [InlineData(2500, 1250)]
+    [InlineData(10_000, 1000)]
+    [InlineData(10_007, 10_007)]
+    public void Each_evaluated_step_gets_a_checkpoint(int evaluated, int expected)
+    {
+        var spec = SweepDefaults.Apply(new() { Trial = new() { Evaluation = new() { Every = evaluated } } });
+        Assert.Equal(expected, spec.Trial.Checkpoint.Every);
+    }
+
+    [Fact]
+    public void The_samples_of_an_evaluation_at_every_checkpoint_count()
+    {
+        var trial = SweepDefaults.Apply(new() { Trial = new() { Evaluation = new() { Samples = 10_000 } } }).Trial;
+        Assert.InRange(trial.Checkpoint.Every, 1500, 5000);
+        Assert.Equal(trial.Checkpoint.Every, trial.Evaluation.Every);
+    }
+
+    [Theory]
+    [InlineData(2000, 200)]
+    [InlineData(100_000, 1000)]
+    public void Early_stopping_gets_its_first_comparison_in_time(int steps, int expected) =>
+        Assert.Equal(
+            expected,
+            CheckpointSteps.Choose(
+                new SweepSpec
+                {
+                    EarlyTerminate = new(),
+                    Trial = new() { Steps = steps },
+                }
+            )
+        );
+}

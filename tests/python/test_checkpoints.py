@@ -1,0 +1,148 @@
+"""Tests samples on all workers, checkpoints by the clock, and the default steps of checkpoints. By hand:
+
+PYTHONPATH=src/python python tests/python/test_checkpoints.py Workers
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import unittest
+from unittest import mock
+
+import divco
+import torch
+from test_full_size import PATCHES, write_photos
+from test_run import InFolder
+from torch import nn
+
+MODES = {"dataset": {"name": "modes"}}
+
+
+class Denoiser(nn.Module):
+    optimizers = {"G": {"average": 0.9}}
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Sequential(nn.Linear(32, 4), nn.Tanh(), nn.Linear(4, 32))
+
+    @divco.update("G")
+    def g(self, batch):
+        if batch["step"] == 25 and os.path.exists("kill"):
+            kill_everything()
+        noise = torch.randn_like(batch["image"])
+        return (self.G(batch["image"] + noise) - noise).square()
+
+    def sample(self, batch):
+        with open("samplers", "a") as file:
+            print(os.getpid(), file=file)
+        images = torch.randn_like(batch["image"])
+        for _ in range(20):
+            images = images - self.G(images) / 20
+        return {"image": images.tanh()}
+
+    def measure(self, batch, sample):
+        return {"error": (sample["image"] - batch["image"]).square() + torch.rand(())}
+
+
+class Painter(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Conv2d(3, 3, 3, padding=1)
+
+    @divco.update("G")
+    def g(self, batch):
+        return self.measure(batch, self.sample(batch))
+
+    def sample(self, batch):
+        return {"target": self.G(batch["input"] + torch.randn_like(batch["input"]))}
+
+    def measure(self, batch, sample):
+        return {"error": (sample["target"] - batch["target"]).square()}
+
+
+def kill_everything():
+    """Kills all processes that the test has started, and this child last. The file `kill` has the test's id."""
+    started = list_descendants(int(pathlib.Path("kill").read_text()))
+    os.remove("kill")
+    for process in [other for other in started if other != os.getpid()]:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(process, signal.SIGKILL)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def list_descendants(parent):
+    children = []
+    for status in pathlib.Path("/proc").glob("[0-9]*/status"):
+        with contextlib.suppress(OSError):
+            if f"\nPPid:\t{parent}\n" in status.read_text():
+                children.append(int(status.parent.name))
+    return [process for child in children for process in [child, *list_descendants(child)]]
+
+
+def run(source, step, results, workers=1, **settings):
+    defaults = {"steps": 2, "batch_size": 9, "shards": {"data": 3}, "progress": False}
+    resources = {"devices": f"cpu:{workers}", "resources": {"workers": workers}}
+    return divco.run(source, step=step, results=results, **resources, **defaults | settings)
+
+
+def read_lines(results):
+    [file] = pathlib.Path(results).glob("*/trials/0/metrics.jsonl")
+    return [json.loads(line) for line in file.read_text().splitlines()]
+
+
+def read_results(results):
+    """Returns the metrics and the picture of each measured step."""
+    names = ("error", "image_distance", "diversity")
+    measured = [line for line in read_lines(results) if "error" in line["metrics"]]
+    pictures = {file.name: file.read_bytes() for file in pathlib.Path(results).glob("*/trials/0/samples/*.png")}
+    return {line["step"]: [line["metrics"][name] for name in names] for line in measured}, pictures
+
+
+def list_saved(results):
+    folders = pathlib.Path(results).glob("*/trials/0/checkpoints/step-*")
+    return sorted(int(folder.name.split("-")[1]) for folder in folders)
+
+
+class Workers(InFolder):
+    def test_one_two_and_three_workers_share_the_batches_and_get_the_same_results(self):
+        log = pathlib.Path("samplers")
+        calls = {}
+        for workers in 1, 2, 3:
+            run(MODES, Denoiser, f"{workers}", workers)
+            processes = log.read_text().split()
+            calls[workers] = max(map(processes.count, processes))
+            log.unlink()
+            self.assertEqual(read_results("1"), read_results(f"{workers}"))
+            self.assertLess(calls[workers], 1.1 * calls[1] / workers)
+        self.assertEqual([0, 2], list(read_results("1")[0]))
+
+    def test_whole_rows_get_the_same_results(self):
+        write_photos("photos", scale=1)
+        for workers in 1, 3:
+            run("photos", Painter, f"{workers}", workers, batch_size=3, **PATCHES)
+        self.assertEqual(read_results("1"), read_results("3"))
+
+
+class Clock(InFolder):
+    def test_the_same_call_goes_on_from_the_clock_after_a_kill_with_the_steps_that_were_chosen(self):
+        whole = run(MODES, Denoiser, "whole", steps=40)
+        pathlib.Path("kill").write_text(str(os.getpid()))
+        with mock.patch.dict(os.environ, DIVCO_SERVER_RECOVERY_MINUTES="0.0001"), self.assertRaises(RuntimeError):
+            run(MODES, Denoiser, "killed", steps=40)
+        self.assertIn(list_saved("killed")[-1], range(11, 26))
+
+        resumed = run(MODES, Denoiser, "killed", steps=40)
+        self.assertEqual((whole.id, whole.best.weights_sha256), (resumed.id, resumed.best.weights_sha256))
+        self.assertEqual(read_results("whole"), read_results("killed"))
+        self.assertEqual([1], [line["epoch"] for line in read_lines("killed") if line["step"] == 10])
+        self.assertEqual([40], list_saved("killed"))
+
+        # 20 passes and 9 rows give 4000 steps. Without the count, they would be 8500.
+        [file] = pathlib.Path("killed").glob("*/trials/0/checkpoints/*/trial.json")
+        self.assertRegex(file.read_text(), r'"every": ?4000\b')
+
+
+if __name__ == "__main__":
+    unittest.main()
