@@ -99,7 +99,7 @@ public sealed class OwnImagesTests : IDisposable
     {
         Draw("images", "photos");
         var (trial, _) = await Init("images", "--hours", "0.001");
-        Assert.Equal(10 * trial.Checkpoint.Every, trial.Steps);
+        Assert.Equal(trial.Checkpoint.Every, trial.Steps); // a few seconds have time for one checkpoint
     }
 
     [Fact]

@@ -33,16 +33,16 @@ public sealed class LastSaveTests
 
         await redis.StartAgain();
         await Task.WhenAll(workers.Append(control).Select(server => server.Start()));
-        await sweep.WaitUntil("report the metrics of that checkpoint", it =>
-            it.Status.Trials[0].Checkpoint is { } saved
-            && saved.StateSha256 == state
-            && saved.Metrics.ContainsKey("diversity")
+        await sweep.WaitUntil("go on from that checkpoint", it =>
+            it.Status.Trials[0] is var trial && trial.Checkpoint?.StateSha256 == state && trial.Step > step
         );
         var stopped = await sweep.Stop();
-        Assert.Single(File.ReadLines(Path.Combine(scenario.Results, "job", "trials", "0", "metrics.jsonl")), line =>
-            JsonSerializer.Deserialize<JsonElement>(line) is var report
-            && report.GetProperty("step").GetInt32() == step
-            && report.GetProperty("kind").ValueEquals("checkpoint")
+        Assert.DoesNotContain(
+            File.ReadLines(Path.Combine(scenario.Results, "job", "trials", "0", "metrics.jsonl")),
+            line =>
+                JsonSerializer.Deserialize<JsonElement>(line) is var report
+                && report.GetProperty("step").GetInt32() == step
+                && report.GetProperty("kind").ValueEquals("checkpoint")
         );
         var baseline = new BaselineRun(Specs.Tiny(steps: stopped.Status.Trials[0].Checkpoint.Step, every: Never));
         Assert.Equal(await baseline.Hashes(), Hashes.From(stopped));

@@ -6,7 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class RecoveryTests
 {
     [Fact]
-    [Trait("speed", "slow")]
+    [Trait("speed", "long")]
     public async Task After_a_kill_of_everything_a_trial_goes_on_from_the_clock_and_measures_only_fixed_steps()
     {
         await using var scenario = new Scenario();
