@@ -1,6 +1,6 @@
 """Prints the share of a training's time that checkpoints and samples take, with the default `checkpoint.every`:
 
-PYTHONPATH=src/python python tests/DivCo.Bench/checkpoint_share.py diffusion|built-in STEPS WORKERS
+PYTHONPATH=src/python python tests/DivCo.Bench/checkpoint_share.py diffusion|built-in STEPS WORKERS NEW_FOLDER
 
 A checkpoint counts from the report of its step until its metrics are recorded, even if steps run meanwhile.
 """
@@ -9,7 +9,6 @@ import datetime
 import json
 import pathlib
 import sys
-import tempfile
 
 import divco
 import torch
@@ -39,17 +38,19 @@ def create_diffusion():
     return recipes.FlowMatching(Transformer(), sampling_steps=50)
 
 
-def main(kind, steps, workers):
-    settings = {"step": create_diffusion} if kind == "diffusion" else {"model": {"width": 8}}
+def main(kind, steps, workers, results):
+    settings = {"step": create_diffusion} if kind == "diffusion" else {"model": {"width": 4}, "batch_size": 16}
     settings |= {"steps": int(steps), "devices": f"cpu:{workers}", "resources": {"workers": int(workers)}}
-    with tempfile.TemporaryDirectory() as folder:
-        sweep = divco.run({"dataset": {"name": "modes"}}, results=folder, progress=False, **settings)
-        results = pathlib.Path(folder, sweep.id)
-        lines = [json.loads(line) for line in (results / "trials/0/metrics.jsonl").read_text().splitlines()]
-        events = json.loads((results / "sweep.json").read_text())["status"]["trials"][0]["events"]
+    sweep = divco.run({"dataset": {"name": "modes"}}, results=results, progress=False, **settings)
+    report(pathlib.Path(results, sweep.id))
 
-    # The samples of a Python step's initial weights count from the moment at which the trial has its workers.
-    began = {0: max(read_time(event) for event in events if read_time(event) < read_time(lines[0]))}
+
+def report(folder):
+    lines = [json.loads(line) for line in (folder / "trials/0/metrics.jsonl").read_text().splitlines()]
+    [trial] = json.loads((folder / "sweep.json").read_text())["status"]["trials"]
+
+    # The time for the samples of a Python step's initial weights may include the start of its child.
+    began = {0: read_time(trial, "started_at")}
     began |= {line["step"]: read_time(line) for line in lines if "image_distance" not in line["metrics"]}
     measured = [line for line in lines if "image_distance" in line["metrics"]]
     seconds = {line["step"]: round(read_time(line) - began[line["step"]], 2) for line in measured}
@@ -57,8 +58,8 @@ def main(kind, steps, workers):
     print(f"{sum(seconds.values()) / total:.1%} of {total:.1f} s; seconds by step: {seconds}")
 
 
-def read_time(entry):
-    return datetime.datetime.fromisoformat(entry["at"]).timestamp()
+def read_time(entry, key="at"):
+    return datetime.datetime.fromisoformat(entry[key]).timestamp()
 
 
 if __name__ == "__main__":
