@@ -38,7 +38,8 @@ internal sealed class ReportedMetrics(
     /// True if the training waits for the device before the next step anyway, for example to report losses. Only in this case does the measured time
     /// include all work of a GPU, because GPUs compute asynchronously.
     /// </param>
-    public void EndStep(bool isRead)
+    /// <returns>The time of the step.</returns>
+    public TimeSpan EndStep(bool isRead)
     {
         if (isRead)
         {
@@ -46,8 +47,10 @@ internal sealed class ReportedMetrics(
         }
 
         _steps++;
-        _elapsed += _clock() - _began;
+        var ticks = _clock() - _began;
+        _elapsed += ticks;
         _pace = (double)batchSize * _steps / Stopwatch.GetElapsedTime(0, _elapsed).TotalSeconds;
+        return Stopwatch.GetElapsedTime(0, ticks);
     }
 
     /// <summary>Restarts the measurement of the speed with the next step.</summary>

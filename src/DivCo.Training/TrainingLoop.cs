@@ -142,6 +142,7 @@ public static class TrainingLoop
 
             metrics.BeginStep();
             clock.BeginStep();
+            run.Timer.BeginStep();
             stop = steps.Run(run.StopRequested, abort);
 
             var last = stop || replica.Step == end;
@@ -149,7 +150,8 @@ public static class TrainingLoop
             var isReport = last || replica.Step % config.ReportEvery == 0;
             var isRead = isCheckpoint || isReport || replica.Step % SkipLimit.CheckEvery == 0;
             var isRecovery = clock.EndStep() && !isCheckpoint;
-            metrics.EndStep(isRead || isRecovery);
+            var elapsed = metrics.EndStep(isRead || isRecovery);
+            run.Timer.EndStep(elapsed, isRead);
             if (isFirst)
             {
                 replica.Explainer.ReportSkips(run, abort);

@@ -113,6 +113,8 @@ public sealed record TrainingRun
     /// </summary>
     public required Func<bool> StopRequested { get; init; }
 
+    public StepTimer Timer { get; init; } = new();
+
     /// <summary>
     /// The run ends early after this step, as if a stop was requested. Must be the same on all ranks. Null to train to the trial's last step.
     /// </summary>

@@ -1,5 +1,7 @@
 using System.Text.Json.Nodes;
+using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
+using DivCo.Cli.Spec;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
@@ -27,7 +29,7 @@ public sealed class PlanTests : IDisposable
         Write(parameters);
         var call = await Divco.RunAsync("validate", Sweep);
         Assert.Equal(0, call.Code);
-        Assert.EndsWith(expected, call.LastLine, StringComparison.Ordinal);
+        Assert.EndsWith($"{expected}, and up to 2 if devices are free", call.LastLine, StringComparison.Ordinal);
     }
 
     /// <summary>More shards than workers slow the training down on any device.</summary>
@@ -35,9 +37,9 @@ public sealed class PlanTests : IDisposable
     public async Task Validate_recommends_the_number_of_shards()
     {
         Write("tau: {values: [0.5]}", trial: "batch_size: 8, shards: {data: 8}");
-        var text = await Divco.RunAsync("validate", Sweep);
+        var text = await Divco.RunAsync("validate", Sweep, "--set", "resources.workers=1");
         Assert.Mentions(text.Out, "trial.shards.data: 1", "faster", "8");
-        var json = await Divco.RunAsync("validate", Sweep, "--output", "json");
+        var json = await Divco.RunAsync("validate", Sweep, "--set", "resources.workers=1", "--output", "json");
         Assert.Equal(1, (int)JsonNode.Parse(json.LastLine)!["recommended"]!["trial.shards.data"]!);
     }
 
@@ -94,6 +96,41 @@ public sealed class PlanTests : IDisposable
             },
         };
         Assert.Equal(expected, DeviceAssignment.CountUsable(SweepDefaults.Apply(spec), machine));
+    }
+
+    [Fact]
+    public void A_trial_gets_a_device_for_each_shard_unless_its_workers_are_set()
+    {
+        var spec = new SweepSpec { Trial = new() { BatchSize = 64 } };
+        var open = DeviceAssignment.Complete(spec);
+        Assert.Equal(2, DeviceAssignment.CountUsable(open, devices: 2));
+        Assert.Null(DeviceAssignment.ExplainIdle(open, devices: 4));
+        Assert.Mentions(DeviceAssignment.ExplainIdle(open, devices: 8), "4", "8", "trial.shards.data");
+
+        spec.Resources = new() { Workers = 1 };
+        Assert.Equal(1, DeviceAssignment.CountUsable(DeviceAssignment.Complete(spec), devices: 8));
+        Assert.Null(DeviceAssignment.ExplainIdle(DeviceAssignment.Complete(spec), devices: 8));
+    }
+
+    [Theory]
+    [InlineData(null, 2)]
+    [InlineData(1, 1)]
+    [InlineData(3, 2)]
+    [InlineData(4, 4)]
+    [InlineData(64, 4)]
+    public async Task Only_the_shards_of_init_fit_the_machine(int? gpus, int shards)
+    {
+        var photos = Photos.Write(_folder.Path);
+        var usual = await ImageProposal.CreateAsync(
+            photos,
+            hasGpus: true,
+            new(null),
+            TestContext.Current.CancellationToken
+        );
+        var proposal = gpus is { } count ? usual.SpreadOver(count) : usual;
+        var trial = SweepFile.Parse("photos.yaml", proposal.Write(photos)).Spec.Trial;
+        Assert.Equal(shards, trial.Shards.Data);
+        Assert.Equal(gpus > 1, trial.Steps > usual.Size.Steps);
     }
 
     private void Write(string parameters, int maxTrials = 12, string trial = "batch_size: 32") =>

@@ -1,5 +1,6 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Output;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.Tests;
@@ -19,6 +20,19 @@ public sealed class SlurmJobTests
             ["SLURM_PTY_PORT"] = "4000",
         };
         Assert.Equal(tasks, SlurmJob.Read(variables.GetValueOrDefault, hasTerminal)!.Tasks);
+    }
+
+    [Fact]
+    public async Task The_variables_of_a_job_that_ended_long_ago_are_refused()
+    {
+        var cancel = TestContext.Current.CancellationToken;
+        var old = Read("SLURM_JOB_ID=4000007 SLURM_JOB_END_TIME=1700000000")!;
+        var refusal = await Assert.ThrowsAsync<CommandException>(() => old.ThrowIfEndedAsync(cancel));
+        Assert.Equal(ExitCode.Usage, refusal.Code);
+        Assert.Mentions(refusal.Errors[0], "4000007", "2023-11-14", "unset SLURM_JOB_ID");
+
+        await (old with { FirstEnd = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds() }).ThrowIfEndedAsync(cancel);
+        await (old with { FirstEnd = null }).ThrowIfEndedAsync(cancel);
     }
 
     [Fact]

@@ -9,7 +9,6 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -34,6 +33,9 @@ internal sealed class JobRun(
     /// <summary>The sweep's code. The followers learn it from the leader.</summary>
     private SweepCode _code = SweepCode.None;
 
+    /// <inheritdoc cref="TaskNote.GrowsTrials"/>
+    private bool _growsTrials;
+
     /// <summary>Folder of the records on this node, if the results folder can't keep them. Otherwise null.</summary>
     private string? _localRecords;
 
@@ -44,6 +46,7 @@ internal sealed class JobRun(
         CancellationToken cancel
     )
     {
+        await job.ThrowIfEndedAsync(cancel);
         using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, locks: false);
         var sweep = string.Join(' ', [arguments.GetValue(Arguments.Source), .. SweepSource.ListChanges(arguments)]);
         using var folder = new JobFolder(job, results.Path, sweep);
@@ -153,17 +156,24 @@ internal sealed class JobRun(
             sweep =>
             {
                 _code = SweepCode.Of(sweep);
-                folder.Write(note => note with { Code = _code });
+                _growsTrials = sweep.Resources.Grow;
+                folder.Write(note => note with { Code = _code, GrowsTrials = _growsTrials });
                 return ListDevicesAsync(stop.Token);
             }
         );
-        var complete = SweepDefaults.Apply(spec);
+        var complete = DeviceAssignment.Complete(spec);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);
         RunCommand.CheckDevices(complete, shares.Sum(share => share.Count), $"job {job.Id}");
         var places = shares.Select((share, rank) => $"{NameOf(rank)} on {notes[rank].Host} with {share}");
         terminal.WriteInfo($"starting {string.Join(", ", places)}; results in {Display.FormatPath(results.Path)}");
-        var mostWorkers = complete.Resources.Elastic?.Max ?? complete.Resources.Workers;
+        var devices = shares.Sum(share => share.Count);
+        if (DeviceAssignment.ExplainIdle(complete, devices) is { } idle)
+        {
+            terminal.WriteInfo(idle);
+        }
+
+        var mostWorkers = Math.Min(devices, DeviceAssignment.CountMostWorkers(complete));
         if (FindSlowLayout(notes.Select(note => note.Host).Zip(shares), mostWorkers) is { } slow)
         {
             terminal.WriteInfo($"warning: {slow}");
@@ -269,6 +279,7 @@ internal sealed class JobRun(
     {
         await WaitUntilAsync(() => folder.Tasks[0].Note?.Code is not null, cancel);
         _code = folder.Tasks[0].Note!.Code!;
+        _growsTrials = folder.Tasks[0].Note!.GrowsTrials;
         await ListDevicesAsync(cancel);
         await WaitUntilAsync(() => folder.Tasks[0].Note is { IsReady: true, HasEnded: false }, cancel);
         var leader = folder.Tasks[0].Note!;
@@ -376,6 +387,7 @@ internal sealed class JobRun(
         return server with
         {
             Code = _code,
+            GrowsTrials = _growsTrials,
             Launch = folder.Path[^8..],
             ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more],
         };

@@ -50,7 +50,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var written = source.Resolve().RequireTrust();
         if (written.Errors.Count == 0)
         {
-            await checkMachine(SweepDefaults.Apply(written.Spec));
+            await checkMachine(DeviceAssignment.Complete(written.Spec));
         }
 
         var file = await CheckAsync(written);
@@ -84,7 +84,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
         var devices = arguments.GetValue(Arguments.Devices);
-        var check = new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel) { Instructions = _instructions };
+        var check = new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel)
+        {
+            Instructions = _instructions,
+            Results = arguments.GetValue(Arguments.Results),
+        };
         var file = await check.RunAsync(written);
         SpecInput.WriteFindings(file, terminal);
         return file;
@@ -119,7 +123,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             );
             CheckMachine(complete, machine, processes);
         });
-        var devices = AssignDevices(SweepDefaults.Apply(spec), machine, processes);
+        var planned = DeviceAssignment.Complete(spec);
+        var devices = AssignDevices(planned, machine, processes);
 
         // 2. Start the servers.
         using var folder = new ResultsFolder(arguments.GetValue(Arguments.Results)!);
@@ -130,7 +135,12 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             cancel
         );
         var options = devices.Select(
-            (each, i) => CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with { Code = SweepCode.Of(spec) }
+            (each, i) =>
+                CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
+                {
+                    Code = SweepCode.Of(spec),
+                    GrowsTrials = planned.Resources.Grow,
+                }
         );
         if (
             devices is [{ Gpus.Count: > 0 } only]
@@ -149,6 +159,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         )
         {
             terminal.WriteInfo(instructions);
+        }
+
+        if (DeviceAssignment.ExplainIdle(planned, machine.Count) is { } idle)
+        {
+            terminal.WriteInfo(idle);
         }
 
         var choices = devices.Distinct().ToList();

@@ -39,6 +39,7 @@ internal static class WhyCommand
             ("chosen", trial.SearchReason),
             ("early stopping", trial.StoppingReason),
             ("reused", DescribeReuse(trial)),
+            ("workers", trial.DevicesReason),
             ("remark", trial.Remark),
             ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
         ];
@@ -78,6 +79,9 @@ internal static class WhyCommand
             Display.FormatState(sweep),
             .. Explain(sweep.Status.TimeSpent),
             .. sweep.Status.Trials.Where(one => one.Waiting.Length > 0).Select(one => $"  {one.Id}: {one.Waiting}"),
+            .. sweep
+                .Status.Trials.Where(one => one.DevicesReason != "")
+                .Select(one => $"  {one.Id}: {one.DevicesReason}"),
             .. sweep
                 .Status.Trials.Where(one => one.Diverged)
                 .Select(one => $"  {one.Id}: {States.Headline(one.Reason)}"),

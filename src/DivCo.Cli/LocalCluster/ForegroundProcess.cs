@@ -26,6 +26,6 @@ internal static class ForegroundProcess
             await Signals.StopAsync(process, ServerShutdown.Longest);
         }
 
-        return (ExitCode)process.ExitCode;
+        return process.HasExited ? (ExitCode)process.ExitCode : ExitCode.Failed;
     }
 }

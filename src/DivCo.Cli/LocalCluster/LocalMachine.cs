@@ -104,16 +104,24 @@ internal static class LocalMachine
             var alike = gpus.Where(gpu => gpu.Hardware == kind).ToList();
             List<int> usable =
             [
-                .. from gpu in alike
+                .. from gpu in Rank(alike, results)
                 let history = GpuHistory.Read(results, gpu.Id)
                 let taken = gpu.ReadTakenBytes()
                 where !history.HasFailedTest && GpuHistory.ExplainFull(taken, gpu.MemoryBytes) is null
-                orderby history.CountFaults(TimeProvider.System.GetUtcNow()), taken
                 select gpu.Number,
             ];
             return usable.Count >= count ? usable.Take(count) : alike.Select(gpu => gpu.Number);
         }
     }
+
+    /// <summary>Sorts GPUs so that those without recent faults come first, and among them the free ones.</summary>
+    public static List<Gpu> Rank(IEnumerable<Gpu> gpus, ResultsLayout results) =>
+        [
+            .. from gpu in gpus
+            let history = GpuHistory.Read(results, gpu.Id)
+            orderby history.HasFailedTest, history.CountFaults(TimeProvider.System.GetUtcNow()), gpu.ReadTakenBytes()
+            select gpu,
+        ];
 
     /// <summary>Returns a line for each GPU outside of a choice that servers have set aside.</summary>
     public static IEnumerable<string> DescribeAvoided(DeviceChoice chosen, ResultsLayout results) =>
@@ -121,9 +129,6 @@ internal static class LocalMachine
         let reason = GpuHistory.Read(results, gpu.Id).SetAside
         where reason is not null && !chosen.Gpus.Contains(gpu.Number)
         select $"not using cuda:{gpu.Number}: {reason}";
-
-    public static async Task<bool> HasGpusAsync(Terminal terminal, CancellationToken cancel, bool forSteps = false) =>
-        (await ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, forSteps)).Gpus.Count > 0;
 
     /// <summary>Finds the devices of a choice, and prints nothing.</summary>
     public static async Task<FoundDevices> FindAsync(

@@ -121,11 +121,12 @@ internal sealed class ServerGroup : IAsyncDisposable
     {
         var policy = new RestartPolicy();
         var clock = Stopwatch.StartNew();
+        var abandon = CancellationToken.None;
         try
         {
             for (var starts = 1; ; starts++)
             {
-                var ended = await RunAsync(server, firstReady);
+                var ended = await RunAsync(server, firstReady, abandon);
                 var mayHaveBadGpu =
                     ended.ExitCode is ServerExitCode.OrderlyRestart or ServerExitCode.Aborted
                     && starts < MaxFirstStarts;
@@ -140,6 +141,16 @@ internal sealed class ServerGroup : IAsyncDisposable
                     throw new ServerEndedException($"server {server.Name} got the signal too, and has shut down", 0);
                 }
 
+                // After a fault of a device, the next process has nothing to save, and may wait for a hung GPU again.
+                var hasAskedForRestart = ended.ExitCode is ServerExitCode.OrderlyRestart or ServerExitCode.Restart;
+                abandon = hasAskedForRestart && firstReady.Task.IsCompleted ? _interrupted : CancellationToken.None;
+                var lines = ended.Message.Split('\n');
+                var causes = lines.Where(line => line.TrimStart().StartsWith("divco: ", StringComparison.Ordinal));
+                if (abandon.IsCancellationRequested)
+                {
+                    throw new ServerEndedException(string.Join('\n', [lines[0], .. causes.TakeLast(1)]), 0);
+                }
+
                 if (!policy.Allows(ended.ExitCode, clock.Elapsed))
                 {
                     throw new ServerEndedException(
@@ -150,8 +161,6 @@ internal sealed class ServerGroup : IAsyncDisposable
 
                 Interlocked.Increment(ref _crashes);
                 server = server with { KillPoint = null };
-                var lines = ended.Message.Split('\n');
-                var causes = lines.Where(line => line.TrimStart().StartsWith("divco: ", StringComparison.Ordinal));
                 _log(string.Join('\n', [$"{lines[0]}; restarting it", .. causes.TakeLast(1)]));
             }
         }
@@ -170,12 +179,18 @@ internal sealed class ServerGroup : IAsyncDisposable
     }
 
     /// <summary>Runs a server process until it exits. Returns why it exited.</summary>
-    private async Task<ServerEndedException> RunAsync(LocalServerOptions server, TaskCompletionSource firstReady)
+    /// <param name="abandon">Ends the wait for the server's start.</param>
+    private async Task<ServerEndedException> RunAsync(
+        LocalServerOptions server,
+        TaskCompletionSource firstReady,
+        CancellationToken abandon
+    )
     {
+        using var starting = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, abandon);
         using var process = ServerProcess.Start(server);
         try
         {
-            _addresses[server.Name] = await process.WaitUntilReadyAsync(_stopping.Token);
+            _addresses[server.Name] = await process.WaitUntilReadyAsync(starting.Token);
             firstReady.TrySetResult();
             return await process.WaitForExitAsync(_stopping.Token);
         }
@@ -183,13 +198,19 @@ internal sealed class ServerGroup : IAsyncDisposable
         {
             return ended;
         }
+        catch (OperationCanceledException) when (!_stopping.IsCancellationRequested)
+        {
+            throw new ServerEndedException($"server {server.Name} was still restarting after a fault", 0);
+        }
         finally
         {
-            _addresses.TryRemove(server.Name, out _);
+            // A server that isn't ready has trained nothing, and may hang in the test of a GPU.
+            var wasReady = _addresses.TryRemove(server.Name, out _);
+            var grace = wasReady ? ServerShutdown.Longest : ServerShutdown.Leave;
+            var isOrderly = _stopping.IsCancellationRequested || abandon.IsCancellationRequested;
+
             // The process may still be running, for example if it wasn't ready in time.
-            var stopped = process.StopAsync(
-                _stopping.IsCancellationRequested && !MayBeKilled ? ServerShutdown.Longest : TimeSpan.Zero
-            );
+            var stopped = process.StopAsync(isOrderly && !MayBeKilled ? grace : TimeSpan.Zero);
             if (await Task.WhenAny(stopped, Task.Delay(ServerShutdown.Handover + ServerShutdown.Leave)) != stopped)
             {
                 _log($"waiting for server {server.Name} to save its trials; log: {server.LogFile}");

@@ -73,6 +73,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
             .. options.Code.HasStep ? ["--steps-only"] : (string[])[],
             .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-steps", string.Join(',', hashes)] : (string[])[],
+            .. options.GrowsTrials ? ["--grow-trials"] : (string[])[],
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };
@@ -205,7 +206,9 @@ internal static class Signals
         catch (OperationCanceledException)
         {
             process.Kill(entireProcessTree: true);
-            await process.WaitForExitAsync(CancellationToken.None);
+
+            // A process that hangs in a GPU's driver may outlive even this signal.
+            await Task.WhenAny(process.WaitForExitAsync(CancellationToken.None), Task.Delay(ServerShutdown.Leave));
         }
     }
 

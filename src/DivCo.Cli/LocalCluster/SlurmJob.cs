@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
+using DivCo.Cli.Output;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -17,6 +18,9 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
 
     /// <summary>True if Slurm has given the job GPUs on this node.</summary>
     public bool HasGpus { get; init; }
+
+    /// <summary>The time limit that the job had at its start, in seconds since 1970. Null before Slurm 23.02.</summary>
+    public long? FirstEnd { get; init; }
 
     /// <summary>Null outside of a job.</summary>
     public static SlurmJob? Current { get; } = Read(Environment.GetEnvironmentVariable, HasTerminal());
@@ -45,6 +49,7 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
             )
             {
                 HasGpus = Count("SLURM_GPUS_ON_NODE", 0) > 0,
+                FirstEnd = ParseNumber(variable("SLURM_JOB_END_TIME")),
             }
             : null;
     }
@@ -53,11 +58,27 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
     public static TimeSpan Reserve(TimeSpan available) =>
         available / 4 < ServerGroup.StopTimeout ? available / 4 : ServerGroup.StopTimeout;
 
+    /// <summary>Refuses the variables of a job whose time was up before this command began, as in an old tmux window.</summary>
+    /// <exception cref="CommandException">The job has ended.</exception>
+    public async Task ThrowIfEndedAsync(CancellationToken cancel)
+    {
+        // Slurm needs a while to end a job, and an administrator may have raised its limit.
+        var past = (TimeProvider.System.GetUtcNow() - _period).ToUnixTimeSeconds();
+        if (FirstEnd < past && (await AskForEndAsync(cancel) ?? FirstEnd) is { } end && end < past)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"SLURM_JOB_ID={Id}: this job's time ended at {DateTimeOffset.FromUnixTimeSeconds(end):u}, but this shell still has its variables; "
+                    + "use a shell of a running job, or run 'unset SLURM_JOB_ID' to train on this machine"
+            );
+        }
+    }
+
     /// <summary>Waits until it's time to save, shortly before the job's time limit. Waits forever if the job has none.</summary>
     public async Task WaitForTimeLimitAsync(Action<string> log, CancellationToken cancel)
     {
         var start = TimeProvider.System.GetUtcNow();
-        var end = ParseNumber(Environment.GetEnvironmentVariable("SLURM_JOB_END_TIME")); // Slurm 23.02 and later
+        var end = FirstEnd;
         for (var isFirst = true; ; isFirst = false)
         {
             end = await AskForEndAsync(cancel) ?? end;

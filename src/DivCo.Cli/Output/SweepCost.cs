@@ -1,5 +1,6 @@
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cli.Output;
 
@@ -28,6 +29,13 @@ internal sealed record SweepCost(
         var workers = spec.Resources.Workers;
         var steps = Steps(spec);
         var atOnce = Math.Min(Math.Min(devices / workers, spec.Limits.MaxConcurrent), trials);
+        if (spec.Resources.Grow)
+        {
+            var widest = WorkerCount.FindWidest(spec);
+            var offered = Math.Min(devices / atOnce, WorkerCount.FindMost(spec.Resources, widest));
+            workers = Math.Max(workers, WorkerCount.RoundDown(offered, widest));
+        }
+
         var (share, ground) = spec.EarlyTerminate is { } rule
             ? StoppingRules.Get(rule.Type).EstimateSteps((int)steps, Curves.Create(spec, []))
             : (1.0, "");

@@ -90,6 +90,11 @@ internal static class SweepEvents
                 yield return new(MessageKind.Remark, $"{trial.Id} {trial.Remark}");
             }
 
+            if (trial.DevicesReason.Length > 0 && trial.DevicesReason != previous?.DevicesReason)
+            {
+                yield return new(MessageKind.Remark, $"{trial.Id} {trial.DevicesReason}");
+            }
+
             if (trial.Step > 0 && trial.Step != (previous?.Step ?? 0))
             {
                 yield return new(MessageKind.Progress, FormatProgress(trial, after.Spec));

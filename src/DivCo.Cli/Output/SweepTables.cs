@@ -250,6 +250,7 @@ internal static class SweepTables
                 ),
                 (trial.DescribeState(), Remark(trial)),
                 ("remark", trial.Remark),
+                ("workers", trial.DevicesReason),
             ]
         where line.Text.Length > 0
         select $"{trial.Id}  {line.What, -10}  {line.Text}";

@@ -61,7 +61,7 @@ internal static class GpuTest
         _ = (gpu with { Number = number }).Open();
     }
 
-    private static string DescribeHang(Gpu gpu, TimeSpan limit) =>
+    public static string DescribeHang(Gpu gpu, TimeSpan limit) =>
         $"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi";
 
     private static string DescribeFailure(Gpu gpu, ChildResult result)

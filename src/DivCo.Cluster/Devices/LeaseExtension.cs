@@ -9,4 +9,7 @@ public sealed record LeaseExtension(Lease? Lease, IReadOnlyList<string> Lost, bo
 {
     /// <summary>A trial that must run alone on a server of this lease. The holder saves a checkpoint and returns its devices. Usually null.</summary>
     public string? MakeRoomFor { get; init; }
+
+    /// <summary>Null if the lease is over, too short, or becomes exclusive.</summary>
+    public DeviceOffer? Offer { get; init; }
 }

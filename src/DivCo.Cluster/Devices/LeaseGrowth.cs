@@ -97,26 +97,24 @@ internal static class LeaseGrowth
             return Keep($"waiting for {CountText.Format(needed, "more device")}; {supply}");
         }
 
-        if (devices.Count >= max || free.Count == 0)
-        {
-            return Keep("keeps its devices");
-        }
-
-        if (spare.Count == 0)
-        {
-            return Keep($"keeps its devices; the free ones are for {older!.TrialId}, which has lost devices");
-        }
-
-        foreach (var other in others)
+        var claimant = $"{older?.TrialId}, which has lost devices";
+        foreach (var other in others.TakeWhile(_ => spare.Count > 0))
         {
             spare.RemoveAll(other.FindClaims(usable, sizes).Contains);
-            if (spare.Count == 0)
-            {
-                return Keep($"keeps its devices; the free ones are for {other.TrialId}, which is waiting");
-            }
+            claimant = $"{other.TrialId}, which is waiting";
         }
 
-        return Grow(Math.Min(max - devices.Count, spare.Count));
+        var offer = FindRecall(state, usable, others, lease) ?? new DeviceOffer(devices.Count + spare.Count);
+        if (devices.Count >= max || free.Count == 0)
+        {
+            return Keep("keeps its devices") with { Offer = offer };
+        }
+
+        var extension =
+            spare.Count == 0
+                ? Keep($"keeps its devices; the free ones are for {claimant}")
+                : Grow(Math.Min(max - devices.Count, spare.Count));
+        return extension with { Offer = offer };
 
         LeaseExtension Keep(string reason) => new(lease, lost, Yield: false, reason);
 
@@ -140,6 +138,42 @@ internal static class LeaseGrowth
         }
     }
 
+    /// <summary>Returns the size to which a lease must shrink, so that other trials get their minimum. Null if they need none of its further devices.</summary>
+    private static DeviceOffer? FindRecall(
+        DevicePoolState state,
+        IReadOnlyCollection<Device> usable,
+        IEnumerable<WaitingTrial> waiting,
+        Lease lease
+    )
+    {
+        if (lease.Devices.Count <= lease.Min)
+        {
+            return null;
+        }
+
+        var sizes = DeviceLeases.CountByClass(usable);
+        var refills =
+            from other in ListShortLeases(state, usable)
+            select new Demand(other.TrialId, other.Min - other.Devices.Count, [.. usable.Where(other.CanUse)]);
+        var starts = waiting.Select(other => new Demand(other.TrialId, other.Min, other.FindClaims(usable, sizes)));
+        var allowed = ExclusiveLeases.FindAllowed(state, usable, lease.TrialId, exclusive: false);
+        var free = DeviceLeases.FindFree(state, allowed);
+        var kept = lease.Devices.Count;
+        string? waiter = null;
+        foreach (var demand in refills.Concat(starts).TakeWhile(_ => kept > lease.Min))
+        {
+            var served = free.Where(demand.Claims.Contains).Take(demand.Count).ToList();
+            free.RemoveAll(served.Contains);
+            if (served.Count < demand.Count && demand.Claims.Overlaps(lease.Devices))
+            {
+                kept -= demand.Count - served.Count;
+                waiter ??= demand.TrialId;
+            }
+        }
+
+        return waiter is null ? null : new DeviceOffer(Math.Max(lease.Min, kept), waiter);
+    }
+
     /// <summary>Returns the leases that have fewer devices than their minimum, oldest first. Skips those that need more devices than the cluster has for them.</summary>
     public static List<Lease> ListShortLeases(DevicePoolState state, IReadOnlyCollection<Device> announced) =>
         [
@@ -147,4 +181,7 @@ internal static class LeaseGrowth
                 .Leases.Values.Where(lease => lease.IsShort && lease.Min <= announced.Count(lease.CanUse))
                 .OrderBy(lease => lease.First),
         ];
+
+    /// <summary>The number of devices that a trial lacks, and those that it could use.</summary>
+    private sealed record Demand(string TrialId, int Count, HashSet<Device> Claims);
 }

@@ -45,6 +45,10 @@ internal sealed class ServerSettings
     )]
     public bool StepsOnly { get; init; }
 
+    [Description("Make true the default of resources.grow; used by 'divco run'")]
+    [Browsable(false)]
+    public bool GrowTrials { get; init; }
+
     [Description("Duration of a step on simulated devices (default: 1ms)")]
     [Browsable(false)]
     public string? SimStep { get; init; }

@@ -393,7 +393,9 @@ internal sealed class CoordinatorGrain(
             for (var round = 0; round < MaxRounds && (round == 0 || _live.HasUpdates(State.Live())); round++)
             {
                 var reports = await _live.SendOrders([.. State.Live()], trial =>
-                    _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial))
+                    _reader
+                        .GetTrialGrain(trial.Index)
+                        .Advance(SweepPlan.CreateOrder(State, trial, options.Settings.GrowTrials))
                 );
                 var known = SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports);
                 var ended = reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList();

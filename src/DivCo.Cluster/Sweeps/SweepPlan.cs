@@ -164,14 +164,16 @@ internal static class SweepPlan
             };
     }
 
-    public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial)
+    /// <param name="grows">The server's default for <c>resources.grow</c>. It isn't stored, so a sweep that moves to a cluster takes no more than it asks for.</param>
+    public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial, bool grows = false)
     {
+        var resources = state.Spec!.Resources;
         var resolved = Resolve(state.Spec!, trial);
         return new TrialOrder(
             trial.Run,
             TrialHash.Of(resolved),
             resolved,
-            state.Spec!.Resources,
+            grows && !resources.HasGrow ? new(resources) { Grow = true } : resources,
             trial.Stop,
             [.. trial.Checkpoints.Reverse()]
         )

@@ -113,7 +113,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     public WaitingTrial CreateRequest(string trialId, TrialState state) =>
         new(trialId, state.Order!.Size.Min, state.Order.Resources.Priority)
         {
-            Max = state.Order.Size.Max,
+            Max = state.Size.Max,
             MaxConcurrent = state.Order.MaxConcurrent,
             WasInterrupted = state.WasInterrupted,
             Needs = state.GetNeeds(),
@@ -133,7 +133,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         }
 
         var isAlone =
-            answer.Lease is { Devices.Count: 1 } && order.Size.Max == 1 && state.Quorum.Phase == QuorumPhase.Idle;
+            answer.Lease is { Devices.Count: 1 } && state.Size.Max == 1 && state.Quorum.Phase == QuorumPhase.Idle;
         return new TrialView(answer.Lease, answer.Reason, null, now)
         {
             HasProblem = answer.HasProblem,

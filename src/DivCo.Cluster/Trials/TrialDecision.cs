@@ -29,6 +29,9 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <inheritdoc cref="LeaseExtension.MakeRoomFor"/>
     public string? MakeRoomFor { get; init; }
 
+    /// <inheritdoc cref="LeaseExtension.Offer"/>
+    public DeviceOffer? Offer { get; init; }
+
     /// <summary>Results of an earlier trial that has the same weights. Null if there are none.</summary>
     public ReusedResults? Reused { get; init; }
 

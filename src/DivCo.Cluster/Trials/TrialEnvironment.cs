@@ -93,7 +93,7 @@ internal sealed class TrialEnvironment(
         _extension ??= await Pool.Extend(
             _trial,
             state.Lease!.Token,
-            order.Size.Max,
+            state.Size.Max,
             state.Crashes.IsLastTry,
             state.GetNeeds()
         );
@@ -116,6 +116,7 @@ internal sealed class TrialEnvironment(
         return new TrialView(lease, _extension.Reason, BuildQuorumView(state, _extension, resume), now)
         {
             MakeRoomFor = _extension.MakeRoomFor,
+            Offer = _extension.Offer,
         };
     }
 

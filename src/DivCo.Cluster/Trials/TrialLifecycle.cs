@@ -120,6 +120,7 @@ internal static class TrialLifecycle
             && order.Inexact == state.Order.Inexact
             && order.MayStartOver == state.Order.MayStartOver
             && firstEpoch == state.FirstEpoch
+            && order.Resources.Grow == state.Order.Resources.Grow
             && order.Resources.Priority == state.Order.Resources.Priority
             && (state.Phase != TrialPhase.Queued || order.Resources.Equals(state.Order.Resources))
             && order.MaxConcurrent == state.Order.MaxConcurrent
@@ -238,9 +239,16 @@ internal static class TrialLifecycle
             return new(state with { MakesRoomFor = other }, "");
         }
 
-        return view.Quorum is { } quorum
-            ? AdvanceQuorum(state, quorum with { Stop = quorum.Stop || state.MakesRoomFor is not null }, timeouts)
-            : new(state with { Lease = view.Lease }, "");
+        if (view.Quorum is not { } quorum)
+        {
+            return new(state with { Lease = view.Lease }, "");
+        }
+
+        quorum = quorum with { Stop = quorum.Stop || state.MakesRoomFor is not null };
+        var growth = view.Offer is { } offer ? TrialGrowth.Next(state, quorum, offer) : state.Growth;
+        return growth == state.Growth
+            ? AdvanceQuorum(state, quorum, timeouts)
+            : new(state with { Growth = growth }, "");
     }
 
     /// <summary>Gives back the devices of a trial that has ended.</summary>
@@ -293,7 +301,7 @@ internal static class TrialLifecycle
     /// <summary>Makes the next decision of the quorum and applies it to the trial.</summary>
     private static TrialDecision AdvanceQuorum(TrialState state, QuorumView view, QuorumTimeouts timeouts)
     {
-        var quorum = QuorumLifecycle.Next(state.Quorum, view, state.Order!.Size, timeouts);
+        var quorum = QuorumLifecycle.Next(state.Quorum, view, state.Size, timeouts);
         var member =
             quorum.State.Members.Count > 0 ? view.FindReport(quorum.State.Members[0], quorum.State.Epoch)?.Phase : null;
         var next = ApplyQuorum(state, quorum, member);

@@ -1,4 +1,5 @@
 using DivCo.Protocol.V1;
+using DivCo.Training.Rules;
 
 namespace DivCo.Cluster.Trials;
 
@@ -67,7 +68,7 @@ public sealed record TrialOrder(
     /// </summary>
     public TrialTimes? Times { get; init; }
 
-    /// <summary>Number of devices on which the trial trains.</summary>
+    /// <summary>The numbers of devices that the sweep allows the trial.</summary>
     internal QuorumSize Size =>
-        Resources.Elastic is { } elastic ? new(elastic.Min, elastic.Max) : new(Resources.Workers, Resources.Workers);
+        new(Resources.Elastic?.Min ?? Resources.Workers, WorkerCount.FindMost(Resources, Trial));
 }

@@ -58,6 +58,9 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.Remark"/>
     public string? Remark { get; init; }
 
+    /// <inheritdoc cref="GrowthState.Describe"/>
+    public string? DevicesReason { get; init; }
+
     /// <summary>A warning about the trial's settings, with a better value. Null if there is none.</summary>
     public string? Advice { get; init; }
 
@@ -94,6 +97,7 @@ public sealed record TrialReport(
             FirstSkip = metrics.FirstSkip,
             Reused = state.Reused,
             Remark = state.Remark,
+            DevicesReason = state.Growth.Describe(),
             Advice = state.Order is { } order
                 ? ContrastMargin.Advise(metrics.MeanContrast.Step, metrics.MeanContrast.Loss, order.Trial)
                 : null,

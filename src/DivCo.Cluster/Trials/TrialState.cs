@@ -80,6 +80,25 @@ public sealed record TrialState
     /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
     public string? MakesRoomFor { get; init; }
 
+    public GrowthState Growth { get; init; } = new();
+
+    /// <summary>The numbers of devices that the trial wants now.</summary>
+    internal QuorumSize Size
+    {
+        get
+        {
+            var allowed = Order!.Size;
+            if (!Order.Resources.Grow)
+            {
+                return allowed;
+            }
+
+            // A lease keeps its minimum even if the sweep is extended with a lower one.
+            var min = Math.Max(allowed.Min, Lease?.Min ?? 0);
+            return new(min, Math.Max(min, Growth.Workers)) { Grows = true };
+        }
+    }
+
     /// <summary>Returns the devices that the trial stays away from.</summary>
     internal DeviceNeeds GetNeeds() =>
         Servers.ListUnfitProcesses() is [_, ..] unfit ? Faults.Needs with { UnfitProcesses = unfit } : Faults.Needs;

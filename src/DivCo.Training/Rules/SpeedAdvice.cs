@@ -24,13 +24,17 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
 
     /// <summary>Returns the changes that would train a sweep faster, the best one first.</summary>
     /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
-    public static IReadOnlyList<SpeedAdvice> For(SweepSpec complete, bool onGpus)
+    /// <param name="devices">Number of devices that the sweep may use.</param>
+    public static IReadOnlyList<SpeedAdvice> For(SweepSpec complete, bool onGpus, int devices = 1)
     {
         var advice = new List<SpeedAdvice>();
 
         // A user's step is saved for one size of its shards.
         var shards = PythonStepFields.HasStep(complete) ? null : ShardsFor(complete, onGpus);
-        if (shards is { } better && better != complete.Trial.Shards.Data)
+
+        // Fewer shards would take devices from a trial that may grow.
+        var least = complete.Resources.Grow ? Math.Min(devices, complete.Trial.Shards?.Data ?? 1) : 1;
+        if (shards is { } better && better != complete.Trial.Shards!.Data && better >= least)
         {
             advice.Add(
                 new(

@@ -156,12 +156,20 @@ public static class SweepFields
             OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "num_workers", "world_size"],
         },
         new(
+            "resources.grow",
+            new FieldRule.Truth(),
+            "Let trials take free devices while that makes their steps faster, and give them back to trials that wait. The weights stay the same."
+        )
+        {
+            Default = new("true in divco run, unless you set workers or elastic; false on a cluster"),
+        },
+        new(
             "resources.elastic.min",
             new FieldRule.Range(1, SweepLimits.MaxWorkers),
             "Fewest devices that a trial continues with if others are lost."
         )
         {
-            Default = new("1 with elastic: {...}, else none: a trial always trains on resources.workers devices")
+            Default = new("1 with elastic: {...}, else none: a trial needs resources.workers devices")
             {
                 OfSweep = spec => spec.Resources.Elastic is null ? null : 1,
             },

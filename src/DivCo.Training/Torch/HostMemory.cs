@@ -15,4 +15,13 @@ public static class HostMemory
             return available >= threshold ? available : threshold / 9 * 10;
         }
     }
+
+    /// <summary>Returns the memory that can still be used before the machine or the container comes under pressure.</summary>
+    public static long MeasureFreeBytes()
+    {
+        // .NET knows the limits of containers, but only reads the load in a collection.
+        GC.Collect(0);
+        var info = GC.GetGCMemoryInfo();
+        return Math.Max(0, info.HighMemoryLoadThresholdBytes - info.MemoryLoadBytes);
+    }
 }

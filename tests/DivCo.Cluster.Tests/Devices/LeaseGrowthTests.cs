@@ -8,6 +8,19 @@ public sealed class LeaseGrowthTests
     private static readonly Device[] _devices = [Of("a", 0), Of("a", 1), Of("b", 0), Of("c", 0), Of("d", 0, "other")];
     private static readonly DeviceNeeds _avoidsUnfit = new() { UnfitProcesses = ["unfit"] };
 
+    [Theory]
+    [InlineData(0, 4, null)]
+    [InlineData(1, 3, null)]
+    [InlineData(2, 2, "t/2")]
+    [InlineData(9, 1, "t/2")]
+    public void A_lease_is_offered_what_waiting_trials_leave(int waiters, int devices, string? waiter)
+    {
+        var state = DeviceLeases.Grant(new(), new Lease("t/0", 1, _devices[..3]) { Min = 1 });
+        var waiting = Enumerable.Range(1, waiters).Select(index => new WaitingTrial($"t/{index}", 1)).ToList();
+        var extension = LeaseGrowth.Decide(state, _devices[..4], waiting, "t/0", 1, max: 3);
+        Assert.Equal(new DeviceOffer(devices, waiter), extension.Offer);
+    }
+
     [Fact]
     public void An_elastic_trial_takes_what_is_free_but_only_its_minimum_while_another_waits()
     {

@@ -15,6 +15,7 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
 
     private readonly HashSet<(int Trial, string Name)> _finished = [];
     private readonly Dictionary<int, int> _durableSteps = [];
+    private readonly Dictionary<int, DateTimeOffset> _starvedSince = [];
     private string? _reported;
     private DateTimeOffset? _unseenSince;
     private string _shown = "";
@@ -23,7 +24,7 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
     /// <returns>A description of the violated invariant. Null if all hold.</returns>
     public string? FindViolation(SimulatedSweep? sweep)
     {
-        if ((_reported ?? FindLostStep()) is { } violation)
+        if ((_reported ?? FindLostStep() ?? FindStarvation()) is { } violation)
         {
             return violation;
         }
@@ -95,6 +96,38 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
     {
         cluster.Disk.Excused.Add((trial, name));
         _durableSteps.Remove(trial);
+    }
+
+    /// <summary>Checks that no trial waits for long while another one has more devices than it needs, once the faults are over.</summary>
+    private string? FindStarvation()
+    {
+        if (
+            !cluster.GrowsTrials
+            || cluster.IsFaulty
+            || cluster.Devices.DistinctBy(device => device.HardwareClass).Count() > 1
+        )
+        {
+            return null;
+        }
+
+        var trials = cluster.Trials.GroupBy(trial => trial.Index).Select(activations => activations.Last()).ToList();
+        var grown = trials.Find(trial => trial.State is { Phase: TrialPhase.Running, Lease.Devices.Count: > 1 });
+        foreach (var trial in trials)
+        {
+            if (grown is null || trial.Note.HasProblem || !cluster.Pool.IsQueued($"{trial.Index}"))
+            {
+                _starvedSince.Remove(trial.Index);
+            }
+            else if (
+                !_starvedSince.TryAdd(trial.Index, cluster.Now)
+                && cluster.Now - _starvedSince[trial.Index] > _timeout
+            )
+            {
+                return $"trial {trial.Index} starves, while trial {grown.Index} has more devices than it needs";
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Checks that the newest durable step of each trial never goes down.</summary>

@@ -43,4 +43,7 @@ public enum Mistake
 
     /// <summary>Nothing ends a hang.</summary>
     WaitsForHungDevices,
+
+    /// <summary>A trial that has grown keeps its devices while another one waits.</summary>
+    KeepsWhatItHasGrownTo,
 }

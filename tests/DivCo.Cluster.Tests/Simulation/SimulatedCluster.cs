@@ -50,8 +50,15 @@ internal sealed class SimulatedCluster
 
     /// <param name="log">Receives a log of the events, line by line. Null for no log.</param>
     /// <param name="disturbsDevices">True to add <see cref="SimulatedDevices"/>. Nodes then die by themselves only in every third schedule.</param>
-    public SimulatedCluster(int seed, Mistake mistake, Action<string>? log = null, bool disturbsDevices = false)
+    public SimulatedCluster(
+        int seed,
+        Mistake mistake,
+        Action<string>? log = null,
+        bool disturbsDevices = false,
+        bool growsTrials = false
+    )
     {
+        GrowsTrials = growsTrials;
         _chance = new Random(seed);
         _mistake = mistake;
         Pool = new SimulatedPool(this);
@@ -70,14 +77,15 @@ internal sealed class SimulatedCluster
         _killsNodes = !disturbsDevices || seed % 3 == 0;
         FaultyDevices = disturbsDevices ? new SimulatedDevices(this, _workers, seed, mistake) : null;
         _stops = _chance.Next(4) == 0 ? _chance.Next(5, Faults + 20) : -1;
-        var dataHangs = _chance.Next(8) == 0;
+        var dataHangs = _chance.Next(8) == 0 && !growsTrials;
         _isWatched = _chance.Next(2) == 0;
         _shouldContinue = _chance.Next(2) == 0;
-        _resources = new Resources
+        var elastic = new Resources
         {
             Workers = 1,
             Elastic = new Elastic { Min = 1, Max = dataHangs ? 1 : _chance.Next(1, 3) },
         };
+        _resources = growsTrials ? new Resources { Workers = 1, Grow = true } : elastic;
         _training = new SimulatedTraining(this, _chance, _workers, dataHangs, mistake);
         Invariants = new Invariants(
             this,
@@ -92,6 +100,9 @@ internal sealed class SimulatedCluster
             mistake
         );
     }
+
+    /// <summary>True if the trials have <c>resources.grow</c>.</summary>
+    public bool GrowsTrials { get; }
 
     public DateTimeOffset Now { get; private set; } = DateTimeOffset.UnixEpoch;
 
@@ -131,7 +142,7 @@ internal sealed class SimulatedCluster
                 .Select(worker => FaultyDevices?.Describe(worker) ?? worker.Device),
         ];
 
-    private bool IsFaulty => _ticks < Faults;
+    public bool IsFaulty => _ticks < Faults;
 
     /// <returns>The first violated invariant and its time. Null if all hold.</returns>
     public string? Run()

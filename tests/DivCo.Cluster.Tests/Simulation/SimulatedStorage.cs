@@ -201,6 +201,8 @@ internal sealed class SimulatedPool(SimulatedCluster cluster)
         return extension;
     }
 
+    public bool IsQueued(string trial) => _queue.Exists(waiter => waiter.TrialId == trial);
+
     public void Shrink(string trial, long token, IReadOnlyCollection<string> devices) =>
         _state = DeviceLeases.Shrink(_state, trial, token, devices);
 

@@ -17,6 +17,7 @@ internal sealed class SimulatedSweep
     {
         Task = "paired",
         Model = new(),
+        Shards = new() { Data = 6 },
         Steps = SimulatedTraining.Steps,
     };
 

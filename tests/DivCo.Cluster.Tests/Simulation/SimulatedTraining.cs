@@ -129,6 +129,12 @@ internal sealed class SimulatedTraining(
             return;
         }
 
+        // Trials need time to grow, and others to starve.
+        if (cluster.GrowsTrials && self.Holds!.Updates < Steps && !self.StopRequested && chance.Next(15) > 0)
+        {
+            return;
+        }
+
         var rank0 = self;
         var index = self.Trial!.Value.Index;
         for (var update = chance.Next(3); update >= 0 && rank0.Holds!.Updates < Steps && !rank0.StopRequested; update--)

@@ -160,7 +160,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
     private TrialView Observe(FoundCheckpoints? found, ref LeaseExtension? extension, ref Lease? seen)
     {
         var order = State.Order!;
-        var size = State.Order!.Size;
+        var size = State.Size;
         if (State.Phase.HasEnded() || (State.Phase == TrialPhase.Queued && order.Stop))
         {
             return new TrialView(State.Lease, "", null, cluster.Now);
@@ -225,6 +225,10 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         )
         {
             MakeRoomFor = extension.MakeRoomFor,
+            Offer =
+                mistake == Mistake.KeepsWhatItHasGrownTo && extension.Offer is { Waiter: not null }
+                    ? new(lease.Devices.Count)
+                    : extension.Offer,
         };
     }
 

@@ -50,6 +50,22 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void A_mistake_with_faulty_devices_is_found(Mistake mistake) =>
         Assert.NotNull(Search(mistake, 0, 300, disturbsDevices: true));
 
+    /// <summary>One more invariant: no trial waits for long while another one has more devices than it needs.</summary>
+    [Fact]
+    public void Three_hundred_schedules_with_growing_trials_keep_the_invariants() =>
+        Assert.Null(Search(Mistake.None, 0, 300, growsTrials: true));
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Two_thousand_more_with_growing_trials_keep_the_invariants(bool disturbsDevices) =>
+        Assert.Null(Search(Mistake.None, 300, 2_000, disturbsDevices, growsTrials: true));
+
+    [Fact]
+    public void A_growing_trial_that_starves_another_is_found() =>
+        Assert.Mentions(Search(Mistake.KeepsWhatItHasGrownTo, 0, 300, growsTrials: true), "starves");
+
     /// <summary>Schedules that violated an invariant until a bug was fixed.</summary>
     [Theory]
     [InlineData(4649)] // a quorum from an old record went on under the epoch of a later one
@@ -115,7 +131,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void A_mistake_of_the_past_is_found(Mistake mistake, int within) =>
         Assert.NotNull(Search(mistake, 0, within + 1));
 
-    private string? Search(Mistake mistake, int first, int count, bool disturbsDevices = false)
+    private string? Search(
+        Mistake mistake,
+        int first,
+        int count,
+        bool disturbsDevices = false,
+        bool growsTrials = false
+    )
     {
         if (Environment.GetEnvironmentVariable(Seed) is { Length: > 0 } seed)
         {
@@ -125,12 +147,12 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
         for (var i = first; i < first + count; i++)
         {
-            if (new SimulatedCluster(i, mistake, log: null, disturbsDevices).Run() is { } violation)
+            if (new SimulatedCluster(i, mistake, log: null, disturbsDevices, growsTrials).Run() is { } violation)
             {
                 output.WriteLine($"{mistake}: schedule {i}, {violation}; replay it with {Seed}={i}");
                 if (mistake == Mistake.None)
                 {
-                    new SimulatedCluster(i, mistake, output.WriteLine, disturbsDevices).Run();
+                    new SimulatedCluster(i, mistake, output.WriteLine, disturbsDevices, growsTrials).Run();
                 }
 
                 return $"{Seed}={i}: {violation}";

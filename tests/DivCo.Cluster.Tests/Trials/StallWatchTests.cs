@@ -20,6 +20,25 @@ public sealed class StallWatchTests
     }
 
     [Fact]
+    public void A_stop_ends_a_long_stall_at_once_but_cancels_first()
+    {
+        Update(seconds: 2);
+        Wait(200);
+        _sample = _sample with { DelaysStop = true };
+        Assert.True(Wait(1).MustCancel);
+        Assert.False(Wait(5).IsHung);
+        Assert.True(Wait(1).IsHung);
+    }
+
+    [Fact]
+    public void A_stop_waits_for_steps_that_are_known_to_be_slow()
+    {
+        Update(seconds: 60);
+        _sample = _sample with { DelaysStop = true };
+        Assert.False(Wait(500).MustCancel);
+    }
+
+    [Fact]
     public void The_limit_follows_from_the_longest_update()
     {
         Update(seconds: 240);

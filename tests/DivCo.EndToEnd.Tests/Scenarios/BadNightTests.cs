@@ -183,6 +183,61 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.NotEqual(frozen, scenario.Processes.Servers().Single());
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Ctrl_C_ends_a_run_whose_GPU_hangs_in_a_step(bool hasStep)
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "600";
+        var spec = Specs.Tiny(steps: 100_000, workers: 1, every: 100_000);
+        if (hasStep)
+        {
+            SmallStep.InstallOnGpus(scenario, gpus: 1);
+            spec = SmallStep.CreateSweep(steps: 100_000);
+        }
+
+        var run = scenario.Divco("run", scenario.Write("sweep.yaml", spec));
+        await run.WaitForLine("/100000", Deadline.Training);
+        scenario.Write("0.hung", "");
+        await WaitForHang(scenario);
+        run.Send(Signal.Interrupt);
+        Assert.True(await run.WaitForExit(Deadline.Training) == 130, $"{run}");
+        Assert.Empty(scenario.Processes.Servers());
+        output.WriteLine($"{run}");
+    }
+
+    [Fact]
+    public async Task Ctrl_C_ends_a_run_whose_GPU_hangs_in_its_test()
+    {
+        await using var scenario = CreateScenario(gpus: 1);
+        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "600";
+        scenario.Write("0.hung", "");
+        var run = scenario.Divco("run", scenario.Write("sweep.yaml", Specs.Tiny(workers: 1)));
+        await WaitForHang(scenario);
+        run.Send(Signal.Interrupt);
+        Assert.Equal(130, await run.WaitForExit(Deadline.Training));
+        Assert.Empty(scenario.Processes.Servers());
+        Assert.DoesNotContain("didn't finish its test", ReadLog(scenario, "silo-0"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_GPU_that_hangs_a_check_is_not_chosen_again()
+    {
+        await using var scenario = CreateScenario(gpus: 2);
+        SmallStep.InstallOnGpus(scenario, gpus: 2);
+        scenario.Write("0.hung", "");
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 2));
+        var first = await scenario.Run("validate", "sweep.yaml");
+        first.MustSucceed();
+        Assert.Mentions(first.Errors, "not using cuda:0");
+
+        var second = await scenario.Run("validate", "sweep.yaml");
+        second.MustSucceed();
+        Assert.DoesNotContain("cuda:0", second.Errors, StringComparison.Ordinal);
+        Assert.Mentions((await scenario.Run("run", "sweep.yaml")).Output, "cuda:0", "set aside", "succeeded");
+    }
+
     [Fact]
     public async Task The_report_of_a_machine_names_a_broken_and_a_hung_GPU()
     {
@@ -334,6 +389,13 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Deadline.Until(
             $"an update on GPU {gpu}",
             () => scenario.GpuLog.Events.Any(entry => entry.Kind == "update" && entry.Gpu == gpu),
+            Deadline.Training
+        );
+
+    private static Task WaitForHang(Scenario scenario) =>
+        Deadline.Until(
+            "a GPU to hang",
+            () => scenario.GpuLog.Events.Any(entry => entry.Kind == "injected"),
             Deadline.Training
         );
 

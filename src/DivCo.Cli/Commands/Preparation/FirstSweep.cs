@@ -22,7 +22,7 @@ internal static class FirstSweep
         var task = DatasetKinds.TaskOf(guess.Kind);
         var recipe = TrainingRecipe.Choose(task, size, proposal.HasFewImages);
         var trial = new TrialSpec { Task = task, BatchSize = size.Batch };
-        var shards = SpeedAdvice.ShardsFor(SweepDefaults.Apply(new SweepSpec { Trial = trial }), proposal.HasGpus);
+        var shards = ChooseShards(SweepDefaults.Apply(new SweepSpec { Trial = trial }), proposal);
         var dataset = string.Concat(
             from line in proposal.Choices.Dataset
             select $"\n      {line.Field, -30} # {line.Comment}"
@@ -62,6 +62,14 @@ internal static class FirstSweep
         var samples = Math.Clamp((long)size.Steps * size.Batch / 1000 * 100, EvaluationSettings.MinSamples, 1000);
         return $"\n    evaluation: {{every: {size.Steps}, samples: {samples}}}   # compares generated images with {CountText.Format(heldBack, "test image")}";
     }
+
+    private static int? ChooseShards(SweepSpec usual, ImageProposal proposal) =>
+        proposal.Workers switch
+        {
+            null => usual.Trial.Shards.Data,
+            1 => SpeedAdvice.ShardsFor(usual, proposal.HasGpus),
+            var workers => workers,
+        };
 
     /// <summary>Returns the lines for a table of labels, each with its comment.</summary>
     public static IEnumerable<(string Field, string Comment)> DescribeLabels(LabelSource? labels)

@@ -21,6 +21,18 @@ internal sealed record ImageProposal(
     private const double UsualHours = 1 / 6.0;
     private const int MeasuredSeconds = 20;
 
+    /// <summary>Batch norm only sees the images of one shard.</summary>
+    private const int LeastShardOfClasses = 8;
+
+    /// <summary>A guess at the share of a further device's speed that a trial gains.</summary>
+    private const double Efficiency = 0.7;
+
+    /// <summary>The number of this machine's devices that share a step. Null if the shards must not depend on the machine.</summary>
+    public int? Workers { get; private init; }
+
+    /// <summary>The speed of all workers, as a multiple of that of one.</summary>
+    public double Speedup => 1 + (Efficiency * ((Workers ?? 1) - 1));
+
     /// <summary>Decided by the estimated number of steps, so a measurement doesn't change it.</summary>
     public bool HasFewImages { get; init; }
 
@@ -51,14 +63,39 @@ internal sealed record ImageProposal(
         }
     }
 
+    /// <summary>Returns a copy that uses as many of a machine's devices as its batch allows, and has more steps in the same time.</summary>
+    public ImageProposal SpreadOver(int devices)
+    {
+        var hasClasses = DatasetKinds.TaskOf(Guess.Kind) == Tasks.ClassConditional;
+        var most = hasClasses ? Math.Max(1, Size.Batch / LeastShardOfClasses) : Size.Batch;
+        var workers = Enumerable.Range(1, Math.Min(devices, most)).Last(count => Size.Batch % count == 0);
+        var spread = this with { Workers = workers };
+        var size = Size with { StepSeconds = Size.StepSeconds / spread.Speedup };
+        return spread with { Size = size, HasFewImages = TrainingRecipe.HasFewImages(size, Guess.Images) };
+    }
+
     /// <summary>Trains a sweep's first trial for some seconds, and returns a copy with the steps that fit into the time. If that fails, prints why.</summary>
-    public async Task<ImageProposal> MeasureAsync(SweepSpec spec, Terminal terminal, CancellationToken cancel)
+    public async Task<ImageProposal> MeasureAsync(
+        SweepSpec spec,
+        string? results,
+        Terminal terminal,
+        CancellationToken cancel
+    )
     {
         terminal.WriteInfo(
             $"measuring the time of a step: {MeasuredSeconds} s of training and a checkpoint, which takes minutes for large networks on a CPU"
         );
-        var measured = await PlanCommand.MeasureAsync(SweepDefaults.Apply(spec), MeasuredSeconds, terminal, cancel);
-        return this with { Size = Size with { StepSeconds = measured?.Cost.StepSeconds ?? Size.StepSeconds } };
+        var measured = await PlanCommand.MeasureAsync(
+            SweepDefaults.Apply(spec),
+            MeasuredSeconds,
+            results,
+            terminal,
+            cancel
+        );
+        return this with
+        {
+            Size = Size with { StepSeconds = (measured?.Cost.StepSeconds / Speedup) ?? Size.StepSeconds },
+        };
     }
 
     /// <summary>Returns the text of the sweep file.</summary>

@@ -4,6 +4,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
@@ -37,7 +38,7 @@ internal static class InitCommand
 
     public static readonly Option<double?> Hours = Arguments.Number(
         "--hours",
-        "Time to train on one device of this machine; trains for 20 s to measure a step (default: about ten minutes)",
+        "Time to train on the devices of this machine; trains for 20 s to measure a step (default: about ten minutes)",
         "hours",
         0.001,
         TrainingSize.MaxHours
@@ -69,7 +70,8 @@ internal static class InitCommand
             arguments.GetValue(Crop),
             arguments.GetValue(Hours)
         );
-        var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel);
+        var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel);
+        var hasGpus = machine.Gpus.Count > 0;
         var proposal = await ImageProposal.CreateAsync(folder, hasGpus, options, cancel);
         if (proposal.Guess is { Kind: DatasetKind.Tensors } or { Scales: not null })
         {
@@ -89,6 +91,7 @@ internal static class InitCommand
             );
         }
 
+        proposal = proposal.SpreadOver(machine.Count);
         var path = PathFrom(Path.GetDirectoryName(file)!, folder);
         var sweep = SweepFile.Parse(file, proposal.Write(path));
         if (sweep.Errors is [var error, ..])
@@ -108,7 +111,7 @@ internal static class InitCommand
         // GPUs differ too much in speed for an estimate.
         if (options.Hours is not null || hasGpus)
         {
-            proposal = await proposal.MeasureAsync(sweep.Spec, terminal, cancel);
+            proposal = await proposal.MeasureAsync(sweep.Spec, results: null, terminal, cancel);
         }
 
         await System.IO.File.WriteAllTextAsync(file, proposal.Write(path), cancel);
@@ -120,16 +123,22 @@ internal static class InitCommand
 
         var shown = Display.FormatPath(file);
         var size = proposal.Size;
-        var time = Display.Format(size.Steps * TimeSpan.FromSeconds(size.StepSeconds));
         terminal.Out.WriteLine(
             $"""
             wrote {shown}: {Purpose(task)}
-            {size.Steps} steps take about {time} on one device; --hours sets another time
+            {size.Steps} steps take about {DescribeTime(proposal)}; --hours sets another time
               {Display.Program} validate {shown} --preview   shows the first training images
               {Display.Program} run {shown}                  trains on this machine
             """
         );
         return ExitCode.Ok;
+    }
+
+    private static string DescribeTime(ImageProposal proposal)
+    {
+        var time = proposal.Size.Steps * TimeSpan.FromSeconds(proposal.Size.StepSeconds);
+        var alone = $"{Display.Format(time * proposal.Speedup)} on one device";
+        return proposal.Workers > 1 ? $"{Display.Format(time)} on {proposal.Workers} devices, or {alone}" : alone;
     }
 
     private static string Purpose(string task) =>

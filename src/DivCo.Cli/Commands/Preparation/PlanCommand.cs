@@ -10,6 +10,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Rules;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
@@ -29,7 +30,7 @@ internal static class PlanCommand
         var written = source.Resolve().RequireTrust();
         var hasStep = PythonStepFields.HasStep(written.Spec);
         var file = await new PythonStepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written);
-        var spec = SweepDefaults.Apply(SpecInput.Read(file, terminal));
+        var spec = DeviceAssignment.Complete(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
@@ -45,7 +46,7 @@ internal static class PlanCommand
             );
         }
 
-        var measured = await MeasureAsync(spec, seconds: 5, terminal, cancel)
+        var measured = await MeasureAsync(spec, seconds: 5, results: null, terminal, cancel)
             ?? throw new CommandException(
                 ExitCode.Failed,
                 "can't estimate the cost: this machine can't train a trial; see the errors above"
@@ -53,8 +54,7 @@ internal static class PlanCommand
         var plan = SweepCost.Estimate(spec, devices, measured.Cost);
         var diskBytes = measured.CheckpointBytes * plan.Checkpoints;
         var cacheBytes = CountCacheBytes(spec);
-        var hasGpus = await LocalMachine.HasGpusAsync(terminal, cancel, hasStep);
-        var advice = SpeedAdvice.For(spec, hasGpus);
+        var advice = await ValidateCommand.AdviseAsync(spec, terminal, cancel);
         terminal.WriteResult(
             new
             {
@@ -85,9 +85,11 @@ internal static class PlanCommand
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
     /// <param name="spec">The spec with its defaults.</param>
+    /// <param name="results">The results folder, which knows faulty GPUs. Null for the usual one.</param>
     public static async Task<StepMeasurement?> MeasureAsync(
         SweepSpec spec,
         int seconds,
+        string? results,
         Terminal terminal,
         CancellationToken cancel
     )
@@ -102,9 +104,15 @@ internal static class PlanCommand
         var trial = SweepDefaults.Resolve(spec, first.Parameters);
         try
         {
-            return await Computation.RunAsync(
-                () => StepMeasurement.Run(trial, spec.Resources, TimeSpan.FromSeconds(seconds), cancel),
-                cancel
+            var (slots, _, error) = await LocalMachine.FindAsync(DeviceChoice.All, cancel, trial.HasStep);
+            if (slots.Count == 0)
+            {
+                throw new TorchUnusableException(error ?? "this machine has no device to train on");
+            }
+
+            var time = TimeSpan.FromSeconds(seconds);
+            return await new CheckDevice(results, trial.HasStep, terminal, cancel).RunAsync(slots, (gpu, stop) =>
+                StepMeasurement.Run(trial, spec.Resources, time, slots.First(slot => slot.Gpu == gpu), stop)
             );
         }
         catch (Exception e) when (Invocation.IsExpected(e))

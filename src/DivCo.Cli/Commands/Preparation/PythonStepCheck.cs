@@ -19,7 +19,7 @@ namespace DivCo.Cli.Commands;
 /// Checks a sweep's step as a worker will run it: a child Python creates it for the first trial, and calls each method once. Then
 /// <see cref="MetricCheck"/> follows. <c>divco validate</c>, <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
 /// </summary>
-/// <param name="devices">The step runs on the first of these devices.</param>
+/// <param name="devices">The step runs on one of these devices.</param>
 internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)
 {
     private const int ShownLines = 30;
@@ -35,6 +35,9 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     /// <inheritdoc cref="ChildHost.Instructions"/>
     public string? Instructions { get; init; } = CpuInstructions.Wanted;
+
+    /// <summary>The results folder, which knows faulty GPUs. Null for the usual one.</summary>
+    public string? Results { get; init; }
 
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
@@ -148,11 +151,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private async Task<SweepFile> CheckStepsAsync(SweepFile file)
     {
         var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, forSteps: true);
-        var gpu = slots.Count > 0 ? slots[0].Gpu : null;
+        var device = new CheckDevice(Results, forSteps: true, terminal, cancel);
         var trials = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
         foreach (var trial in trials.ToList())
         {
-            file = await Computation.RunAsync(() => Check(file, trial, gpu), cancel);
+            file = await device.RunAsync(slots, (gpu, kill) => Check(file, trial, gpu, kill));
         }
 
         return file;
@@ -201,7 +204,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         };
     }
 
-    private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu)
+    private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, CancellationToken kill)
     {
         var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
         ConcurrentQueue<string> printed = [];
@@ -213,6 +216,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
                 Survey = limit,
                 Instructions = Instructions,
+                Kill = kill,
             };
             var rehearsal = Rehearse(trial, host);
             var name = UploadName.Split(trial.Step).Name;
@@ -275,7 +279,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             return earlier;
         }
 
-        using var replica = new PythonReplica(config, rows, host with { Kill = cancel }, cancel);
+        using var replica = new PythonReplica(config, rows, host, cancel);
         var samples = replica.CheckSamples(heldOut, cancel);
         var rehearsal = new Rehearsal(
             [.. replica.Summary, .. samples.Remarks],

@@ -22,15 +22,15 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
     private const int FewestSteps = 4;
 
     /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
-    public static StepMeasurement Run(TrialSpec trial, Resources resources, TimeSpan time, CancellationToken cancel)
+    public static StepMeasurement Run(
+        TrialSpec trial,
+        Resources resources,
+        TimeSpan time,
+        DeviceSlot slot,
+        CancellationToken cancel
+    )
     {
-        var (devices, _, error) = DeviceSlot.FindOnThisMachine(DeviceChoice.All, forSteps: trial.HasStep);
-        if (devices.Count == 0)
-        {
-            throw new TorchUnusableException(error ?? "this machine has no device to train on");
-        }
-
-        if (devices[0].Gpu is null)
+        if (slot.Gpu is null)
         {
             CpuInstructions.Select(hardwareClass: null); // as in a new divco run
         }
@@ -38,8 +38,8 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
-            using var replica = CreateReplica(trial, resources, devices[0], cancel);
-            return Measure(replica, trial, time, devices[0], folder, cancel);
+            using var replica = CreateReplica(trial, resources, slot, cancel);
+            return Measure(replica, trial, time, slot, folder, cancel);
         }
         finally
         {

@@ -152,7 +152,8 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         // GPUs differ too much in speed for an estimate.
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
         {
-            file = ResolveAgain(file, await Proposal.MeasureAsync(file.Spec, terminal, cancel));
+            var results = CommandLine.GetValue(Arguments.Results);
+            file = ResolveAgain(file, await Proposal.MeasureAsync(file.Spec, results, terminal, cancel));
         }
 
         var spec = file.Spec;

@@ -4,7 +4,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Cli.Commands;
 
 /// <summary>The sizes of the training that <c>divco init</c> writes.</summary>
-/// <param name="StepSeconds">Time of a step on one device, estimated or measured.</param>
+/// <param name="StepSeconds">Time of a step, estimated or measured.</param>
 internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, double Hours, double StepSeconds)
 {
     public const double MaxHours = 1000;

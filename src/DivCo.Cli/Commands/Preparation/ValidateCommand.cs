@@ -31,7 +31,11 @@ internal static class ValidateCommand
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
         var device = arguments.GetValue(Arguments.OneDevice);
         var hasStep = PythonStepFields.HasStep(written.Spec);
-        var check = new PythonStepCheck(device ?? DeviceChoice.All, terminal, cancel) { IsThorough = true };
+        var check = new PythonStepCheck(device ?? DeviceChoice.All, terminal, cancel)
+        {
+            IsThorough = true,
+            Results = arguments.GetValue(Arguments.Results),
+        };
         var tested = await check.RunAsync(written);
         var (estimated, memory) = hasStep ? (tested, null) : EstimateMemory(tested);
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
@@ -55,10 +59,8 @@ internal static class ValidateCommand
             )
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
-        var complete = code == ExitCode.Ok ? SweepDefaults.Apply(file.Spec) : null;
-        var advice = complete is null
-            ? []
-            : SpeedAdvice.For(complete, await LocalMachine.HasGpusAsync(terminal, cancel, hasStep));
+        var complete = code == ExitCode.Ok ? DeviceAssignment.Complete(file.Spec) : null;
+        var advice = complete is null ? [] : await AdviseAsync(complete, terminal, cancel);
         if (terminal.Json)
         {
             // The error messages so far are about images, so their field is trial.dataset.
@@ -107,10 +109,24 @@ internal static class ValidateCommand
             terminal.Out.WriteLine($"{one}");
         }
 
+        var most = DeviceAssignment.CountMostWorkers(complete);
+        var growth = most > complete.Resources.Workers ? $", and up to {most} if devices are free" : "";
         terminal.Out.WriteLine(
-            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(complete.Resources.Workers, "worker")} each"
+            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(complete.Resources.Workers, "worker")} each{growth}"
         );
         return ExitCode.Ok;
+    }
+
+    /// <summary>Returns the changes with which a sweep would train faster on this machine.</summary>
+    public static async Task<IReadOnlyList<SpeedAdvice>> AdviseAsync(
+        SweepSpec complete,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var hasStep = PythonStepFields.HasStep(complete);
+        var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, hasStep);
+        return SpeedAdvice.For(complete, onGpus: machine.Gpus.Count > 0, machine.Count);
     }
 
     /// <summary>Returns the recommended fields and their values as JSON. With them, the sweep would train faster on this machine.</summary>

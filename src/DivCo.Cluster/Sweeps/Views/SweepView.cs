@@ -140,6 +140,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             Revision = (ulong)live.RevisionOf(trial.Index),
             SearchReason = trial.SearchReason,
             StoppingReason = trial.StoppingReason,
+            DevicesReason = trial.Report.DevicesReason ?? "",
             TrialHash = trial.Report.TrialHash ?? TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial)),
             Deleted = trial.IsDeleted,
             Diverged = trial.HasDiverged,

@@ -27,7 +27,7 @@ internal enum QuorumCause
     /// <summary>Members were ready or finished, but with different states.</summary>
     Diverged,
 
-    /// <summary>A member's silo is shutting down.</summary>
+    /// <summary>A member's silo is shutting down, or the trial gives devices back.</summary>
     Leave,
 
     /// <summary>A device was added.</summary>

@@ -58,6 +58,7 @@ internal static class QuorumLifecycle
                         is not (null or QuorumMemberPhase.Halting or QuorumMemberPhase.Halted)
                 ) => Begin(QuorumCause.Lost, state, view, state.Reason, state.LeftOut),
             QuorumPhase.Halting => QuorumFormation.Next(state, view, wanted, timeouts),
+            QuorumPhase.Syncing when IsTooLarge(state, wanted) => Shrink(state, view, wanted),
             QuorumPhase.Syncing => Sync(state, view, timeouts),
             QuorumPhase.Running => Run(state, view, wanted, timeouts),
             _ => new QuorumDecision(state, [], FindLost(view), state.Reason),
@@ -208,7 +209,7 @@ internal static class QuorumLifecycle
             }
         }
 
-        // 3. Let members leave if enough workers remain, and let new workers join once they have read their images.
+        // 3. Let members leave if enough workers remain, and let new workers join once they have their images and networks.
         var others = view.GetPresentDevices()
             .Where(device => state.Members.All(member => member.Id != device.Id))
             .ToList();
@@ -223,12 +224,18 @@ internal static class QuorumLifecycle
             return Begin(QuorumCause.Leave, state, view, $"{QuorumFormation.ListIds(leaving)} leaves");
         }
 
+        if (IsTooLarge(state, wanted))
+        {
+            return Shrink(state, view, wanted);
+        }
+
         var canJoin =
-            joining.Count > 0 && joining.TrueForAll(device => view.FindReport(device)!.Report.Reading is null);
+            joining.Count > 0
+            && joining.TrueForAll(device => view.FindReport(device)!.Report is { Reading: null, IsPreloading: false });
         if (
             canJoin
             && state.Members.Count < wanted.Max
-            && view.Now - state.Since >= joining.Min(device => GetJoinDelay(state, device, timeouts))
+            && view.Now - state.Since >= joining.Min(device => GetJoinDelay(state, device, wanted, timeouts))
         )
         {
             return Begin(QuorumCause.Join, state, view, $"{QuorumFormation.ListIds(joining)} joins");
@@ -260,11 +267,23 @@ internal static class QuorumLifecycle
         };
     }
 
+    private static bool IsTooLarge(QuorumState state, QuorumSize wanted) =>
+        wanted.Grows && state.Members.Count > wanted.Max;
+
+    /// <summary>Forms a smaller quorum. The other devices are only given back once it trains, because one of them may have the newest state.</summary>
+    private static QuorumDecision Shrink(QuorumState state, QuorumView view, QuorumSize wanted) =>
+        Begin(QuorumCause.Leave, state, view, $"keeps {wanted.Max} of its {state.Members.Count} devices");
+
     /// <summary>Returns how long a quorum trains before it halts for a new worker. One that can't join must not keep stopping the others.</summary>
-    private static TimeSpan GetJoinDelay(QuorumState state, Device device, QuorumTimeouts timeouts)
+    private static TimeSpan GetJoinDelay(QuorumState state, Device device, QuorumSize wanted, QuorumTimeouts timeouts)
     {
         const int MaxDoublings = 10;
         var failures = state.FailedJoins.Count(failed => failed == device);
+        if (wanted.Grows && failures == 0)
+        {
+            return TimeSpan.Zero;
+        }
+
         return timeouts.Settle * (1 << Math.Clamp(failures - 1, 0, MaxDoublings));
     }
 

@@ -43,12 +43,19 @@ public sealed record QuorumReport(
     /// <summary>The worker's progress in reading its images. Empty if there is none to show yet, and null once it has read them.</summary>
     public string? Reading { get; init; }
 
+    /// <summary>True until the worker has tried to create its networks. If it joined earlier, the others would wait for that.</summary>
+    public bool IsPreloading { get; init; }
+
+    /// <summary>Null unless the worker is rank 0 of a trial that may grow, and has timed enough steps.</summary>
+    public WorkerPace? Pace { get; init; }
+
     /// <summary>Null until the worker has created a Python step, or has found that it lacks something.</summary>
     public WorkerFitness? Fitness { get; init; }
 
     /// <summary>True if the worker refuses to train, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
-    /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates, which changes all the time.</summary>
-    public bool IsNews(QuorumReport? before) => this != (before is null ? null : before with { Updates = Updates });
+    /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates and the pace, which change all the time.</summary>
+    public bool IsNews(QuorumReport? before) =>
+        this != (before is null ? null : before with { Updates = Updates, Pace = Pace });
 }

@@ -22,6 +22,11 @@ internal static class TrialEvents
             Add("remark", step, remark);
         }
 
+        if (after.Growth.Reason != before.Growth.Reason && after.Growth.Describe() is { } choice)
+        {
+            Add("devices", step, choice);
+        }
+
         if (after.Reused is not null && before.Reused is null)
         {
             // If the trial reused all results, it has already ended. Its last event says the same, so don't add this one.
@@ -52,7 +57,9 @@ internal static class TrialEvents
                 .FirstOrDefault(one => one.Workers > 0)
                 ?.Workers
                 ?? 0;
-            var change = workers > last ? "worker_joined" : "worker_lost";
+            var isChosen = workers < last && workers == after.Growth.Workers;
+            var loss = isChosen ? "worker_left" : "worker_lost";
+            var change = workers > last ? "worker_joined" : loss;
             Add(last == 0 ? "started" : change, step, after.Quorum.Reason, workers);
         }
 

@@ -77,6 +77,12 @@ internal sealed class BuiltInTrial(
             .Estimate(config)
             .ThrowIfAbove(Options.Devices.Max(slot => slot.Gpu?.MemoryBytes), HostMemory.Bytes, workers);
 
+    protected override long EstimateHostBytes(BuiltInReplica replica)
+    {
+        var memory = TrialMemory.Estimate(replica.Config);
+        return Owner.Gpu is null ? memory.CpuBytes() : memory.StateBytes;
+    }
+
     protected override TrainingRun CreateRun(Communicator communicator) =>
         base.CreateRun(communicator) with
         {

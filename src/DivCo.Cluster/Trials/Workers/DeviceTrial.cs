@@ -11,6 +11,7 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.PythonSteps;
 using DivCo.Training.Rules;
 using DivCo.Training.Steps;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
@@ -29,6 +30,8 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>Time that the worker waits for the trial's grain to record a failure.</summary>
     private static readonly TimeSpan _reportDeadline = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan _roomPeriod = TimeSpan.FromSeconds(10);
+
     /// <summary>The skips that this worker has reported. A lost peer ends its sender, which may not have delivered all of them.</summary>
     private IReadOnlyList<TrialSkip> _skips = [];
 
@@ -39,6 +42,29 @@ internal abstract class DeviceTrial<TReplica>(
         time,
         ticket.GetClaim(options)
     );
+
+    private volatile bool _isPreloading = true;
+
+    /// <summary>Null while the worker doesn't train.</summary>
+    private volatile StepTimer? _timer;
+
+    /// <inheritdoc cref="WorkerPace.Preparation"/>
+    private TimeSpan _preparation;
+
+    /// <inheritdoc cref="WorkerPace.Room"/>
+    private volatile int _room;
+
+    /// <summary>Timestamp of the last measurement of the room. Null if this quorum has none.</summary>
+    private long? _roomMeasuredAt;
+
+    public override bool IsPreloading => _isPreloading;
+
+    public override bool IsInStep => _timer?.IsInStep == true;
+
+    public override WorkerPace? Pace =>
+        _roomMeasuredAt is not null && _timer?.Read() is { } times
+            ? new(times.Step, times.Measured, _preparation, _room)
+            : null;
 
     public override string? Warning =>
         FindWarnings().ToList() is [_, ..] warnings ? string.Join("; it ", warnings) : null;
@@ -71,6 +97,8 @@ internal abstract class DeviceTrial<TReplica>(
             // The next action needs the networks too. It will fail with the same error and report it.
             Log.LogDebug(e, "{Trial}: cannot prepare the device", Ticket.TrialId);
         }
+
+        _isPreloading = false;
     }
 
     public override IDisposable ShareState(string deviceId, uint epoch)
@@ -126,7 +154,11 @@ internal abstract class DeviceTrial<TReplica>(
         var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : Ticket.Trial.HasStep;
         var run = CreateRun(communicator) with
         {
-            Report = reports.EnqueueStep,
+            Report = report =>
+            {
+                reports.EnqueueStep(report);
+                MeasureRoom();
+            },
             StartMeasured = measuresStart ? reports.EnqueueStep : null,
             Skipped = report =>
             {
@@ -137,6 +169,8 @@ internal abstract class DeviceTrial<TReplica>(
             CheckpointWritten = reports.EnqueueCheckpoint,
             StopRequested = stopRequested,
         };
+        _roomMeasuredAt = null;
+        _timer = run.Timer;
         try
         {
             var outcome = TrainingLoop.Run(run, abort);
@@ -155,6 +189,10 @@ internal abstract class DeviceTrial<TReplica>(
             }
 
             throw;
+        }
+        finally
+        {
+            _timer = null;
         }
     }
 
@@ -196,6 +234,9 @@ internal abstract class DeviceTrial<TReplica>(
 
     /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
     protected virtual void CheckMemory(TrainingConfig config, int workers) { }
+
+    /// <summary>Returns the main memory that another worker of this trial would take.</summary>
+    protected abstract long EstimateHostBytes(TReplica replica);
 
     /// <summary>Records what this machine lacks. The trial then leaves this server, and tries others.</summary>
     protected void ReportLack(string lack)
@@ -307,6 +348,19 @@ internal abstract class DeviceTrial<TReplica>(
         }
 
         return true;
+    }
+
+    private void MeasureRoom()
+    {
+        if (!Resources.Grow || (_roomMeasuredAt is { } last && Time.GetElapsedTime(last) < _roomPeriod))
+        {
+            return;
+        }
+
+        // Leave half of it for copies of the state, and for other trials that grow at the same moment.
+        var workers = HostMemory.MeasureFreeBytes() / 2 / Math.Max(1, EstimateHostBytes(Replica!));
+        _room = (int)Math.Min(workers, SweepLimits.MaxWorkers);
+        _roomMeasuredAt = Time.GetTimestamp();
     }
 
     private DeviceExit Receive(QuorumSource source, uint epoch, CancellationToken abort)
@@ -426,8 +480,10 @@ internal abstract class DeviceTrial<TReplica>(
                 var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
                 CheckMemory(config, workers: 1);
                 var dataset = _images.Open(config, cancel);
+                var start = Time.GetTimestamp();
                 CheckModules(config, dataset, cancel);
                 Replica = CreateReplica(config, dataset, cancel);
+                _preparation = Time.GetElapsedTime(start);
             }
 
             return Replica;

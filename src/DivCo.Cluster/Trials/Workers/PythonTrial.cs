@@ -167,6 +167,8 @@ internal sealed class PythonTrial(
         return base.CreateRun(communicator) with { Route = route };
     }
 
+    protected override long EstimateHostBytes(PythonReplica replica) => replica.PeakChildBytes;
+
     protected override void SaveNewestStep(uint epoch)
     {
         if (!Replica!.IsBetweenSteps)

@@ -18,6 +18,9 @@ internal sealed record StallWatch(TimeSpan Patience)
     /// <summary>The most that the time between two samples counts. If more has passed, the process was suspended.</summary>
     private static readonly TimeSpan _longestTick = TimeSpan.FromSeconds(2);
 
+    /// <summary>The most patience with a GPU while a user waits for the trial to stop.</summary>
+    private static readonly TimeSpan _stopPatience = TimeSpan.FromSeconds(30);
+
     private WorkerSample Last { get; init; } = new();
 
     private TimeSpan Quiet { get; init; }
@@ -47,6 +50,11 @@ internal sealed record StallWatch(TimeSpan Patience)
         {
             var least = HasUpdated ? Patience : Patience * FirstFactor;
             var granted = least * Math.Pow(4, Math.Min(Last.Hangs, 2));
+            if (Last.DelaysStop && granted > _stopPatience)
+            {
+                granted = _stopPatience;
+            }
+
             return TimeSpan.FromTicks(Math.Max(granted.Ticks, Longest.Ticks * Tolerance));
         }
     }
@@ -57,7 +65,11 @@ internal sealed record StallWatch(TimeSpan Patience)
         var hasUpdated = sample.Updates != Last.Updates;
         if (sample.MustProgress && !hasUpdated && sample.Signs == Last.Signs)
         {
-            return this with { Last = sample, Quiet = Quiet + (elapsed < _longestTick ? elapsed : _longestTick) };
+            var next = this with { Last = sample, Quiet = Quiet + (elapsed < _longestTick ? elapsed : _longestTick) };
+
+            // A stop lowers the limit. A worker that only waits for another one still needs its time to react to the cancellation.
+            var isCutShort = sample.DelaysStop && !MustCancel && next.MustCancel;
+            return isCutShort ? next with { Quiet = next.Limit } : next;
         }
 
         return this with
@@ -80,6 +92,9 @@ internal sealed record WorkerSample
     public bool IsTraining { get; init; }
 
     public long Updates { get; init; }
+
+    /// <summary>True if the trial has to stop, and waits for work of a GPU that isn't the saving of a state.</summary>
+    public bool DelaysStop { get; init; }
 
     /// <summary>A number that grows with all other progress, such as the batches of an evaluation.</summary>
     public long Signs { get; init; }

@@ -72,6 +72,9 @@ internal sealed class TrainingSession : IDisposable
     /// <inheritdoc cref="DeviceFaults.Hangs"/>
     private int _hangs;
 
+    /// <inheritdoc cref="WorkerTicket.Stop"/>
+    private bool _isStopping;
+
     /// <summary>Null until the present trial is first watched.</summary>
     private volatile StallWatch? _watch;
 
@@ -107,6 +110,7 @@ internal sealed class TrainingSession : IDisposable
 
             _contactedAt = Stopwatch.GetTimestamp();
             _hangs = ticket.Hangs;
+            _isStopping = ticket.Stop;
             _trial!.Resources = ticket.Resources;
             if (command is not null)
             {
@@ -136,6 +140,8 @@ internal sealed class TrainingSession : IDisposable
                 Updates = _trial.Updates,
                 Reading = _trial.Reading,
                 Fitness = _trial.Fitness,
+                IsPreloading = _trial.IsPreloading,
+                Pace = _trial.Pace,
             };
         }
     }
@@ -325,7 +331,12 @@ internal sealed class TrainingSession : IDisposable
             Updates = busyFor?.Updates ?? 0,
             Signs = _computations.Count + _finishedActions,
             Hangs = _hangs,
+            DelaysStop = _isStopping && _device.Driver != "" && !MayBeSaving(busyFor),
         };
+
+    private bool MayBeSaving(WorkerTrial? busyFor) =>
+        busyFor is { IsInStep: false, Updates: > 0 }
+        && (busyFor != _trial || _participant.Phase != QuorumMemberPhase.Syncing);
 
     /// <summary>Gives up a thread that hangs. The trial continues without this worker's state, and the server restarts without waiting for it.</summary>
     private void Abandon(WorkerTrial trial, TimeSpan limit)

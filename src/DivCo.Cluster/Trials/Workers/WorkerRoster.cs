@@ -84,6 +84,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
         )
         {
             Hangs = state.Faults.Hangs,
+            Stop = state.Order.Stop,
             Trace = state.Trace,
             Identity = state.Order.Identity,
             PauseStep = state.Order.PauseStep,

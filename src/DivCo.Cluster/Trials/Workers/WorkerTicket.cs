@@ -28,6 +28,9 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="DeviceFaults.Hangs"/>
     public int Hangs { get; init; }
 
+    /// <inheritdoc cref="TrialOrder.Stop"/>
+    public bool Stop { get; init; }
+
     /// <summary>Returns true if a worker that got this ticket also does what another one asks for.</summary>
     internal bool HasSameWork(WorkerTicket other) =>
         TrialId == other.TrialId

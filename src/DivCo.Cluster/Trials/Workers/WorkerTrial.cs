@@ -45,6 +45,15 @@ internal abstract class WorkerTrial(
     /// <inheritdoc cref="QuorumReport.Fitness"/>
     public WorkerFitness? Fitness { get; protected set; }
 
+    /// <inheritdoc cref="QuorumReport.IsPreloading"/>
+    public virtual bool IsPreloading => false;
+
+    /// <inheritdoc cref="QuorumReport.Pace"/>
+    public virtual WorkerPace? Pace => null;
+
+    /// <inheritdoc cref="StepTimer.IsInStep"/>
+    public virtual bool IsInStep => false;
+
     protected OutputGate Output { get; } = new();
 
     /// <summary>The last update in the worker's state when its last action ended. Null if the worker has no state.</summary>
