@@ -211,7 +211,8 @@ internal sealed class ServerGroup : IAsyncDisposable
 
             // The process may still be running, for example if it wasn't ready in time.
             var stopped = process.StopAsync(isOrderly && !MayBeKilled ? grace : TimeSpan.Zero);
-            if (await Task.WhenAny(stopped, Task.Delay(ServerShutdown.Handover + ServerShutdown.Leave)) != stopped)
+            var usual = Task.Delay(ServerShutdown.Handover + ServerShutdown.Leave, CancellationToken.None);
+            if (await Task.WhenAny(stopped, usual) != stopped)
             {
                 _log($"waiting for server {server.Name} to save its trials; log: {server.LogFile}");
             }

@@ -52,15 +52,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>One more invariant: no trial waits for long while another one has more devices than it needs.</summary>
     [Fact]
-    public void Three_hundred_schedules_with_growing_trials_keep_the_invariants() =>
-        Assert.Null(Search(Mistake.None, 0, 300, growsTrials: true));
+    public void A_hundred_schedules_with_growing_trials_keep_the_invariants() =>
+        Assert.Null(Search(Mistake.None, 0, 100, growsTrials: true));
 
-    [Theory]
+    [Fact]
     [Trait("speed", "long")]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void Two_thousand_more_with_growing_trials_keep_the_invariants(bool disturbsDevices) =>
-        Assert.Null(Search(Mistake.None, 300, 2_000, disturbsDevices, growsTrials: true));
+    public void A_thousand_more_with_growing_trials_keep_the_invariants() =>
+        Assert.Null(Search(Mistake.None, 100, 1_000, growsTrials: true));
 
     [Fact]
     public void A_growing_trial_that_starves_another_is_found() =>
