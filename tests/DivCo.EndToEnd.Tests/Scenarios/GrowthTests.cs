@@ -78,7 +78,10 @@ public sealed class GrowthTests(ITestOutputHelper output)
 
         var init = await scenario.Run("init", "photos");
         Assert.Mentions(init.Output, "4 devices");
-        var run = scenario.Divco("run", "photos.yaml", "--id", "first");
+
+        // Several GPUs only pass their tests with values, and these take too long at the full width.
+        scenario.Environment["NULLGPU_VALUES"] = "all";
+        var run = scenario.Divco("run", "photos.yaml", "--id", "first", "--set", "model.width=4");
         string[] outcomes = ["grew to 4 devices", "were slower"];
         await Deadline.Until(
             "a choice of devices",
