@@ -170,6 +170,11 @@ internal abstract class DeviceTrial<TReplica>(
             StopRequested = stopRequested,
         };
         _roomMeasuredAt = null;
+        if (communicator.Rank == 0)
+        {
+            MeasureRoom(); // the first report may be far away
+        }
+
         _timer = run.Timer;
         try
         {
