@@ -211,7 +211,7 @@ internal static class CommandTree
             new Subcommand(
                 "generate",
                 Computes.Always,
-                "Generate or translate images with a checkpoint, as PNG files and one overview picture."
+                "Generate or translate with a checkpoint. Writes images, sounds or arrays, and one overview picture."
             )
             {
                 Arguments.Checkpoint,
@@ -315,7 +315,7 @@ internal static class CommandTree
             new Subcommand(
                 "install-torch",
                 Computes.Never,
-                "Install PyTorch 2.10 for divco alone. Your own PyTorch stays as it is."
+                "Install PyTorch 2.10 for the built-in tasks. Your own PyTorch stays as it is, and runs your steps."
             )
             {
                 InstallTorchCommand.Installer,

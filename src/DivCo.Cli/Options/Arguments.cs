@@ -124,7 +124,7 @@ internal static class Arguments
     public static readonly Option<int> Processes = Count("--processes", "Server processes to start", 64, 1);
     public static readonly Option<int> Workers = Count(
         "--workers",
-        "Devices per trial; overrides resources.workers",
+        "Fixed number of devices per trial; overrides resources.workers (without either, the trials of 'divco run' share all devices)",
         SweepLimits.MaxWorkers
     );
     public static readonly Option<DeviceChoice?> Devices = new("--devices")
@@ -196,7 +196,7 @@ internal static class Arguments
     public static readonly Option<bool> IdFromContent = new("--id-from-content")
     {
         Description =
-            "Name the sweep after a hash of its settings, images, labels, networks and start_from; the same command then continues it, until one of them changes",
+            "Name the sweep after a hash of its settings, data, code and start_from; the same command then continues it, until one of them changes",
     };
 
     public static readonly Option<string?> Tag = new("--tag")

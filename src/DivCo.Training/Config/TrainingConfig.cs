@@ -133,7 +133,7 @@ public sealed record TrainingConfig
     /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
     [Setting(
         CheckpointSteps.Path,
-        "Steps between two checkpoints, each with a picture of samples.",
+        "Steps between two checkpoints with a picture and metrics. In between, a trial also saves its state by the clock.",
         Min = 1,
         Max = CheckpointSteps.Most,
         DefaultFrom = nameof(CheckpointEveryDefault),

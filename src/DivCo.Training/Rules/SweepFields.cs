@@ -149,7 +149,7 @@ public static class SweepFields
         new(
             "resources.workers",
             new FieldRule.Range(1, SweepLimits.MaxWorkers),
-            "Devices that train one trial together. The weights don't depend on the number."
+            "Devices that train one trial together; with grow, it may get more. The weights don't depend on the number."
         )
         {
             Default = 1,
@@ -188,7 +188,7 @@ public static class SweepFields
         new(
             "resources.activation_memory",
             new FieldRule.Names(SweepSpecRules.AllShards, SweepSpecRules.OneShard),
-            "Keep the activations of all shards of a worker, or only of one at a time. The latter needs less memory and more time, and gives the same weights."
+            "In a built-in task, keep the activations of all shards of a worker, or only of one at a time. The latter needs less memory and more time, and gives the same weights."
         )
         {
             Default = SweepSpecRules.AllShards,
@@ -196,7 +196,7 @@ public static class SweepFields
         new(
             "resources.cuda_graphs",
             new FieldRule.Truth(),
-            "Replay the steps on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights."
+            "Replay the steps of a built-in task on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights."
         )
         {
             Default = new("true"),

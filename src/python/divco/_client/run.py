@@ -106,7 +106,7 @@ def run(
         results: The folder in which the sweep gets its folder.
         devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
             By default, all GPUs, or else CPU threads.
-        server: The address of a cluster, which gets the images and the networks. For TLS, set DIVCO_CA and DIVCO_TOKEN.
+        server: The address of a cluster, which gets the images and your code. For TLS, set DIVCO_CA and DIVCO_TOKEN.
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
         trust_code: True to run the step of a sweep file that somebody else has packed, such as a downloaded spec.yaml.
