@@ -63,7 +63,7 @@ class Guide(unittest.TestCase):
                 python += code
                 (self.folder / "example.py").write_text(python)
                 self.execute(sys.executable, "example.py")
-            else:
+            elif language != "text":
                 self.execute("bash", "-c", SHELL + code)
 
     def execute(self, *command):
@@ -78,7 +78,7 @@ class Guide(unittest.TestCase):
 class Readme(Guide):
     def test_quick_start(self):
         self.follow("README.md", until="Install")
-        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "best.png")
+        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "results/dials/trials/7", "best.png")
 
 
 class FirstHour(Guide):
