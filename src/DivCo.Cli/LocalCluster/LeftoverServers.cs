@@ -6,12 +6,12 @@ using DivCo.Protocol;
 namespace DivCo.Cli.LocalCluster;
 
 /// <summary>
-/// Finds servers that already use a results folder. If a <c>divco run</c> was killed, its servers exit within a second, so the next run waits for
+/// Finds servers that already use a results folder. If a <c>divco run</c> was killed, its servers save and exit, so the next run waits for
 /// them. If another server uses the folder, the run fails and tells the user to submit the sweep to that server.
 /// </summary>
 internal static class LeftoverServers
 {
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Timeout = ServerShutdown.Longest;
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Waits until no server on this machine uses the results folder.</summary>
@@ -38,7 +38,9 @@ internal static class LeftoverServers
 
             if (!isAnnounced)
             {
-                log($"waiting for the servers of an earlier run to end ({processes})");
+                log(
+                    $"waiting for the servers of an earlier run to end ({processes}); they save their trials, which takes {Timeout.TotalMinutes:0} minutes if one hangs"
+                );
             }
 
             await Task.Delay(Poll, cancel);
