@@ -52,7 +52,8 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
             LabelVectors = Vectors,
         };
         var weights = DrawWeights(TrainingConfig.Parse(trial, name => name));
-        return new CheckpointFolder(folder).Write(new TrainingSnapshot(Step, weights, []), facts).Path;
+        var written = new CheckpointFolder(folder).Write(new TrainingSnapshot(Step, weights, []), facts);
+        return Metrics.Count == 0 ? written.Path : CheckpointFolder.AddSampleMetrics(written, Metrics).Path;
     }
 
     /// <summary>Draws larger weights than a training starts with, so that the inputs and the latents visibly change the images.</summary>
