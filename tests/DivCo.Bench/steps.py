@@ -4,7 +4,7 @@
     PYTHONPATH=src/python python tests/DivCo.Bench/steps.py residual|unet [ROUNDS]
 
 Each side has one thread and its own defaults, and is paused while the other one runs.
-`own` measures two whole intervals between default checkpoints, with their audits, samples and metrics.
+`own` measures two whole intervals of 200 steps between checkpoints, with their audits, samples and metrics.
 """
 
 import contextlib
@@ -176,7 +176,8 @@ def main(name, rounds=3):
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
         os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
         fields, train = prepare(*CASES[name])
-        run = Run(fields if name == "own" else [*fields, "checkpoint.every=10000"])
+        every = INTERVAL if name == "own" else 10000
+        run = Run([*fields, f"checkpoint.every={every}"])
         try:
             run.measure(WARM_UP)
             measure_eager(train, WARM_UP)

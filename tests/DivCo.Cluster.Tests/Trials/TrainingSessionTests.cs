@@ -63,6 +63,20 @@ public sealed class TrainingSessionTests
     }
 
     [Fact]
+    public async Task A_worker_that_has_left_stays_halted_until_it_is_asked_to_train()
+    {
+        var trial = new IdleTrial(_ticket);
+        using var session = new TrainingSession(_device, _ => trial, NullLogger<TrainingSession>.Instance);
+        await session.Drain(TimeSpan.Zero);
+        session.Report(_ticket, new Halt(_device, 2));
+        Assert.Equal(QuorumMemberPhase.Halted, session.Report(_ticket, null)!.Phase);
+        Assert.Equal(QuorumMemberPhase.Halted, session.Report(_ticket, new Halt(_device, 2))!.Phase);
+
+        session.Report(_ticket, new Prepare(_device, 2, [_device], 0, QuorumSource.Beginning));
+        Assert.True(session.Report(_ticket, null) is { Leaving: true, Phase: QuorumMemberPhase.Idle, Promised: 2 });
+    }
+
+    [Fact]
     public async Task A_worker_that_has_handed_over_its_state_saves_nothing()
     {
         var trial = new IdleTrial(_ticket);

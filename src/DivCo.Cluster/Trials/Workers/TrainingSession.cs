@@ -24,6 +24,9 @@ internal sealed class TrainingSession : IDisposable
     /// For each trial, the latest quorum epoch for which it has asked this device to halt. The device makes no more updates for earlier epochs.
     /// </summary>
     private readonly Dictionary<string, uint> _promises = [];
+
+    /// <summary>The answer to a trial's Halt after the device has left. If later reports forgot it, the trial would halt again and again.</summary>
+    private readonly Dictionary<string, QuorumParticipant> _declinedHalts = [];
     private readonly Thread _thread;
     private readonly Device _device;
     private readonly Func<WorkerTicket, WorkerTrial> _open;
@@ -311,8 +314,18 @@ internal sealed class TrainingSession : IDisposable
     /// </summary>
     private QuorumReport Decline(WorkerTicket ticket, QuorumCommand? command)
     {
-        var declines = CreateParticipant(ticket);
-        declines = command is Halt ? declines.Handle(command).State : declines;
+        if (command is not (null or Halt))
+        {
+            _declinedHalts.Remove(ticket.TrialId);
+        }
+
+        var declines = _declinedHalts.GetValueOrDefault(ticket.TrialId) ?? CreateParticipant(ticket);
+        if (command is Halt)
+        {
+            declines = declines.Handle(command).State;
+            _declinedHalts[ticket.TrialId] = declines;
+        }
+
         _promises[ticket.TrialId] = declines.Promised;
         return _free.Task.IsCompleted
             ? declines.Report
