@@ -112,7 +112,7 @@ public sealed record TrainingConfig
     /// </summary>
     [Setting(
         "shards.data",
-        "Parts that a batch is split into, and so the most workers that can share a step; must divide batch_size.",
+        "Parts that a batch is split into; must divide batch_size. Times shards.negatives, the most workers that can share a step.",
         Min = 1,
         Max = 1024,
         DefaultFrom = nameof(DataShardsDefault)

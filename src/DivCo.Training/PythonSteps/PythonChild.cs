@@ -56,12 +56,13 @@ internal sealed class PythonChild : IDisposable
     /// <param name="files">The method's first arguments.</param>
     /// <exception cref="ChildException">This message or an earlier one has failed.</exception>
     public T Call<T>(string kind, object fields, params ReadOnlySpan<SafeFileHandle> files)
-        where T : class => Exchange<T>(kind, fields, files) ?? throw Reject($"its answer to {kind} has no result");
+        where T : class =>
+        SendAndReceive<T>(kind, fields, files) ?? throw Reject($"its answer to {kind} has no result");
 
     /// <summary>Sends a message without a result, and waits until it's done.</summary>
     /// <inheritdoc cref="Call{T}"/>
     public void Call(string kind, object fields, params ReadOnlySpan<SafeFileHandle> files) =>
-        Exchange<object>(kind, fields, files);
+        SendAndReceive<object>(kind, fields, files);
 
     /// <summary>
     /// Allows further messages if the last one ran out of memory or met a bad row, and has left the state intact. Only use them to save that state, because a GPU
@@ -103,7 +104,7 @@ internal sealed class PythonChild : IDisposable
         _process.Dispose();
     }
 
-    private T? Exchange<T>(string kind, object fields, ReadOnlySpan<SafeFileHandle> files)
+    private T? SendAndReceive<T>(string kind, object fields, ReadOnlySpan<SafeFileHandle> files)
         where T : class
     {
         if (_failure is not null)

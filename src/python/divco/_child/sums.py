@@ -79,7 +79,7 @@ class Layout:
 class Slots:
     """Numbered vectors, in a file that the server adds up with those of other workers.
 
-    A CPU computes in that file. A GPU has its own vectors, and copies them only if there are other workers.
+    A CPU computes in that file. A GPU has its own vectors, and copies them only for an exchange through the servers.
     """
 
     def __init__(self, file: int, length: int, device: Device):
