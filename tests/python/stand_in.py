@@ -78,7 +78,9 @@ class Trial:
         self.updates = self.children[0].opened["updates"]
         self.settings = self.children[0].settings
         first = [self.plan(update, update["start"]) for update in self.updates]
-        self.probed, *_ = (child.send("probe", updates=first, batch=self.find_batch(0)) for child in self.children)
+        self.probed, *_ = (
+            child.send("probe", updates=first, batch=self.find_batch(0), steps=10) for child in self.children
+        )
 
     def train(self, until, audits=()):
         """Trains up to a step. Audits the state before each step in `audits`."""

@@ -13,7 +13,7 @@ import ordinary_steps
 import plain_loop
 import torch
 from divco._child.data import Rows
-from divco._child.errors import StepError
+from divco._child.errors import StepError, suggest_fix
 from ordinary_steps import Base
 from stand_in import Trial, run_loop
 from torch import nn, optim
@@ -100,6 +100,29 @@ class Warnings(ChildTest):
 
     def test_a_plain_step_gets_none(self):
         self.assertEqual(Trial(ordinary_steps.Logs).probed["warnings"], [])
+
+    def test_a_schedule_that_ends_before_the_trial(self):
+        class Step(Base):
+            total_steps = 9
+
+            def create_optimizers(self):
+                return optim.lr_scheduler.OneCycleLR(optim.Adam(self.G.parameters()), 0.1, self.total_steps)
+
+        self.assert_warns(Step, "total_steps=9", "total_steps=10")
+        Step.total_steps = 10
+        self.assertEqual(Trial(Step).probed["warnings"], [])
+
+    def test_a_batch_that_is_unpacked_like_a_tuple(self):
+        class Step(Base):
+            def loss(self, x, y, batch):
+                x, y = batch
+
+        try:
+            Trial(Step)
+        except ValueError as error:
+            self.assertIn("dictionary", suggest_fix(error))
+        else:
+            self.fail("the step was accepted")
 
     def test_synchronized_batch_norm(self):
         class Step(Base):

@@ -46,7 +46,12 @@ internal sealed class PythonState : IDisposable
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Configure();
-            var request = new { Updates = Schedule.PlanProbe(), Batch = Batches.Get(step: 0, shard: 0) };
+            var request = new
+            {
+                Updates = Schedule.PlanProbe(),
+                Batch = Batches.Get(step: 0, shard: 0),
+                Steps = config.Steps - StartFields.GetFirstStep(config.Spec),
+            };
             Probe = Python.Child.Call<ProbeResult>("probe", request);
             Definition.CheckWeights(config.Spec, Probe.Terms);
         }
@@ -92,7 +97,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>Positions of the updates that the current step still has to run.</summary>
     public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
 
-    /// <summary>The numbers of all updates so far. Reading them may wait for the child, so the caller must not have borrowed it.</summary>
+    /// <summary>The numbers of all updates so far. Reading them may wait for the child.</summary>
     public TrainingHistory History
     {
         get

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import traceback
 
@@ -66,6 +67,16 @@ def explain_lack(error: BaseException) -> MissingError | None:
             cause = cause.__cause__
             continue
         return MissingError(f"{summarize(cause)}; {advice}\n{format_traceback(error)}")
+    return None
+
+
+def suggest_fix(error: BaseException) -> str | None:
+    """Returns advice for an error that a habit from training loops has caused. None for other errors."""
+    frames = traceback.extract_tb(error.__traceback__)
+    if "values to unpack" in str(error) and frames and re.search(r"=\s*batch\s*(#|$)", frames[-1].line or ""):
+        return 'a batch is a dictionary, so read its values by name, as in batch["image"]'
+    if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
+        return 'in a step, take the device from a weight or from the data, as in batch["image"].device'
     return None
 
 

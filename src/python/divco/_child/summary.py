@@ -9,6 +9,7 @@ from unittest import mock
 import torch
 import torch.distributed
 from torch import Tensor, nn
+from torch.optim.lr_scheduler import OneCycleLR
 
 from .errors import format_names
 from .losses import Outcome
@@ -78,8 +79,9 @@ class Summary:
                 lines.append(f"buffers that {text}: {format_names(names)}")
         return lines
 
-    def list_warnings(self, training: Training) -> list[str]:
+    def list_warnings(self, training: Training, steps: int) -> list[str]:
         warnings = [*self._warnings, *self._check_weights(training), *_check_lightning(training.step.module)]
+        warnings += _check_schedulers(training, steps)
         if unused := training.losses.list_unused_weights():
             warnings.append(
                 f"weights has {format_names(unused)}, but no update returns such a term in its first call; "
@@ -101,7 +103,10 @@ class Summary:
         for network, weights in training.step.networks.items():
             idle = [name for name in weights if name not in self._reached]
             if len(idle) == len(weights):
-                yield f"{network} gets no gradient in the first call of its updates; it trains only when it gets one"
+                yield (
+                    f"{network} gets no gradient in the first call of its updates, and trains only when it gets one; "
+                    "return the loss without item() or detach()"
+                )
             elif idle:
                 yield f"{format_names(idle)} get no gradient in the first call of their updates"
             if left_out := [name for name in weights if name not in optimized]:
@@ -168,6 +173,17 @@ def _check_terms(training: Training, update: str, outcome: Outcome) -> Iterator[
                 f"the term {name} of {update} is computed from {format_names(parts)}, which is trained as a term too; "
                 "detach() what is only for the log"
             )
+
+
+def _check_schedulers(training: Training, steps: int) -> Iterator[str]:
+    for entry in training.optimizers.entries:
+        needed = steps - entry.start
+        for scheduler in entry.schedulers:
+            if isinstance(scheduler, OneCycleLR) and scheduler.total_steps < needed:
+                yield (
+                    f"the OneCycleLR of {entry.name} has total_steps={scheduler.total_steps}, "
+                    f"and the trial will fail after these; give it total_steps={needed}, or lower steps"
+                )
 
 
 def _check_lightning(module: nn.Module) -> Iterator[str]:

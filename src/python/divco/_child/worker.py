@@ -1,7 +1,7 @@
 """The messages of the server. Each is a method, whose first arguments are the open files that the message carries.
 
-Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child. If another
-message has run out of memory or met a bad row, the server first saves the state.
+Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child. If `compute`,
+`audit`, `prove` or `examine` has run out of memory or met a bad row, the server first saves the state.
 """
 
 import contextlib
@@ -21,7 +21,16 @@ from . import bundle, objects, tensors
 from .audit import Auditor, Plan
 from .buffers import BufferChanges
 from .data import Request, Rows
-from .errors import LostStateError, MissingError, RowError, StepError, explain_lack, format_traceback, summarize
+from .errors import (
+    LostStateError,
+    MissingError,
+    RowError,
+    StepError,
+    explain_lack,
+    format_traceback,
+    suggest_fix,
+    summarize,
+)
 from .examination import StateWatch, examine_shard
 from .gpu import Device
 from .losses import Losses
@@ -44,6 +53,8 @@ Json = dict[str, Any]
 
 class Worker:
     """The state of a child. The server sends `open`, `configure` and `probe` first, in this order.
+
+    All public methods are messages, except `read_batch` and `explain`.
 
     Messages name a batch in one of two ways. For the step's own Dataset, "rows" has pairs of an index and a draw.
     For the server's data, "tensors" has the name, type, shape and offset of each, in the file from `configure`.
@@ -162,8 +173,12 @@ class Worker:
         self.state = State(self.step, self.optimizers, self.is_exact)
         self.auditor = Auditor(self.training, self.state)
 
-    def probe(self, *, updates: list[Json], batch: Json) -> Json:
-        """Rehearses each update once. Returns their terms, what the user should know, and the rehearsal's checksums."""
+    def probe(self, *, updates: list[Json], batch: Json, steps: int) -> Json:
+        """Rehearses each update once. Returns their terms, what the user should know, and the rehearsal's checksums.
+
+        Args:
+            steps: The steps that the trial trains itself, without those of its source.
+        """
         summary = self._summary
         training = self.training
         row = []
@@ -183,7 +198,7 @@ class Worker:
             "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
             "summary": summary.describe(training),
-            "warnings": [*self._bundle.list_warnings(), *summary.list_warnings(training)],
+            "warnings": [*self._bundle.list_warnings(), *summary.list_warnings(training, steps)],
             "proof": proof,
             "row": row,
         }
@@ -196,7 +211,7 @@ class Worker:
         Args:
             batches: The batch of each shard, by its number.
             later: The batches of the following steps, for the loaders. None if an earlier message had them.
-            shares: True if the server needs the sums and the losses for other workers. A GPU must then wait.
+            shares: True if other workers need the losses and sums. On the direct route, the sums stay on the device.
         """
         self._data_seconds = 0.0
         if self.rows and later is not None:
@@ -411,6 +426,8 @@ class Worker:
         last = summarize(error)
         if "use_deterministic_algorithms" in str(error):
             last = f"{last.partition(', but you set')[0]}; use another operator, or set exact: false"
+        elif advice := suggest_fix(error):
+            last = f"{last}; {advice}"
         return StepError(f"{last}\n{text}")
 
     @contextlib.contextmanager

@@ -306,7 +306,7 @@ class Trial:
         """Loads the trained weights into modules of the classes that you trained.
 
         Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
-        For your own step, give the whole step, or networks by their names in it: `load_into(G=module)`.
+        For your own step, give the whole step, its only network, or networks by their names: `load_into(G=module)`.
         A network with a running average gets the averaged weights, which also made the pictures.
         A step's frozen tensors and extra state stay as they are. If the frozen ones differ from those of the training,
         you get a warning.

@@ -24,7 +24,8 @@ def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapp
     """See `Trial.load_into`. `export` is the result of the command."""
     paths = [pathlib.Path(file) for file in export["files"]]
     files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
-    known = ", ".join(name for name in files if name != _OWN_TENSORS)
+    names = [name for name in files if name != _OWN_TENSORS]
+    known = ", ".join(names)
     frozen = next((json.loads(file.read_text()) for file in paths if file.name == _FROZEN), {})
     has_step = export.get("frozen") is not None
     if has_step and len(modules) == 1 and _is_step(modules[0]):
@@ -33,7 +34,8 @@ def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapp
     elif len(modules) > len(_IN_RECIPES) or not (modules or networks):
         raise ValueError(f"give each module with the name of its network; those of {trial} are {known}")
 
-    named = dict(zip(_IN_RECIPES, modules)) | dict(networks)
+    positions = names if len(names) == len(modules) == 1 else _IN_RECIPES
+    named = dict(zip(positions, modules)) | dict(networks)
     stems = {name: name if name in files else _IN_RECIPES.get(name) for name in named}
     if unknown := [name for name, stem in stems.items() if stem not in files]:
         raise ValueError(
