@@ -14,6 +14,14 @@ public sealed class FirstDayTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    public async Task A_script_in_the_place_of_a_sweep_file_gets_advice()
+    {
+        var script = Path.Combine(_folder, "train.py");
+        File.WriteAllText(script, "import divco");
+        Assert.Mentions((await Divco.RunAsync("validate", script)).Error, "divco.run", "train.py:CLASS");
+    }
+
+    [Fact]
     public void Every_command_is_in_one_group_of_the_help()
     {
         var root = CommandTree.Build(new Invocation(new Terminal(TextWriter.Null, TextWriter.Null, false)));

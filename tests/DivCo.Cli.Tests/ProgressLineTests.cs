@@ -22,6 +22,21 @@ public sealed class ProgressLineTests
     }
 
     [Fact]
+    public void A_trial_that_goes_back_says_so()
+    {
+        var after = _sweep.Clone();
+        after.Status.Trials[0].State = State.Running;
+        after.Status.Trials[0].Step = 20;
+        Assert.Mentions(
+            string.Join('\n', SweepEvents.Diff(_sweep, after)),
+            "photos/0",
+            "step 30",
+            "repeats",
+            "step 20/40"
+        );
+    }
+
+    [Fact]
     public void A_caller_that_reads_JSON_gets_the_last_table_as_one_message()
     {
         using var messages = new StringWriter();

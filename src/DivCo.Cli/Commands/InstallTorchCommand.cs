@@ -12,13 +12,13 @@ internal static class InstallTorchCommand
 {
     private const string Pip = "pip";
     private static readonly string[] _channel = ["--override-channels", "--channel", "conda-forge"];
+    private static readonly string[] _condas = ["micromamba", "mamba", "conda"];
 
     public static readonly Option<string> Installer = new("--with")
     {
         Description = "pip, or the name or path of conda, mamba or micromamba",
         HelpName = "installer",
-        DefaultValueFactory = _ =>
-            Environment.GetEnvironmentVariable("MAMBA_EXE") ?? Environment.GetEnvironmentVariable("CONDA_EXE") ?? Pip,
+        DefaultValueFactory = _ => FindActiveConda() ?? Pip,
     };
 
     public static readonly Option<bool> ForGpus = new("--cuda")
@@ -48,7 +48,7 @@ internal static class InstallTorchCommand
             {
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"{installer} failed; try again, or name another installer with --with"
+                    $"{installer} failed; try again, or name another installer, as in --with {(installer == Pip ? FindCondaOnPath() ?? "conda" : Pip)}"
                 );
             }
 
@@ -61,6 +61,21 @@ internal static class InstallTorchCommand
             ["devices", "--here", "-o", terminal.Json ? "json" : "text"],
             cancel
         );
+    }
+
+    /// <summary>Returns the program that manages the shell's conda environment. Null without one. Some hooks only export the prefix.</summary>
+    private static string? FindActiveConda() =>
+        ReadVariable("MAMBA_EXE")
+        ?? ReadVariable("CONDA_EXE")
+        ?? (ReadVariable("CONDA_PREFIX") is null ? null : FindCondaOnPath());
+
+    private static string? ReadVariable(string name) =>
+        Environment.GetEnvironmentVariable(name) is { Length: > 0 } value ? value : null;
+
+    private static string? FindCondaOnPath()
+    {
+        var folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
+        return _condas.FirstOrDefault(name => folders.Any(folder => File.Exists(Path.Combine(folder, name))));
     }
 
     private static string ChooseCondaBuild(bool isForGpus, Terminal terminal)

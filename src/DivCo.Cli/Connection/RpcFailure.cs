@@ -30,7 +30,7 @@ internal static class RpcFailure
                     // A server can also answer with the status Unavailable. But if the status contains an exception of this process, no server
                     // answered.
                     { StatusCode: StatusCode.Unavailable, Status.DebugException: not null } =>
-                        $"no server answers at {server}: {Reason(failure)}; start one with 'divco serve', or name one with --server",
+                        $"no server answers at {server}: {Reason(failure)}; start one with 'divco serve', or name one with --server; for the sweeps of a 'divco run', name their folder with --results",
                     { Status.Detail: "" } =>
                         $"the call to {server} failed without a reason ({failure.StatusCode}); try again",
                     _ => failure.Status.Detail,

@@ -70,7 +70,10 @@ internal static class EarlierRun
             return null;
         }
 
-        var changes = ListChanges(old.Spec, sweep.Spec);
+        // One setting can bring many others with their defaults, so those that both sweeps have come first.
+        var changes = ListChanges(old.Spec, sweep.Spec)
+            .OrderBy(change => change.Before is null || change.Now is null)
+            .ToList();
         var reason = changes switch
         {
             [_, ..] => $"it differs from {old.Id}: {string.Join("; ", changes.Select(Describe))}",

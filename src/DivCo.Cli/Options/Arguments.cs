@@ -81,7 +81,7 @@ internal static class Arguments
         "id",
         "Id of a sweep, or <sweep>/<index> for a trial",
         id => SweepId.IsValid(id) || TrialId.TryParse(id, out _),
-        $"not a valid id; expected <sweep> ({SweepId.Allowed}) or <sweep>/<index>"
+        $"not a valid id; expected <sweep> ({SweepId.Allowed}) or <sweep>/<index>; a folder goes into --results"
     );
     public static readonly Option<bool> Follow = new("--follow", "-f")
     {

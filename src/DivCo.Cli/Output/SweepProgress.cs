@@ -95,6 +95,14 @@ internal static class SweepEvents
                 yield return new(MessageKind.Remark, $"{trial.Id} {trial.DevicesReason}");
             }
 
+            if (trial.State == State.Running && trial.Step < previous?.Step)
+            {
+                yield return new(
+                    MessageKind.Progress,
+                    $"{trial.Id} had reached step {previous.Step}, and repeats the steps that weren't saved yet"
+                );
+            }
+
             if (trial.Step > 0 && trial.Step != (previous?.Step ?? 0))
             {
                 yield return new(MessageKind.Progress, FormatProgress(trial, after.Spec));

@@ -206,7 +206,7 @@ internal static class SweepTables
         if (hasWinner && KnownMetrics.Describe(compared, sweep.Spec) is { Length: > 0 } meaning)
         {
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
-            yield return $"best: the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
+            yield return $"ranked by the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
         }
     }
 
@@ -248,6 +248,7 @@ internal static class SweepTables
                     "checkpoint",
                     withFiles && trial.Checkpoint is { } checkpoint ? Display.FormatPath(checkpoint.Path) : ""
                 ),
+                ("weights", withFiles && trial.Checkpoint is { WeightsSha256: [_, ..] hash } ? $"sha256 {hash}" : ""),
                 (trial.DescribeState(), Remark(trial)),
                 ("remark", trial.Remark),
                 ("workers", trial.DevicesReason),

@@ -48,6 +48,14 @@ internal sealed record SweepFile(
     /// <inheritdoc cref="Read"/>
     public static SweepDraft ReadDraft(string path)
     {
+        if (path.EndsWith(".py", StringComparison.Ordinal))
+        {
+            return Unreadable(
+                path,
+                $"is Python, not a sweep file; if it calls divco.run, start it with python, or name its class in a sweep file: step: {path}:CLASS"
+            );
+        }
+
         try
         {
             using var stream = new FileStream(path, FileMode.Open, FileAccess.Read);

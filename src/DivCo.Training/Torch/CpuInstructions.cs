@@ -64,7 +64,10 @@ public static class CpuInstructions
 
         return FindIn(hardwareClass) is { } trained
             ? (trained, "as the checkpoints did")
-            : (Avx512Name, $"the fastest here; for the weights of a cluster or a job, set {Variable}={Avx2Name}");
+            : (
+                Avx512Name,
+                $"the fastest here; to get the same bits as a cluster or a Slurm job, set {Variable}={Avx2Name}"
+            );
     }
 
     /// <summary>Returns true if this process should train with AVX-512.</summary>

@@ -102,6 +102,20 @@ public sealed class SurroundingsTests
     }
 
     [Fact]
+    public async Task An_environment_that_only_has_a_prefix_installs_with_its_conda()
+    {
+        await using var scenario = new Scenario();
+        scenario.Environment["XDG_DATA_HOME"] = scenario.Folder;
+        scenario.Environment["CONDA_PREFIX"] = scenario.Folder;
+        scenario.Environment["MAMBA_EXE"] = "";
+        scenario.Environment["CONDA_EXE"] = "";
+        scenario.Environment["PATH"] = $"{scenario.Folder}:{Environment.GetEnvironmentVariable("PATH")}";
+        var conda = scenario.Write("micromamba", "#!/bin/sh\nexit 1\n");
+        File.SetUnixFileMode(conda, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        Assert.Mentions((await scenario.Run("install-torch")).Errors, "micromamba failed", "--with pip");
+    }
+
+    [Fact]
     public async Task A_server_needs_no_inotify_and_a_kill_names_the_limit_of_memory()
     {
         await using var scenario = new Scenario();

@@ -137,8 +137,11 @@ internal static class InitCommand
     private static string DescribeTime(ImageProposal proposal)
     {
         var time = proposal.Size.Steps * TimeSpan.FromSeconds(proposal.Size.StepSeconds);
-        var alone = $"{Display.Format(time * proposal.Speedup)} on one device";
-        return proposal.Workers > 1 ? $"{Display.Format(time)} on {proposal.Workers} devices, or {alone}" : alone;
+        var alone = $"{FormatWithUnit(time * proposal.Speedup)} on one device";
+        return proposal.Workers > 1 ? $"{FormatWithUnit(time)} on {proposal.Workers} devices, or {alone}" : alone;
+
+        static string FormatWithUnit(TimeSpan span) =>
+            $"{Display.Format(span)} {(span.TotalHours >= 1 ? "hours" : "minutes")}";
     }
 
     private static string Purpose(string task) =>

@@ -56,8 +56,13 @@ internal static class MachineReport
         {
             terminal.Out.WriteLine($"torch   none for the built-in tasks: {missing}");
             terminal.Out.WriteLine(
-                $"steps in Python need only their own PyTorch; for them, --devices all uses {(driver.Missing is null ? "the GPUs" : $"CPU threads: {driver.Missing}")}"
+                $"steps in Python need only their own PyTorch; for them, --devices all uses {(driver.Missing is null ? "the GPUs" : "CPU threads")}"
             );
+            if (driver.Missing is not null)
+            {
+                terminal.Out.WriteLine($"to train on GPUs, fix this first:\n  {driver.Missing}");
+            }
+
             return code;
         }
 

@@ -21,13 +21,16 @@ internal static class StartComparison
             return null;
         }
 
+        var before = FormattableString.Invariant($"{start[metric.Name]:G4}");
+        var now = FormattableString.Invariant($"{last.Metrics[metric.Name]:G4}");
+        var verdict = before == now ? "no better" : "worse";
         var best = measured.MinBy(one => Score(one.Metrics))!;
         var advice =
             Score(best.Metrics) < Score(start)
                 ? FormattableString.Invariant($"step {best.Step} is better, with {best.Metrics[metric.Name]:G4}")
                 : "no kept checkpoint is better than the start";
         return FormattableString.Invariant(
-            $"is worse than its start: {metric.Name} was {start[metric.Name]:G4} before its first step, and is {last.Metrics[metric.Name]:G4} at step {last.Step}; {advice}"
+            $"is {verdict} than its start: {metric.Name} was {before} before its first step, and is {now} at step {last.Step}; {advice}"
         );
 
         double Score(IReadOnlyDictionary<string, double> metrics) =>

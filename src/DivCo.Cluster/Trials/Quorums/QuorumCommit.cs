@@ -14,6 +14,9 @@ public sealed record QuorumCommit(uint Epoch, long Updates, string Sha256)
     /// <summary>The untrained state, which every worker can create by itself.</summary>
     public static readonly QuorumCommit Beginning = new(0, 0, "");
 
+    /// <summary>The completed steps, for messages. Null unless a worker has reported this state.</summary>
+    public long? Step { get; init; }
+
     /// <summary>True if the worker has seen that another member has another state after the same update.</summary>
     public bool IsDisputed { get; init; }
 
@@ -34,5 +37,6 @@ public sealed record QuorumCommit(uint Epoch, long Updates, string Sha256)
 
     public bool IsLevelWith(QuorumCommit other) => Epoch == other.Epoch && Updates == other.Updates;
 
-    public override string ToString() => $"update {Updates} (quorum {Epoch})";
+    public override string ToString() =>
+        Step is null ? $"update {Updates} (quorum {Epoch})" : $"step {Step} (quorum {Epoch})";
 }

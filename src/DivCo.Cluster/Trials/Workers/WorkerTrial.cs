@@ -5,6 +5,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Rules;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
@@ -155,7 +156,11 @@ internal abstract class WorkerTrial(
     protected QuorumCommit? GetLastCommit() =>
         Held =
             Held is { } before && before.Updates != Updates
-                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256()) { MayDiffer = IsInexact }
+                ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256())
+                {
+                    Step = Updates / Tasks.UpdatesPerStep(Ticket.Trial),
+                    MayDiffer = IsInexact,
+                }
                 : Held;
 
     /// <summary>Runs an action, and handles the exceptions after which the worker still has its state.</summary>
