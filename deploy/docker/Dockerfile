@@ -23,6 +23,8 @@ COPY deploy/release deploy/release
 COPY src src
 # The build has no .git. With the commit, 'divco devices' can distinguish two builds of one version.
 ARG COMMIT
+# With quick, the image builds several times faster, and its servers start more slowly.
+ARG DIVCO_PRECOMPILE=all
 # libtorch has its own layer, because it is most of the image and rarely changes.
 RUN case ${TORCH_BACKEND} in cuda-*) TORCH_BACKEND=none ;; esac \
     && SourceRevisionId=${COMMIT:?pass the commit with --build-arg COMMIT=...} deploy/release/pack --folder /layers/app --torch ${TORCH_BACKEND} \
