@@ -18,4 +18,5 @@ spec:
     extra_code: false
     batch_size: 8
     negatives: 4
+    lambda_l1: 2    # with the default of 10, all images stay close to the one real photo
     steps: 1000
