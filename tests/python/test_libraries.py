@@ -31,7 +31,9 @@ class Libraries(unittest.TestCase):
     def test_lora_of_peft_whose_checkpoints_hold_only_the_adapter(self):
         weights, optimizer = self.compare(library_steps.Lora)
         self.assertEqual(len(weights), 8)
-        self.assertEqual([name for name in [*weights, *optimizer] if ".lora_" not in name], ["state.json"])
+        self.assertEqual(
+            [name for name in [*weights, *optimizer] if ".lora_" not in name], ["schedule.model", "state.json"]
+        )
 
 
 class Lightning(unittest.TestCase):

@@ -188,7 +188,8 @@ public sealed partial class SlurmTests : IAsyncLifetime
             $"DIVCO_PYTHON={_python} srun --nodes=2 divco run sweep.yaml --devices cpu:1"
         );
         await WaitForStepAfter(0, () => job.Output.Text);
-        await _slurm.AsUser($"kill -KILL $(ps -o pid= --ppid {ReadServer(1)})");
+        var forkServer = $"$(pgrep --parent $(ps -o ppid= {ReadServer(1)}) --exact divco-forks)";
+        await _slurm.AsUser($"kill -KILL $(ps -o pid= --ppid {forkServer})");
         var killedAt = ReadSteps(job.Output.Text).Max();
         await WaitForStepAfter(killedAt + 200, () => job.Output.Text);
 

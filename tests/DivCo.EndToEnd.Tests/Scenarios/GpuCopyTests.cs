@@ -36,14 +36,15 @@ public sealed class GpuCopyTests(ITestOutputHelper output)
         Assert.StartsWith("step-000004", Path.GetFileName(Assert.Single(saved)), StringComparison.Ordinal);
     }
 
-    /// <summary>Without the sums of the other GPU, the second one divides by a count of zero.</summary>
+    /// <summary>Without the sums of the other GPU, the second one divides by a count of zero. It skips those updates, so the states differ.</summary>
     [Fact]
     public async Task A_NaN_on_the_second_GPU_alone_fails_the_trial()
     {
         await using var scenario = CreateScenario();
         var result = await Run(scenario, brokenPeers: "1:60");
         result.MustEndWith(1);
-        Assert.Mentions(result.Errors, "NaN", "gpu-a1a1a1a1", "not on the other workers");
+        Assert.Mentions(result.Errors, "3 times", "differ", "gpu-a1a1a1a1", "no checkpoint has them");
+        Assert.Empty(Directory.GetFiles(scenario.Folder, "weights.safetensors", SearchOption.AllDirectories));
     }
 
     private static Scenario CreateScenario()
