@@ -1,4 +1,4 @@
-"""Compares the child's replacements for GPU operators with PyTorch's kernels for CPUs. StepGpuTests runs it; by hand:
+"""Compares the child's replacements for GPU operators with PyTorch's kernels for CPUs. To run it by hand:
 
 PYTHONPATH=src/python python tests/python/test_replacements.py OnCpu
 PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_replacements.py OnGpu

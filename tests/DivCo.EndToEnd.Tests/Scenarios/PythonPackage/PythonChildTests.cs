@@ -1,6 +1,6 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Runs the classes of tests/python/test_child.py, test_skips.py, test_budgets.py and test_examination.py.</summary>
+/// <summary>Runs the tests in tests/python that need only a child on a CPU, and no server.</summary>
 public sealed class PythonChildTests
 {
     [Fact]
@@ -41,6 +41,15 @@ public sealed class PythonChildTests
         Python.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_examination.py", "Examination");
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task The_replacements_of_GPU_operators_have_the_derivatives_of_PyTorch()
+    {
+        Python.Require("numpy");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_replacements.py", "OnCpu");
     }
 
     [Fact]
