@@ -9,7 +9,7 @@ namespace DivCo.Training;
 internal sealed class PauseExchange(TrainingRun run, CheckpointResults? results)
 {
     /// <summary>The number of the first collective of a pause. Lower numbers belong to the step before it.</summary>
-    private const int FirstBucket = 1 << 30;
+    private const int FirstNumber = 1 << 30;
 
     private static readonly TimeSpan _waitPeriod = TimeSpan.FromSeconds(1);
 
@@ -17,9 +17,9 @@ internal sealed class PauseExchange(TrainingRun run, CheckpointResults? results)
     /// <param name="lengthOf">Returns the bytes in a rank's record.</param>
     public IReadOnlyList<byte[]> Gather(byte[] own, Func<int, int> lengthOf)
     {
-        var first = new Operation(run.Replica.Updates - 1, FirstBucket);
+        var first = new Operation(run.Replica.Updates - 1, FirstNumber);
         var last = run.Communicator.LastOperation;
-        var next = last < first ? first : last with { Bucket = last.Bucket + 1 };
+        var next = last < first ? first : last with { Number = last.Number + 1 };
         return run.Communicator.GatherRecords(next, own, lengthOf);
     }
 

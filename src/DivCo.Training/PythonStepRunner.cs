@@ -166,7 +166,7 @@ internal sealed class PythonStepRunner : IStepRunner
     {
         var start = Stopwatch.GetTimestamp();
         _communicator.AllReduce(
-            _messages.Next(ScriptedKill.FirstGradientBucket),
+            _messages.Next(Operation.GradientNumber),
             [.. _nodes.Select((node, slot) => (node, _state.Sums.Get(slot, update.Length)))],
             _state.Config.DataShards,
             _state.Sums.Get(slot: 0, update.Length).Span

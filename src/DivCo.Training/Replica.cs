@@ -34,7 +34,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     public abstract string HardwareClass { get; }
 
     /// <summary>
-    /// Number of updates since the trial began. A step has one or several updates, such as one of the discriminator and one of the generator.
+    /// Position in the trial, in updates. A step has one or several updates, such as one of the discriminator and one of the generator.
+    /// A Python step always counts as the most that a step may have, however many run.
     /// </summary>
     public abstract long Updates { get; }
 

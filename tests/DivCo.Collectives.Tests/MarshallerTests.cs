@@ -23,7 +23,7 @@ public sealed class MarshallerTests
             Epoch = (uint)numbers[1],
             QuorumHash = hash,
             Update = update,
-            Bucket = numbers[2],
+            Collective = numbers[2],
             Chunk = numbers[3],
             NodeStart = numbers[4],
             NodeSize = numbers[5],

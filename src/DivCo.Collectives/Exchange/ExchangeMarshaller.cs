@@ -54,7 +54,7 @@ internal static class ExchangeMarshaller
             bytes.Slice(start, length).CopyTo(payload is null ? [] : payload.Bytes);
             return new PeerMessage(fields.Kind, fields.Epoch, fields.QuorumHash)
             {
-                Operation = new Operation(fields.Update, fields.Bucket),
+                Operation = new Operation(fields.Update, fields.Collective),
                 Chunk = fields.Chunk,
                 Node = new TreeNode(fields.NodeStart, fields.NodeSize),
                 Payload = payload,
@@ -90,7 +90,7 @@ internal static class ExchangeMarshaller
             Epoch = message.Epoch,
             QuorumHash = message.QuorumHash,
             Update = message.Operation.Update,
-            Bucket = message.Operation.Bucket,
+            Collective = message.Operation.Number,
             Chunk = message.Chunk,
             NodeStart = message.Node.Start,
             NodeSize = message.Node.Size,

@@ -141,5 +141,5 @@ public static class ExchangeTelemetry
         Source
             .StartActivity($"exchange {_collectives[(int)collective].Value}")
             ?.SetTag("divco.update", operation.Update)
-            .SetTag("divco.bucket", operation.Bucket);
+            .SetTag("divco.collective", operation.Number);
 }

@@ -15,9 +15,6 @@ public sealed partial class ScriptedKill
     /// </summary>
     public const string Variable = "DIVCO_FAULT_KILL";
 
-    /// <summary>Number of the all-reduce in an update that sums gradients. Those before it exchange batch statistics and features.</summary>
-    public const int FirstGradientBucket = 16;
-
     private static readonly Dictionary<string, KillPhase> _phases = new()
     {
         ["before_send"] = KillPhase.BeforeSend,
@@ -87,7 +84,7 @@ public sealed partial class ScriptedKill
 
     internal void TriggerAt(string device, Operation operation, KillPhase phase)
     {
-        if (operation.Bucket == FirstGradientBucket)
+        if (operation.Number == Operation.GradientNumber)
         {
             TriggerAt(device, operation.Update, phase);
         }

@@ -60,7 +60,7 @@ internal sealed class DirectRoute(
     /// <returns>False after a fault. The sums are then spoiled, so the children must compute them again.</returns>
     public bool TryAddUp()
     {
-        var operation = messages.Next(ScriptedKill.FirstGradientBucket);
+        var operation = messages.Next(Operation.GradientNumber);
         IsOpen = Share("an exchange", Run(operation, "exchange", new { })) is not null;
         return IsOpen;
     }

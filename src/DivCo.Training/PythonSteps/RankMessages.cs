@@ -18,7 +18,7 @@ internal sealed class RankMessages(PythonState state, Communicator communicator)
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
-    private Operation _last = new(Update: -1, Bucket: 0);
+    private Operation _last = new(Update: -1, Number: 0);
 
     /// <summary>The bytes that each rank sends. It grows with the longest message, so that a message rarely needs a second round trip.</summary>
     private int _capacity = 1 << 10;
@@ -27,7 +27,7 @@ internal sealed class RankMessages(PythonState state, Communicator communicator)
     /// <param name="least">The lowest number that it may have.</param>
     public Operation Next(int least = 0)
     {
-        var free = _last.Update == state.Updates ? _last.Bucket + 1 : 0;
+        var free = _last.Update == state.Updates ? _last.Number + 1 : 0;
         _last = new(state.Updates, Math.Max(free, least));
         return _last;
     }

@@ -12,12 +12,12 @@ public sealed class ScriptedKillTests
     /// </summary>
     private static readonly Operation[] _operations =
     [
-        new(6, ScriptedKill.FirstGradientBucket),
+        new(6, Operation.GradientNumber),
         new(7, 0),
         new(7, 1),
-        new(7, ScriptedKill.FirstGradientBucket),
-        new(7, ScriptedKill.FirstGradientBucket + 1),
-        new(8, ScriptedKill.FirstGradientBucket),
+        new(7, Operation.GradientNumber),
+        new(7, Operation.GradientNumber + 1),
+        new(8, Operation.GradientNumber),
     ];
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -53,7 +53,7 @@ public sealed class ScriptedKillTests
 
             return default;
         });
-        Assert.Equal((new Operation(7, ScriptedKill.FirstGradientBucket), "ended"), ended[1]);
+        Assert.Equal((new Operation(7, Operation.GradientNumber), "ended"), ended[1]);
         Assert.All([ended[0], ended[2]], other => Assert.StartsWith("silo/", other.Item2, StringComparison.Ordinal));
     }
 
