@@ -9,7 +9,7 @@ using DivCo.Training.Data.Folders;
 
 namespace DivCo.Training.Data.Packs;
 
-/// <summary>Everything in a pack after its pixels: a row for each sample, the description and the footer. docs/packs.md defines the format.</summary>
+/// <summary>Everything in a pack after its pixels: a row for each sample, the description and the footer. docs/pack-format.md defines the format.</summary>
 /// <param name="Sha256">Hash of rows and description. The rows have the hashes of the samples, so it identifies the whole pack.</param>
 internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Digest Sha256)
 {

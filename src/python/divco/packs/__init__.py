@@ -4,7 +4,7 @@
 
     divco.write_pack("scans/train.pack", map(tifffile.imread, files))
 
-Needs only NumPy. docs/images.md is the guide, and docs/packs.md defines the format.
+Needs only NumPy. docs/images.md is the guide, and docs/pack-format.md defines the format.
 """
 
 import collections

@@ -1,4 +1,4 @@
-"""The file of a pack, and the checks that images and named tensors share. docs/packs.md defines the format."""
+"""The file of a pack, and the checks that images and named tensors share. docs/pack-format.md defines it."""
 
 import hashlib
 import json

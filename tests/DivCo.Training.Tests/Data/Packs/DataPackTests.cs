@@ -7,7 +7,7 @@ using DivCo.Training.Tests.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Packs;
 
-/// <summary>Packs that a sweep names as its data. The tests write them by the rules of docs/packs.md.</summary>
+/// <summary>Packs that a sweep names as its data. The tests write them by the rules of docs/pack-format.md.</summary>
 public sealed class DataPackTests : IDisposable
 {
     private const string Classes =
