@@ -29,7 +29,7 @@ internal sealed class ResultsFolder : IDisposable
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
-            throw new CommandException(ExitCode.Usage, $"--results {path}: cannot be written: {failure.Message}");
+            throw RefuseUnwritable(path, failure);
         }
 
         if (!locks)
@@ -42,15 +42,20 @@ internal sealed class ResultsFolder : IDisposable
             _lock = new FileStream(Layout.RunLock, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
             File.WriteAllText(Layout.RunHolder, $"process {Environment.ProcessId} on {Environment.MachineName}");
         }
-        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        catch (IOException failure) when (failure.HResult == Errno.WouldBlock)
         {
             _lock?.Dispose();
             var holder = File.Exists(Layout.RunHolder) ? $" ({File.ReadAllText(Layout.RunHolder)})" : "";
             throw new CommandException(
                 ExitCode.Usage,
-                $"--results {path}: another divco run uses this folder{holder}, or it cannot be written ({failure.Message}); "
+                $"--results {path}: another divco run uses this folder{holder}; "
                     + $"wait until it ends, or use another folder: --results {FindUnusedName(path)}"
             );
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            _lock?.Dispose();
+            throw RefuseUnwritable(path, failure);
         }
     }
 
@@ -75,6 +80,9 @@ internal sealed class ResultsFolder : IDisposable
     public void Dispose() => _lock?.Dispose();
 
     /// <summary>Returns the first unused name of results-2, results-3 and so on.</summary>
+    private static CommandException RefuseUnwritable(string path, Exception failure) =>
+        new(ExitCode.Usage, $"--results {path}: cannot be written: {failure.Message}");
+
     private static string FindUnusedName(string path) =>
         Enumerable
             .Range(2, int.MaxValue - 2)

@@ -19,8 +19,6 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     /// <summary>The same if room is needed. Much longer than a submission takes from <see cref="Renew"/> to writing its sweep.</summary>
     public static readonly TimeSpan LeastAge = TimeSpan.FromMinutes(10);
 
-    private const int WouldBlock = 11; // errno
-
     private readonly DirectoryInfo _folder = new(new ResultsLayout(results).Uploads);
 
     public static bool IsName(string name) =>
@@ -55,7 +53,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
                 const FileOptions Removed = FileOptions.DeleteOnClose;
                 return new(PathOf($"{name}.lock"), FileMode.OpenOrCreate, FileAccess.Write, FileShare.None, 0, Removed);
             }
-            catch (IOException e) when (e.HResult == WouldBlock)
+            catch (IOException e) when (e.HResult == Errno.WouldBlock)
             {
                 await Task.Delay(TimeSpan.FromMilliseconds(100), time, cancel);
             }

@@ -6,10 +6,6 @@ public static class DiskRoom
     /// <summary>Room that a server needs for its records in order to start.</summary>
     public const int ForServer = 64 << 10;
 
-    /// <summary>The values of errno for a full disk.</summary>
-    private const int NoSpace = 28,
-        OverQuota = 122;
-
     /// <summary>Returns the bytes that packs leave free for checkpoints on the disk of a path.</summary>
     public static long FindReserve(string path) => Math.Min(new DriveInfo(path).TotalSize / 20, 4_000_000_000);
 
@@ -23,7 +19,7 @@ public static class DiskRoom
             file.Write(new byte[bytes]);
             return true;
         }
-        catch (IOException e) when (e.HResult is NoSpace or OverQuota)
+        catch (IOException e) when (e.HResult is Errno.NoSpace or Errno.OverQuota)
         {
             return false;
         }

@@ -12,8 +12,6 @@ namespace DivCo.Cluster.Storage;
 /// </summary>
 internal sealed class MemberLocks(FolderStore store, TimeProvider time)
 {
-    private const int WouldBlock = 11; // errno EAGAIN: another process holds the lock.
-
     /// <summary>Time within which a live silo recreates a deleted lock file.</summary>
     private static readonly TimeSpan _restoreTimeout = TimeSpan.FromSeconds(3);
 
@@ -113,7 +111,7 @@ internal sealed class MemberLocks(FolderStore store, TimeProvider time)
             File.WriteAllText(holder, Environment.ProcessId.ToString(CultureInfo.InvariantCulture));
             return file;
         }
-        catch (IOException reason) when (reason.HResult == WouldBlock)
+        catch (IOException reason) when (reason.HResult == Errno.WouldBlock)
         {
             throw NameIsTaken(name, File.Exists(holder) ? $" (process {File.ReadAllText(holder)})" : "", reason);
         }

@@ -9,7 +9,6 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
     /// <summary>Raise this if the same files give other pixels, or if the entry or the journal changes its layout.</summary>
     private const int Version = 2;
 
-    private const int WouldBlock = 11; // errno
     private static readonly TimeSpan _patience = TimeSpan.FromMinutes(10);
 
     public DatasetRequest Request => request;
@@ -73,7 +72,7 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
             {
                 return files.TakeLock();
             }
-            catch (IOException e) when (e.HResult == WouldBlock && unchanged.Elapsed < _patience)
+            catch (IOException e) when (e.HResult == Errno.WouldBlock && unchanged.Elapsed < _patience)
             {
                 var before = progress;
                 CacheFolder.Try(() => progress = File.ReadAllText(files.Progress));
