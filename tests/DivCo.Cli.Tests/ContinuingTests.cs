@@ -90,6 +90,38 @@ public sealed class ContinuingTests
     }
 
     [Fact]
+    public async Task The_changes_are_named_as_soon_as_any_trial_trains()
+    {
+        var sweep = Create("new", new TrialSpec { Optimizer = new() { Lr = 0.5 } });
+        sweep.Status.Trials.Insert(0, new Trial { State = State.Queued });
+        Sweep[] revisions = [sweep, sweep];
+        List<string> messages = [];
+        await EarlierRun
+            .WatchAsync(revisions.ToAsyncEnumerable(), [Create("old", new TrialSpec())], false, messages.Add)
+            .ToListAsync(TestContext.Current.CancellationToken);
+        Assert.Mentions(Assert.Single(messages), "optimizer.lr", "0.5");
+    }
+
+    [Theory]
+    [InlineData("image_distance", 1)]
+    [InlineData("loss_g", 0)]
+    public void An_earlier_checkpoint_is_not_recommended_for_the_loss_of_one_batch(string metric, int expected)
+    {
+        Checkpoint[] kept = [CreateCheckpoint(step: 10, value: 0.5), CreateCheckpoint(step: 20, value: 0.8)];
+        List<string> messages = [];
+        BestCheckpoint.Mention("s/0", kept, new Metric { Name = metric, Goal = "minimize" }, messages.Add);
+        Assert.Equal(expected, messages.Count);
+
+        Checkpoint CreateCheckpoint(int step, double value) =>
+            new()
+            {
+                Name = $"step-{step}",
+                Step = step,
+                Metrics = { [metric] = value },
+            };
+    }
+
+    [Fact]
     public void Work_that_goes_on_under_a_new_id_is_mentioned_under_both()
     {
         var old = Create("old", new TrialSpec());

@@ -8,6 +8,8 @@ namespace DivCo.Cli.LocalCluster;
 /// <summary>Tells the user how a new sweep relates to an earlier one: whose steps it takes over, or why it trains from step 0.</summary>
 internal static class EarlierRun
 {
+    private const int MostShownChanges = 3;
+
     /// <summary>
     /// Returns true if a sweep must not reuse earlier trials, because no hash covers the files of a Python Dataset. With an id from its content, the
     /// user already relies on the step's identity, so the sweep may.
@@ -17,7 +19,7 @@ internal static class EarlierRun
         && PythonStepFields.HasStep(spec)
         && PythonStepFields.HasPythonData(SweepDefaults.Apply(spec).Trial);
 
-    /// <summary>Passes on a sweep's revisions. When its first trial trains, writes the result of <see cref="Explain"/>.</summary>
+    /// <summary>Passes on a sweep's revisions. When any trial has begun, writes the result of <see cref="Explain"/>.</summary>
     /// <param name="sweeps">The sweeps that the results folder had before this run.</param>
     public static async IAsyncEnumerable<Sweep> WatchAsync(
         IAsyncEnumerable<Sweep> revisions,
@@ -29,7 +31,7 @@ internal static class EarlierRun
         var hasBegun = false;
         await foreach (var sweep in revisions)
         {
-            if (!hasBegun && sweep.Status.Trials is [{ State: not State.Queued }, ..])
+            if (!hasBegun && FindBegun(sweep) is not null)
             {
                 hasBegun = true;
                 if (Explain(sweep, sweeps, mustBeFresh) is { } message)
@@ -45,7 +47,7 @@ internal static class EarlierRun
     /// <summary>Returns null if the sweep isn't new, or there is nothing to say.</summary>
     /// <param name="mustBeFresh">See <see cref="MustBeFresh"/>.</param>
     public static string? Explain(Sweep sweep, IReadOnlyList<Sweep> sweeps, bool mustBeFresh = false) =>
-        sweep.Status.Trials[0] switch
+        FindBegun(sweep) switch
         {
             _ when sweeps.Any(other => other.Id == sweep.Id) => null,
             { Reused: null } => ExplainChanges(sweep, sweeps, mustBeFresh),
@@ -58,6 +60,10 @@ internal static class EarlierRun
     /// <param name="sweeps">The sweeps that the cluster had before the submission.</param>
     public static string? ExplainFresh(Sweep sweep, IReadOnlyList<Sweep> sweeps) =>
         sweeps.Any(other => other.Id == sweep.Id) ? null : ExplainChanges(sweep, sweeps, mustBeFresh: true);
+
+    /// <summary>Returns the first trial that isn't queued. That needn't be trial 0, because trials ask for devices at the same time.</summary>
+    private static Trial? FindBegun(Sweep sweep) =>
+        sweep.Status.Trials.FirstOrDefault(trial => trial.State != State.Queued);
 
     /// <summary>Names the settings that differ from those of the last sweep of the same project.</summary>
     private static string? ExplainChanges(Sweep sweep, IReadOnlyList<Sweep> sweeps, bool mustBeFresh)
@@ -74,9 +80,12 @@ internal static class EarlierRun
         var changes = ListChanges(old.Spec, sweep.Spec)
             .OrderBy(change => change.Before is null || change.Now is null)
             .ToList();
+        var shown = string.Join("; ", changes.Take(MostShownChanges).Select(Describe));
         var reason = changes switch
         {
-            [_, ..] => $"it differs from {old.Id}: {string.Join("; ", changes.Select(Describe))}",
+            { Count: > MostShownChanges } =>
+                $"it differs from {old.Id}: {shown}; and {changes.Count - MostShownChanges} more",
+            [_, ..] => $"it differs from {old.Id}: {shown}",
             [] when mustBeFresh =>
                 $"divco can't see all files of a Dataset; if they are still those of {old.Id}, stop {sweep.Id}, and add --id-from-content to continue {old.Id}",
             [] => null,

@@ -196,7 +196,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
 
         var reason =
-            $"trials are ranked by {loss}, because the step samples no image of its data; to change that, set metric";
+            $"trials are ranked by {loss} of their last batch, because the step samples no image of its data; "
+            + "for a steadier rank, add a method measure, and name its result as metric (in Python: goal)";
         return file with
         {
             Spec = new(file.Spec) { Metric = new() { Name = loss } },

@@ -62,19 +62,23 @@ internal static class BestCheckpoint
         }
     }
 
-    /// <summary>Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.</summary>
+    /// <summary>
+    /// Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.
+    /// A loss can't show that, because each checkpoint has the loss of another batch.
+    /// </summary>
     public static void Mention(string trial, IReadOnlyList<Checkpoint> kept, Metric? metric, Action<string> write)
     {
         if (
             CheckpointAddress.FindBest(kept, metric) is { } best
             && best.Name != kept[^1].Name
-            && kept[^1].Metrics.TryGetValue(metric!.Name, out var last)
+            && !metric!.Name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal)
+            && kept[^1].Metrics.TryGetValue(metric.Name, out var last)
             && !AreTied(best, kept[^1], metric)
         )
         {
             write(
                 $"{trial} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
-                    + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best"
+                    + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best (in Python: step=\"best\")"
             );
         }
     }
