@@ -181,6 +181,15 @@ public static class MetricNames
             ? $"copies its training images (see {CopiedShare}); use an earlier checkpoint, or train on more images"
             : null;
 
+    /// <summary>Returns a remark if no network has had a gradient in the steps of a trial's last report. Null otherwise.</summary>
+    public static string? WarnOfNoGradient(IReadOnlyDictionary<string, double> report)
+    {
+        var norms = report.Where(one => one.Key.StartsWith(MaxPrefix + NormPrefix, StringComparison.Ordinal)).ToList();
+        return norms.Count > 0 && norms.TrueForAll(norm => norm.Value == 0)
+            ? "has had no gradient in its last steps, so it may have learned nothing; return losses without item() or detach()"
+            : null;
+    }
+
     /// <summary>Formats an image distance with two decimals, because the third one is noise.</summary>
     public static string FormatImageDistance(double value)
     {

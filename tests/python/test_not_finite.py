@@ -46,6 +46,12 @@ class Denoiser(nn.Module):
         return {"error": compare(samples["clean"], batch["clean"])}
 
 
+class Detached(Denoiser):
+    @divco.update("G")
+    def g(self, batch):
+        return super().g(batch).item()
+
+
 class NotFinite(unittest.TestCase):
     def setUp(self):
         folder = tempfile.TemporaryDirectory()
@@ -80,6 +86,7 @@ class NotFinite(unittest.TestCase):
         printed = self.printed.getvalue()
         self.assertEqual(printed.count(f"warning: {trial.id}: Step"), 1)
         self.assertIn("has skipped 3 updates", printed)
+        self.assertNotIn("no gradient", trial.remark)
         self.assertIn("error isn't finite, first for row 5 (take-5.wav)", printed)
 
     def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self):
@@ -91,6 +98,10 @@ class NotFinite(unittest.TestCase):
         self.assertGreater(len(reason.splitlines()), 1)
         self.assertIn(reason, str(raised.exception))
         self.assertNotIn("repeat the same call", self.printed.getvalue())
+
+    def test_a_trial_that_ends_without_a_gradient_says_so(self):
+        sweep = divco.run(make_clips(), step=Detached(), goal="loss_g", **SETTINGS)
+        self.assertRegex(sweep.best.remark, "no gradient.*item")
 
 
 if __name__ == "__main__":

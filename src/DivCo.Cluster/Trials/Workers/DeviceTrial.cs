@@ -158,6 +158,10 @@ internal abstract class DeviceTrial<TReplica>(
             {
                 reports.EnqueueStep(report);
                 MeasureRoom();
+                if (report.Step == Ticket.Trial.Steps && MetricNames.WarnOfNoGradient(report.Metrics) is { } remark)
+                {
+                    Grain.ReportRemark(remark).Ignore();
+                }
             },
             StartMeasured = measuresStart ? reports.EnqueueStep : null,
             Skipped = report =>
