@@ -54,6 +54,7 @@ internal static class InstallTorchCommand
 
             // The link comes last, so that divco never uses half of an installation.
             Directory.CreateSymbolicLink(link, Path.GetFileName(folder));
+            terminal.WriteInfo("divco finds this PyTorch by itself, so don't activate its environment");
         }
 
         return await ForegroundProcess.RunAsync(

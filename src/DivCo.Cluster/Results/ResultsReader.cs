@@ -143,7 +143,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         if (!isTraining && sweep.Status.State is State.Running or State.Stopping or State.Queued)
         {
             sweep.Status.Reason =
-                $"its servers have shut down; to resume it, run 'divco run FILE --id {id}'; last status: {sweep.Status.Reason}";
+                $"interrupted; to continue, repeat its call of divco.run, or its command with --id {id}; last status: {sweep.Status.Reason}";
         }
 
         return sweep;

@@ -60,7 +60,7 @@ public sealed record DataSurvey(
         if (Repeated.Count > 0)
         {
             yield return $"{CountText.Format(Repeated.Count, "held-out row")} {CountText.Verb(Repeated.Count, "is", "are")} also trained on, "
-                + $"so metrics will look too good: {string.Join(", ", Repeated.List(ShownRows))}; remove the repeats before you split the data";
+                + $"which flatters the metrics if there are many: {string.Join(", ", Repeated.List(ShownRows))}; remove one of each pair";
         }
 
         if (NotFinite.Count > 0)

@@ -119,7 +119,7 @@ public sealed class ResultsReaderTests : IDisposable
         Assert.Contains("photos-1", (await Call("list", "--tag", "cats")).Out, StringComparison.Ordinal);
 
         var got = await Call("get", "photos-1");
-        Assert.Contains("run 'divco run FILE --id photos-1'", got.Out, StringComparison.Ordinal);
+        Assert.Mentions(got.Out, "interrupted", "divco.run", "--id photos-1");
         Assert.Contains(
             Path.Combine(_folder, "photos-1", "trials", "0", "samples", "step-000020.png"),
             (await Call("get", "photos-1/0", "-o", "json")).Out,

@@ -169,7 +169,7 @@ public sealed class SweepFolderTests
         {
             var shown = await scenario.Run([.. command.Split(' '), "--results", "results"]);
             Assert.Contains("running", shown.Output, StringComparison.Ordinal);
-            Assert.DoesNotContain("shut down", shown.Output, StringComparison.Ordinal);
+            Assert.DoesNotContain("interrupted", shown.Output, StringComparison.Ordinal);
         }
 
         var watch = scenario.Divco("watch", "tiny", "--results", "results");

@@ -126,7 +126,8 @@ internal static class InitCommand
         terminal.Out.WriteLine(
             $"""
             wrote {shown}: {Purpose(task)}
-            {size.Steps} steps take about {DescribeTime(proposal)}; --hours sets another time
+            {size.Steps} steps take about {DescribeTime(proposal)}, if nothing else runs
+            model.image_size is {size.Image.Setting}; more time (--hours) or a GPU allows larger images
               {Display.Program} validate {shown} --preview   shows the first training images
               {Display.Program} run {shown}                  trains on this machine
             """

@@ -80,7 +80,8 @@ internal static class MachineReport
 
         if (obstacles.Count > 0)
         {
-            terminal.Out.WriteLine("to train on GPUs, fix this first:");
+            var ready = unusable is null ? "" : "ready to train on CPUs; ";
+            terminal.Out.WriteLine($"{ready}to train on GPUs, fix this first:");
             obstacles.ForEach(obstacle => terminal.Out.WriteLine($"  {obstacle}"));
         }
 

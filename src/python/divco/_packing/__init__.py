@@ -350,7 +350,7 @@ def _describe_changes(name: str, target: Any, before: Mapping[str, str] | None, 
     if before is None or before == now:
         return None
     changed = [part for part in now | dict(before) if before.get(part) != now.get(part)]
-    changed.sort(key=lambda part: (not part.endswith(".py"), not part.startswith("the "), part))
+    changed.sort(key=lambda part: (not part.endswith(".py"), not part.startswith("the "), "._" in part, part))
     remark = f"{name} differs from the last step of this name in {format_names(changed)}"
     if isinstance(target, nn.Module) and all(part.startswith("step.") for part in changed):
         return f"{remark}; if only its random weights differ, call torch.manual_seed first, or give its class"
