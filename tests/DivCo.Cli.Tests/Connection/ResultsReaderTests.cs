@@ -126,7 +126,7 @@ public sealed class ResultsReaderTests : IDisposable
             StringComparison.Ordinal
         );
         Assert.StartsWith(
-            "photos-1 running: its servers",
+            "photos-1 running: interrupted",
             (await Call("why", "photos-1")).Out,
             StringComparison.Ordinal
         );
