@@ -391,9 +391,8 @@ class Sounds(InFolder):
                 for tag in events.Tags()["audio"]
                 for clip in events.Audio(tag)
             ]
-            self.assertEqual(
-                heard, [("wave data", 2, real), ("wave sample 0", 2, generated), ("wave sample 0", 4, generated)]
-            )
+            samples = [("wave sample 0", step, generated) for step in (0, 2, 4)]
+            self.assertEqual(heard, [("wave data", 0, real), *samples])
 
     def test_a_wrong_name_is_refused_before_the_training(self):
         step = Amplifier()
