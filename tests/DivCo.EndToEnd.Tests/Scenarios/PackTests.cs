@@ -56,6 +56,9 @@ public sealed class PackTests
         File.Delete(Files(scenario, "*.pack")[0]);
         await scenario.Server("north");
 
+        // submit reads the images too. With the server's cache, it would be the one that waits.
+        scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "client-cache");
+
         // Act as another process that writes the pack.
         using var locked = File.Open(Files(scenario, "*.lock")[0], FileMode.Open, FileAccess.Write, FileShare.None);
         File.WriteAllText(Path.ChangeExtension(locked.Name, "progress"), Progress);

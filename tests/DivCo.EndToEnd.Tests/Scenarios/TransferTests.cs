@@ -266,7 +266,8 @@ public sealed class TransferTests
         // This server sees the folder, so nothing is sent.
         (await scenario.Run("submit", scenario.Write("sweep.yaml", Large.Replace("1024", "32")))).MustSucceed();
         Assert.Empty(Uploads(scenario, "*"));
-        var path = Assert.Single(Directory.GetFiles(Path.Combine(scenario.Folder, "cache", "packs"), "*.pack"));
+        var packs = Directory.GetFiles(Path.Combine(scenario.Folder, "cache", "packs"), "*.pack");
+        var path = packs.MaxBy(file => new FileInfo(file).Length)!; // the other one has the test images
         var pack = await File.ReadAllBytesAsync(path, Cancel);
         var header = new FileChunk
         {
