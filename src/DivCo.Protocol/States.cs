@@ -12,6 +12,10 @@ public static class States
     public static string DescribeState(this Trial trial) =>
         trial.CutShort ? CutShort : trial.State.ToString().ToLowerInvariant();
 
+    /// <summary>Returns a sweep's state as all tables show it.</summary>
+    public static string DescribeState(this SweepStatus status) =>
+        status.Interrupted ? "interrupted" : status.State.ToString().ToLowerInvariant();
+
     /// <summary>Returns true if a sweep has failed only because trials have diverged. Resuming it would change nothing.</summary>
     public static bool HasDiverged(this SweepStatus status) =>
         status is { State: State.Failed, Counts: { Diverged: > 0 } counts } && counts.Diverged == counts.Failed;

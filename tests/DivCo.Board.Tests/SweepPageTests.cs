@@ -58,6 +58,21 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
+    public async Task An_interrupted_sweep_is_not_shown_as_running_and_says_how_to_continue()
+    {
+        Cluster.Revise("fashion-tau", sweep =>
+        {
+            sweep.Status.Interrupted = true;
+            sweep.Status.Reason = "to continue, repeat its command";
+        });
+        await using var page = await Open("sweeps/fashion-tau");
+        Assert.Equal("interrupted", await page.Page.Locator(".title .state").TextContentAsync());
+        Assert.Equal(1, await page.Page.GetByText("to continue, repeat its command").CountAsync());
+        await page.Go($"{Address}/");
+        Assert.Equal(1, await page.Page.Locator(".state", new() { HasText = "interrupted" }).CountAsync());
+    }
+
+    [Fact]
     public async Task A_new_best_trial_comes_first_while_the_page_is_open()
     {
         await using var page = await Open("sweeps/first");

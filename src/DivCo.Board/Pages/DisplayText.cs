@@ -120,6 +120,9 @@ internal static class DisplayText
 
     public static string State(State state) => state.ToString().ToLowerInvariant();
 
+    /// <summary>Returns the state whose sign and colour a sweep gets. An interrupted one looks like a stopped one.</summary>
+    public static State Mark(SweepStatus status) => status.Interrupted ? Protocol.V1.State.Stopped : status.State;
+
     /// <summary>Returns the text beside a trial's state in tables: whether the trial is inexact, and <see cref="Why"/>.</summary>
     public static string Note(Trial trial) =>
         string.Join(

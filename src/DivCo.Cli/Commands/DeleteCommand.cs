@@ -51,7 +51,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         }
 
         var what =
-            $"{id} ({Display.Format(sweep.Status.State)}, {CountText.Format(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
+            $"{id} ({sweep.Status.DescribeState()}, {CountText.Format(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
         if (!IsConfirmed(what))
         {
             return;

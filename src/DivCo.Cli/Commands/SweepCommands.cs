@@ -174,7 +174,7 @@ internal static class SweepCommands
             "no sweeps",
             sweeps,
             ("sweep", sweep => sweep.Id),
-            ("state", sweep => Display.Format(sweep.Status.State)),
+            ("state", sweep => sweep.Status.DescribeState()),
             ("submitted", sweep => sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-"),
             ("by", sweep => sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-"),
             ("team", sweep => sweep.Status.HasTeam ? sweep.Status.Team : "-"),

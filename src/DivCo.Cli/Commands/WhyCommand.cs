@@ -45,7 +45,7 @@ internal static class WhyCommand
         ];
         return
         [
-            Display.FormatState(trial.Id, trial.State, trial.Reason),
+            Display.FormatState(trial.Id, Display.Format(trial.State), trial.Reason),
             .. facts.Where(fact => fact.Text.Length > 0).Select(fact => $"  {fact.Name, -11} {fact.Text}"),
             .. ListSkips(trial),
             .. Explain(trial.TimeSpent),

@@ -53,7 +53,7 @@ internal static class SweepTables
             .ToList();
         var hidden = sweep.Status.Trials.Count - shown.Count;
         return new Rows([
-            new Text($"{sweep.Id} {Display.Format(sweep.Status.State)}  {sweep.Status.Reason}"),
+            new Text($"{sweep.Id} {sweep.Status.DescribeState()}  {sweep.Status.Reason}"),
             new Text(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
             FittingTable.Create(columns, [.. sweep.Status.Trials.Where(shown.Contains)], width),
             .. hidden > 0 ? (IRenderable[])[new Text($"and {CountText.Format(hidden, "more trial")}")] : [],

@@ -135,15 +135,16 @@ public sealed class ResultsReader(string folder) : CallInvoker
             .GetOrAdd(sweep.Id, id => new Heartbeat(_layout.GetSweep(id), TimeProvider.System))
             .IsAlive();
 
-    /// <summary>Reads a sweep. If it hasn't ended and nobody trains it, its reason says so.</summary>
+    /// <summary>Reads a sweep. If it hasn't ended and nobody trains it, it's marked as interrupted.</summary>
     private async Task<Sweep> Show(string id, bool withTrials)
     {
         var isTraining = await IsTraining(Read(id));
         var sweep = GetSweep(id, withTrials);
         if (!isTraining && sweep.Status.State is State.Running or State.Stopping or State.Queued)
         {
+            sweep.Status.Interrupted = true;
             sweep.Status.Reason =
-                $"interrupted; to continue, repeat its call of divco.run, or its command with --id {id}; last status: {sweep.Status.Reason}";
+                $"to continue, repeat its call of divco.run, or its command with --id {id}; last status: {sweep.Status.Reason}";
         }
 
         return sweep;

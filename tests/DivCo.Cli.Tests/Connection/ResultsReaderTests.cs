@@ -114,7 +114,7 @@ public sealed class ResultsReaderTests : IDisposable
     public async Task Sweeps_trials_checkpoints_and_histories_are_read_from_the_folder()
     {
         var list = await Call("list");
-        Assert.Contains("photos-1", list.Out, StringComparison.Ordinal);
+        Assert.Matches("photos-1 +interrupted", list.Out);
         Assert.DoesNotContain("photos-1", (await Call("list", "--tag", "dogs")).Out, StringComparison.Ordinal);
         Assert.Contains("photos-1", (await Call("list", "--tag", "cats")).Out, StringComparison.Ordinal);
 
@@ -126,7 +126,7 @@ public sealed class ResultsReaderTests : IDisposable
             StringComparison.Ordinal
         );
         Assert.StartsWith(
-            "photos-1 running: interrupted",
+            "photos-1 interrupted: to continue",
             (await Call("why", "photos-1")).Out,
             StringComparison.Ordinal
         );

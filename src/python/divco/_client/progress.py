@@ -129,6 +129,8 @@ def _choose_losses(sweep: Json) -> list[str]:
 def read_state(status: Json) -> str:
     if status.get("cut_short"):
         return "cut short"
+    if status.get("interrupted"):
+        return "interrupted"
     return str(status["state"]).removeprefix("STATE_").lower()
 
 

@@ -72,7 +72,7 @@ class Sweep:
 
     @property
     def state(self) -> str:
-        """One of queued, running, stopping, stopped, succeeded and failed."""
+        """One of queued, running, stopping, stopped, succeeded and failed, or interrupted if its run was killed."""
         return read_state(self._get()["status"])
 
     @property
