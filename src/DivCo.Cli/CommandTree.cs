@@ -203,6 +203,12 @@ internal static class CommandTree
                 Arguments.Follow,
                 Arguments.Results,
             }.WithAction(invoke, LogsCommand.RunAsync),
+            new Subcommand("compare", Computes.Never, "Draw the pictures of trials side by side, in one PNG file.")
+            {
+                CompareCommand.Trials,
+                CompareCommand.To,
+                Arguments.Results,
+            }.WithAction(invoke, CompareCommand.RunAsync),
             new Subcommand("checkpoints", Computes.Never, "List the checkpoints of a trial, oldest first.")
             {
                 Arguments.Trial,

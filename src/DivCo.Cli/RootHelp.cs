@@ -12,7 +12,7 @@ internal static class RootHelp
     [
         ("Start here", ["init", "run", "validate", "generate"]),
         ("Monitor and control sweeps", ["list", "get", "watch", "board", "stop", "resume", "extend", "add", "delete"]),
-        ("Understand results", ["why", "history", "logs", "evaluate"]),
+        ("Understand results", ["why", "history", "logs", "compare", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints"]),
         ("Write sweep files", ["explain", "plan", "schema"]),
         ("Servers", ["serve", "submit", "devices", "token", "certs"]),

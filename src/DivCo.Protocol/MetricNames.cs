@@ -4,7 +4,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
-    public const int Version = 8;
+    public const int Version = 9;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>
     public const string LossPrefix = "loss_";
@@ -66,8 +66,11 @@ public static class MetricNames
     /// <summary>Frechet distance between the features of a few generated and real images, divided by the variance of the real ones.</summary>
     public const string RealismGap = "realism_gap";
 
-    /// <summary>Mismatch between images and their conditions: 0 at best, and about 1 if the generator ignores them. Left out if there are none.</summary>
+    /// <summary>Mismatch between images and their conditions. For pairs, it's an energy score. Left out if there are no conditions.</summary>
     public const string FitGap = "fit_gap";
+
+    /// <summary>Distance between two samples of an input, divided by their distance from its target. 1 for the true distribution. Only for pairs.</summary>
+    public const string SpreadRatio = "spread_ratio";
 
     /// <summary>Share of generated images that copy a training image. Only for small data sets.</summary>
     public const string CopiedShare = "copied_share";
@@ -203,6 +206,7 @@ public static class MetricNames
             is SamplesPerS
                 or Diversity
                 or SampleVariance
+                or SpreadRatio
                 or Precision
                 or Recall
                 or Density

@@ -2,7 +2,9 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Tests.Spec;
 using DivCo.Protocol.V1;
+using DivCo.Training.Export;
 using Google.Protobuf;
+using SkiaSharp;
 
 namespace DivCo.Cli.Tests;
 
@@ -68,6 +70,64 @@ public sealed class CommandTests : IAsyncLifetime
         var call = await CallAsync(args);
         Assert.Equal((0, ""), (call.Code, call.Error));
         Assert.Contains(part, call.Out);
+    }
+
+    [Theory]
+    [InlineData(0.18, "divco", "lambda_contra above 0.3")]
+    [InlineData(0.18, "mode_seeking", "lambda_ms")]
+    [InlineData(0.18, "none", "objective: divco")]
+    [InlineData(0.7, "divco", null)]
+    public async Task The_table_names_a_dial_if_the_best_trial_hardly_varies(
+        double ratio,
+        string objective,
+        string? dial
+    )
+    {
+        _cluster.Change(sweep =>
+        {
+            var best = sweep.Status.Trials[0];
+            sweep.Spec = new()
+            {
+                Trial = new() { Task = "paired", Objective = objective },
+            };
+            sweep.Status.Best = best.Id;
+            best.State = State.Succeeded;
+            best.Parameters.Clear();
+            best.Metrics["spread_ratio"] = ratio;
+            best.Metrics["sample_variance"] = 0.01;
+            return sweep;
+        });
+        var call = await CallAsync(["get", "demo"]);
+        if (dial is null)
+        {
+            Assert.DoesNotContain("variety", call.Out, StringComparison.Ordinal);
+        }
+        else
+        {
+            Assert.Mentions(call.Out, ["0.18", "variety", .. dial.Split(' ')]);
+        }
+    }
+
+    [Fact]
+    public async Task Compare_puts_pictures_side_by_side_and_refuses_damaged_ones()
+    {
+        using var folder = new TemporaryFolder();
+        string[] command = ["compare", "demo/0", "demo/0", "--to", Path.Combine(folder.Path, "both.png")];
+        Assert.Equal(1, (await CallAsync(command)).Code);
+
+        var colours = new Queue<float[]>([
+            [1, -1, -1],
+            [1],
+        ]);
+        _cluster.Picture = _ =>
+        {
+            var colour = colours.Dequeue();
+            return new() { Data = ByteString.CopyFrom(SampleGrid.EncodePng(colour, 1, 1, colour.Length, size: 1)) };
+        };
+        Assert.Equal(0, (await CallAsync(command)).Code);
+        using var sheet = SKBitmap.Decode(command[^1]);
+        Assert.Equal(SKColors.Red, sheet.GetPixel(50, sheet.Height - 50));
+        Assert.Equal(SKColors.White, sheet.GetPixel((sheet.Width / 2) + 50, sheet.Height - 50));
     }
 
     [Fact]

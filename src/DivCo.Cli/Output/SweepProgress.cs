@@ -150,6 +150,7 @@ internal static class SweepEvents
                 or MetricNames.ImageDistanceError
                 or MetricNames.RealismGap
                 or MetricNames.FitGap
+                or MetricNames.SpreadRatio
                 or MetricNames.CopiedShare
                 or MetricNames.Diversity
                 or MetricNames.SampleVariance

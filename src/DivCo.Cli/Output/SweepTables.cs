@@ -83,6 +83,11 @@ internal static class SweepTables
             terminal.WriteInfo(FormatBestTrials(sweep), MessageKind.Progress);
         }
 
+        if (terminal.MessageFormat == OutputFormat.Json && VarietyAdvice.Find(sweep) is { } advice)
+        {
+            terminal.WriteRemark(advice);
+        }
+
         if (terminal.Json)
         {
             terminal.WriteJson(sweep);
@@ -193,7 +198,7 @@ internal static class SweepTables
         return FittingTable.Create(columns, trials, width);
     }
 
-    /// <summary>Explains the metric by which trials are compared.</summary>
+    /// <summary>Explains the metric by which trials are compared, and warns if the best one hardly varies.</summary>
     private static IEnumerable<string> DescribeMetric(Sweep sweep)
     {
         var compared = ComparedMetric(sweep);
@@ -208,10 +213,15 @@ internal static class SweepTables
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
             yield return $"ranked by the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
         }
+
+        if (VarietyAdvice.Find(sweep) is { } advice)
+        {
+            yield return advice;
+        }
     }
 
     /// <summary>Returns "best" for the best trial, or "tie" if others are within its noise, and then for these too. Otherwise empty.</summary>
-    private static string DescribeStanding(Trial trial, Sweep sweep) =>
+    public static string DescribeStanding(Trial trial, Sweep sweep) =>
         sweep.Status.Tied switch
         {
             [] when trial.Id == sweep.Status.Best => "best",
@@ -302,7 +312,9 @@ internal static class SweepTables
         var reported = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
         if (sweep.Spec is null || !PythonStepFields.HasStep(sweep.Spec))
         {
-            var gaps = reported.Intersect([MetricNames.RealismGap, MetricNames.FitGap]).ToList();
+            var gaps = reported
+                .Intersect([MetricNames.RealismGap, MetricNames.FitGap, MetricNames.SpreadRatio])
+                .ToList();
             var terms = KnownMetrics.DiversityTerms.Intersect(reported);
 
             // Until the first checkpoint, only the losses have values.

@@ -65,6 +65,15 @@ internal sealed class Comparison
 
     public FitKind Fit { get; }
 
+    /// <summary>True if each row has an input of its own, instead of a label or no condition.</summary>
+    public bool HasInputs => Fit is FitKind.Target or FitKind.Input;
+
+    /// <summary>True if the sampler reads an image [C, H, W], or a map with the height and the width of its samples.</summary>
+    public bool ReadsImage =>
+        Probe
+            .Batch.Where(tensor => Probe.Inputs.Contains(tensor.Name))
+            .Any(input => input.Shape.Length >= 3 || input.Shape.SequenceEqual(Image.Shape[1..]));
+
     /// <summary>The data set whose labels are the conditions. Null if rows are.</summary>
     public LabelledImages? Classes { get; }
 

@@ -13,8 +13,6 @@ namespace DivCo.Training.Evaluation;
 /// <param name="heldOut">Null if there are no held-out rows.</param>
 internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, CancellationToken abort)
 {
-    private const int MostReal = 2 * ImageDistance.Samples;
-
     /// <summary>More classes would get too few real images each to be recognised.</summary>
     private const int MostClasses = 32;
 
@@ -62,7 +60,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         Direction Generate(string name, int direction)
         {
             var sources = GetReference(sampler, comparison, comparison.GetSource(name));
-            var samples = Spread(comparison, sources, direction);
+            var samples = comparison.HasInputs ? Repeat(comparison, sources, direction) : Spread(comparison, sources);
             var rows = samples.Count(sample => sample.Number == 0);
             var request = new SampleRequest(seed, SampleRequest.Judged)
             {
@@ -97,10 +95,23 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         return () => Compare(comparison, directions).Blame(badRow);
     }
 
-    /// <summary>Spreads the samples of a direction evenly over real images. The first samples of all conditions come first.</summary>
-    private static Sample[] Spread(Comparison comparison, Reference sources, int direction)
+    /// <summary>Gives each of some inputs the same number of samples. The first samples of all inputs come first.</summary>
+    private static Sample[] Repeat(Comparison comparison, Reference sources, int direction)
     {
-        var count = ImageDistance.Samples / comparison.Names.Count;
+        var inputs = Math.Min(SampleCounts.Inputs, sources.Rows.Length);
+        return
+        [
+            .. from number in Enumerable.Range(0, SampleCounts.CountDraws(comparison, inputs))
+            from input in Enumerable.Range(0, inputs)
+            let source = input * sources.Rows.Length / inputs
+            select new Sample(comparison.GetCondition(direction, sources.Rows[source]), number, source),
+        ];
+    }
+
+    /// <summary>Spreads the samples evenly over real images. The first samples of all conditions come first.</summary>
+    private static Sample[] Spread(Comparison comparison, Reference sources)
+    {
+        var count = SampleCounts.WithoutInputs;
         if (!comparison.Probe.IsRandom)
         {
             // More samples would be repeats. An error needs two.
@@ -111,7 +122,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         [
             .. from sample in Enumerable.Range(0, count)
             let source = sample * sources.Rows.Length / count
-            group source by comparison.GetCondition(direction, sources.Rows[source]) into ofCondition
+            group source by comparison.GetCondition(direction: 0, sources.Rows[source]) into ofCondition
             from one in ofCondition.Index()
             orderby one.Index
             select new Sample(ofCondition.Key, one.Index, one.Item),
@@ -141,11 +152,20 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label[0] ? 1f : 0f))];
     }
 
-    /// <summary>Returns null if the fit can't be measured.</summary>
-    private static Estimate? MeasureFit(FitKind kind, Direction[] directions)
+    /// <summary>Returns the metric and its parts. The fit is missing if it can't be measured.</summary>
+    private static Dictionary<string, double> Measure(Comparison comparison, Direction[] directions)
     {
+        var realism = ImageDistance.Average([
+            .. directions.Select(one => ImageDistance.MeasureRealism(one.Generated, one.Real.Images)),
+        ]);
         var first = directions[0];
-        return kind switch
+        if (comparison.Fit == FitKind.Target)
+        {
+            var energy = ImageDistance.MeasureTargetFit(first.Draws, first.SourceImages, comparison.ReadsImage);
+            return new(ImageDistance.Report(realism, energy.Score)) { [MetricNames.SpreadRatio] = energy.SpreadRatio };
+        }
+
+        Estimate? fit = comparison.Fit switch
         {
             FitKind.Label when first.Real.Labels is { } labels => ImageDistance.MeasureLabelFit(
                 first.Generated,
@@ -153,18 +173,17 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
                 first.Real.Images,
                 labels
             ),
-            FitKind.Target => ImageDistance.MeasureTargetFit(first.Generated, first.SourceImages),
-            FitKind.Input when directions.Length == 1 => ImageDistance.MeasureInputFit(
-                first.Generated,
-                first.SourceImages
-            ),
+            FitKind.Input when directions.Length == 1 => MeasureInputFit(first),
             FitKind.Input => ImageDistance.MeasureDomainFit(
                 Array.ConvertAll(directions, one => one.Generated),
-                Array.ConvertAll(directions, one => one.SourceImages),
+                Array.ConvertAll(directions, MeasureInputFit),
                 Array.ConvertAll(directions, one => one.Real.Images)
             ),
             _ => null,
         };
+        return ImageDistance.Report(realism, fit);
+
+        static Estimate MeasureInputFit(Direction one) => ImageDistance.MeasureInputFit(one.Draws, one.SourceImages);
     }
 
     /// <summary>Names the first row whose sample or real image isn't finite. Null if there is none.</summary>
@@ -180,9 +199,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
 
     private MetricSet Compare(Comparison comparison, Direction[] directions)
     {
-        var realism = Array.ConvertAll(directions, one => ImageDistance.MeasureRealism(one.Generated, one.Real.Images));
-        var fit = MeasureFit(comparison.Fit, directions);
-        var metrics = ImageDistance.Report(ImageDistance.Average(realism), fit);
+        var metrics = Measure(comparison, directions);
         ImageDescription[] generated = [.. directions.SelectMany(one => one.Generated)];
 
         // For the input of a training row, a copy of its target is the right answer.
@@ -193,7 +210,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         }
 
         Dictionary<string, string> leftOut = [];
-        if (fit is null)
+        if (!metrics.ContainsKey(MetricNames.FitGap))
         {
             leftOut[MetricNames.FitGap] = FindFitObstacle(comparison) ?? "needs labels of one shape that differ";
         }
@@ -203,14 +220,20 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             comparison.Rows == training ? "training image" : "test image"
         );
         var net = comparison.Form.ArePhotos ? "ResNet18" : "fixed filters";
-        return new(net, $"{against}, with {generated.Length} samples", metrics) { LeftOut = leftOut };
+        return new(net, $"{against}, with {generated.Length} samples", metrics)
+        {
+            LeftOut = leftOut,
+            Images = generated.Length,
+        };
     }
 
     /// <summary>Chooses and describes real images, unless that was done before.</summary>
     private Reference GetReference(Sampler sampler, Comparison comparison, string name)
     {
         var data = comparison.Rows;
-        var most = MostReal / comparison.Names.Count;
+
+        // Pairs take only the targets of the sampled inputs. Among further targets, a generator would gain by straying from its inputs.
+        var most = comparison.Fit == FitKind.Target ? SampleCounts.Inputs : SampleCounts.Real / comparison.Names.Count;
         var isByClass = comparison.Fit == FitKind.Label || comparison.Classes is not null;
         var key = $"{name} {comparison.Form} {comparison.Fit} {most} {data == training}";
         if (sampler.Device is not null)
@@ -266,7 +289,11 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
     /// <param name="Real">The real images that they should look like.</param>
     internal sealed record Direction(ImageDescription[] Generated, Sample[] Samples, Reference Sources, Reference Real)
     {
-        /// <summary>The source of each generated image.</summary>
-        public ImageDescription[] SourceImages => Array.ConvertAll(Samples, sample => Sources.Images[sample.Source]);
+        /// <summary>The source of each condition.</summary>
+        public ImageDescription[] SourceImages =>
+            [.. Samples.Where(sample => sample.Number == 0).Select(sample => Sources.Images[sample.Source])];
+
+        /// <summary>The generated images as [draws][conditions], if all conditions have equally many.</summary>
+        public ImageDescription[][] Draws => [.. Generated.Chunk(SourceImages.Length)];
     }
 }

@@ -19,9 +19,6 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     /// <summary>The most rows over which a checkpoint's results of <c>measure</c> are averaged.</summary>
     public const int MeasuredRows = 256;
 
-    /// <inheritdoc cref="ImageDistance.Samples"/>
-    public const int Samples = ImageDistance.Samples;
-
     private const int MostOwnMetricRows = 16;
 
     private readonly DistanceJudge _distance = new(training, heldOut, abort);
@@ -34,6 +31,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         MetricNames.ImageDistanceError,
         MetricNames.RealismGap,
         MetricNames.FitGap,
+        MetricNames.SpreadRatio,
         MetricNames.CopiedShare,
     ];
 

@@ -262,6 +262,9 @@ internal static class MetricSets
 /// <param name="Metrics">Values by the names in <see cref="MetricNames.Evaluated"/>.</param>
 public sealed record MetricSet(string Net, string Against, IReadOnlyDictionary<string, double> Metrics)
 {
+    /// <summary>Number of samples of the default metric. 0 for other metrics.</summary>
+    public int Images { get; init; }
+
     /// <summary>AtoB or BtoA if the metrics are those of one direction of translation. Otherwise null.</summary>
     public string? Direction { get; init; }
 

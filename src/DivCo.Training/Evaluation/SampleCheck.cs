@@ -32,6 +32,7 @@ public sealed record SampleCheck(
             metrics.AddRange(MetricNames.ImageDistance, MetricNames.RealismGap);
             metrics.AddRange(obstacle is null ? [MetricNames.FitGap] : []);
             remarks.AddRange(obstacle is null ? [] : [$"{MetricNames.FitGap} is left out: it {obstacle}"]);
+            metrics.AddRange(comparison.Fit == FitKind.Target ? [MetricNames.SpreadRatio] : []);
             metrics.Add(MetricNames.Diversity);
             metrics.AddRange(probe.IsRandom ? [MetricNames.SampleVariance] : []);
             var isEvaluated = config.Spec.Evaluation is not null && heldOut is not null;

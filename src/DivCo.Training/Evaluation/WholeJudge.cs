@@ -10,11 +10,9 @@ namespace DivCo.Training.Evaluation;
 /// The samples of whole rows, for <c>measure</c> and the default metric. The rows are the first of a fixed random order, up to a number of pixels.
 /// The default metric compares windows of the training's size from all parts of them, because it needs many images of one size.
 /// </summary>
-/// <param name="megapixels">The limit for the rows. The first row may exceed it. 0 to use no whole rows.</param>
+/// <param name="megapixels">The limit for the samples of the rows. The first row may exceed it. 0 to use no whole rows.</param>
 internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double megapixels, CancellationToken abort)
 {
-    private const int MostWindows = 2 * ImageDistance.Samples;
-
     private const int PictureRows = 8;
     private const int PictureDraws = 2;
 
@@ -122,14 +120,14 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         DataRow Read(Chosen row) => plan.Read(row.Index, leader, row.Size);
     }
 
-    /// <summary>Makes a sample of each chosen row, measures it, and describes its windows.</summary>
+    /// <summary>Makes samples of each chosen row, measures the first one, and describes their windows.</summary>
     /// <param name="most">The most rows.</param>
     /// <returns>A function that computes the default metric, or null if the windows don't suit it; and the results of <c>measure</c> by row.</returns>
     public (Func<MetricSet>? Judge, Dictionary<int, Measures> Measured) Prepare(WholePlan plan, ulong seed, int most)
     {
         var directions = ChooseDirections(plan, most);
         var comparison = FindComparison(plan);
-        var windows = directions.ConvertAll(one => ChooseWindows(one.Rows, MostWindows / directions.Count, comparison));
+        var windows = directions.ConvertAll(one => ChooseWindows(one.Rows, SampleCounts.Inputs, comparison));
         Dictionary<int, Measures> measured = [];
         if (comparison is null || windows.Exists(some => some.Count < ImageDistance.LeastHeldOut))
         {
@@ -149,12 +147,19 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         {
             var leader = directions[direction].Leader;
             var byRow = windows[direction].ToLookup(window => window.Row);
-            var images = SampleAll(direction, [name]).SelectMany(one => TakeWindows(one.Row, one.Sample));
+            var numbers = Enumerable.Range(0, SampleCounts.CountDraws(comparison)).ToList();
+            var images = numbers
+                .SelectMany(number => SampleAll(direction, [name], number))
+                .SelectMany(one => TakeWindows(one.Row, one.Sample));
             var described = distance.Describe(plan.Sampler, comparison, images);
             var sources = GetReference(plan, comparison, comparison.GetSource(name), leader, windows[direction]);
             return new(
                 described,
-                [.. sources.Rows.Select((row, window) => new DistanceJudge.Sample(row, Number: 0, window))],
+                [
+                    .. from number in numbers
+                    from window in sources.Rows.Index()
+                    select new DistanceJudge.Sample(window.Item, number, window.Index),
+                ],
                 sources,
                 comparison.Fit == FitKind.Input ? GetDomain(name) : sources
             );
@@ -174,32 +179,37 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         {
             var real = ChooseWindows(
                 Choose(plan, name, most, directions.Count),
-                MostWindows / directions.Count,
+                SampleCounts.Real / directions.Count,
                 comparison
             );
             return GetReference(plan, comparison, name, leader: name, real);
         }
 
-        IEnumerable<(Chosen Row, SampleResult Sample)> SampleAll(int direction, string[] names)
+        IEnumerable<(Chosen Row, SampleResult Sample)> SampleAll(int direction, string[] names, int number = 0)
         {
             var chosen = directions[direction].Rows;
-            var positions = Enumerable.Range(0, chosen.Count);
-            return chosen.Zip(plan.Sampler.Share(positions, position => [Sample(direction, position, names)]));
+            var withWindows = windows[direction].Select(window => window.Row).ToHashSet();
+            var wanted = chosen.Index().Where(row => number == 0 || withWindows.Contains(row.Item)).ToList();
+            var positions = wanted.Select(row => (number * chosen.Count) + row.Index);
+            return wanted
+                .Select(row => row.Item)
+                .Zip(plan.Sampler.Share(positions, position => [Sample(direction, position, names)]));
         }
 
         SampleResult Sample(int direction, int position, string[] names)
         {
             abort.ThrowIfCancellationRequested();
             var (leader, chosen) = directions[direction];
-            var index = chosen[position].Index;
-            var row = plan.Read(index, leader, chosen[position].Size);
-            var measures = direction == 0 && plan.Sampler.Probe.Measures.Count > 0;
+            var (number, place) = Math.DivRem(position, chosen.Count);
+            var index = chosen[place].Index;
+            var row = plan.Read(index, leader, chosen[place].Size);
+            var measures = direction == 0 && number == 0 && plan.Sampler.Probe.Measures.Count > 0;
             var request = new SampleRequest(seed, SampleRequest.Judged)
             {
                 Names = measures ? null : names,
                 Position = position,
             };
-            var draw = new Draw(row, (direction * rows.Count) + index, Number: 0);
+            var draw = new Draw(row, (direction * rows.Count) + index, number);
             var sample = plan.Tiled.Sample([draw], request).Single().Tensors;
             List<RowTensor> named = [.. sample.Where(tensor => names.Contains(tensor.Field.Name))];
             return measures ? new(named, plan.Sampler.Measure(row, sample, position)) : new(named);
@@ -259,9 +269,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
     {
         var comparison = plan.Sampler.Probe.HasImage ? new Comparison(plan.Sampler.Probe, rows) : null;
         var rule = plan.Rule;
-        return comparison is { Fit: FitKind.Target or FitKind.Input } && comparison.Names.All(IsOnGrid)
-            ? comparison
-            : null;
+        return comparison is { HasInputs: true } && comparison.Names.All(IsOnGrid) ? comparison : null;
 
         bool IsOnGrid(string name) =>
             rule.Outputs.Find(name) is not null
@@ -272,16 +280,19 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
     /// <summary>Returns the rows for each direction of translation, with the tensor that decides their sizes.</summary>
     private List<(string Leader, List<Chosen> Rows)> ChooseDirections(WholePlan plan, int most)
     {
-        List<string> leaders = FindComparison(plan) is { Fit: FitKind.Input } comparison
+        var comparison = FindComparison(plan);
+        var draws = comparison is null ? 1 : SampleCounts.CountDraws(comparison);
+        List<string> leaders = comparison is { Fit: FitKind.Input }
             ? [.. comparison.Names.Select(comparison.GetSource)]
             : [plan.Rule.Input.Field.Name];
-        return leaders.ConvertAll(leader => (leader, Choose(plan, leader, most, leaders.Count)));
+        return leaders.ConvertAll(leader => (leader, Choose(plan, leader, most, leaders.Count * draws)));
     }
 
-    private List<Chosen> Choose(WholePlan plan, string leader, int most, int directions)
+    /// <param name="parts">The rows get one of this many parts of the limit.</param>
+    private List<Chosen> Choose(WholePlan plan, string leader, int most, int parts)
     {
         var grid = plan.Rule.Data;
-        var left = megapixels * 1e6 / directions;
+        var left = megapixels * 1e6 / parts;
         List<Chosen> chosen = [];
         foreach (var index in rows.Choose(rows.Count).Where(index => index < rows.CountDifferent(leader)).Take(most))
         {

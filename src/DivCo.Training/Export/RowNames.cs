@@ -37,7 +37,8 @@ internal sealed class RowNames
 
     private readonly string[] _names;
 
-    public RowNames(IEnumerable<string> names) => _names = [.. names.Select(Plain)];
+    public RowNames(IEnumerable<string> names, int mostLetters = MaxLetters) =>
+        _names = [.. names.Select(name => Plain(name, mostLetters))];
 
     public int Count => _names.Length;
 
@@ -96,11 +97,11 @@ internal sealed class RowNames
             .TakeLast(lines);
 
     /// <summary>Replaces characters that the font doesn't have, and shortens long names.</summary>
-    private static string Plain(string name)
+    private static string Plain(string name, int mostLetters)
     {
         var plain = string.Concat(
             name.Select(letter => letter == ' ' || _points.ContainsKey(letter) ? letter : Unknown)
         );
-        return plain.Length <= MaxLetters ? plain : plain[..(MaxLetters - 2)] + "..";
+        return plain.Length <= mostLetters ? plain : plain[..(mostLetters - 2)] + "..";
     }
 }

@@ -21,6 +21,7 @@ public static class GoalRules
         (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
         (MetricNames.LossL1, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.LossCycle, "task: unpaired", FieldConditions.Domains.Holds),
+        (MetricNames.SpreadRatio, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.TargetError, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.NearestError, "task: paired", trial => trial.Task == Tasks.Paired),
         (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),

@@ -25,6 +25,7 @@ public static class KnownMetrics
         ImageDistanceError,
         RealismGap,
         FitGap,
+        SpreadRatio,
         CopiedShare,
         Diversity,
         SampleVariance,
@@ -66,7 +67,9 @@ public static class KnownMetrics
                 $"the sum of {RealismGap} (do the images look real?) and {FitGap} (do they fit their class or input?)",
             RealismGap => "feature distance between generated and real images; other real images get more than 0 too",
             FitGap =>
-                "mismatch between images and their class or input: 0 at best, about 1 if the generator ignores it",
+                "mismatch between images and their class or input; for pairs, too little or too much variety counts too",
+            SpreadRatio =>
+                "distance between samples of one input, divided by their distance from its target: 1 for the right variety, 0 for none",
             CopiedShare =>
                 "share of generated images that copy a training image; only for at most 1,000 training images",
             _ when IsError(metric) =>

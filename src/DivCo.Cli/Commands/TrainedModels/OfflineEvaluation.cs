@@ -60,7 +60,7 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         var result =
             probe.HasImage && evaluated.Metrics.Count > 0
                 ? Evaluate(evaluated, sampler, step, training, test, runner)
-                : new EvaluationResult(IsReal ? null : step, probe.HasImage ? Judge.Samples : 0, Sets: []);
+                : new EvaluationResult(IsReal ? null : step, Images: 0, Sets: []);
         if (HasChosenMetrics && settings.Metrics.All(MetricNames.IsEvaluated))
         {
             return result;
@@ -96,6 +96,7 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
 
         return result with
         {
+            Images = result.Sets.Count > 0 ? result.Images : sets.Sum(set => set.Images),
             Sets = [.. result.Sets, .. sets],
         };
     }

@@ -6,16 +6,22 @@ using MathNet.Numerics.LinearAlgebra;
 namespace DivCo.Training.Evaluation.Metrics;
 
 /// <summary>
-/// The formulas of the default metric. It's the sum of two gaps: one asks whether images look real, the other whether they fit their conditions. A
-/// gap in fit is 0 at best, and about 1 if the images have nothing to do with their conditions. The sum is NaN if a pixel is NaN.
+/// The formulas of the default metric. It's the sum of two gaps: one asks whether images look real, the other whether they fit their conditions.
+/// Neither rewards a generator for varying less than the data. The sum is NaN if a pixel is NaN.
 /// </summary>
 internal static class ImageDistance
 {
-    /// <summary>Number of generated images.</summary>
-    public const int Samples = 160;
-
     /// <summary>Fewer held-out images than this don't show how real images vary, so the metric uses training images.</summary>
     public const int LeastHeldOut = 10;
+
+    /// <summary>Up to this value of <see cref="CountSwaps"/>, images clearly depend on their conditions.</summary>
+    private const double Recognisable = 0.5;
+
+    /// <summary>The same for translations. It's stricter, because nothing else compares them with their inputs.</summary>
+    private const double RecognisableTranslation = 0.25;
+
+    /// <summary>The penalty for ignoring the input of a pair. It exceeds both gaps of a briefly trained generator together.</summary>
+    private const double IgnoredInput = 4;
 
     private const double Tiny = 1e-12;
 
@@ -59,14 +65,27 @@ internal static class ImageDistance
             FeatureRows.Join((images is [var only] ? [only, only] : images).Select(image => image.Features));
     }
 
-    /// <summary>Returns 1 minus the mean correlation between the layout of each image and that of its target.</summary>
-    public static Estimate MeasureTargetFit(ImageDescription[] generated, ImageDescription[] targets)
+    /// <summary>Returns the energy score of the layouts, plus a penalty if the samples have little to do with their input images.</summary>
+    /// <remarks>
+    /// If the input leaves much open, the energy score alone prefers real images of other inputs to a generator that follows its input, but ignores
+    /// its latent. The penalty is 0 for all generators whose targets can be recognised, so among them the score stays proper.
+    /// </remarks>
+    /// <param name="draws">[draws][inputs].</param>
+    /// <param name="readsImage">False for inputs such as prompts. They may say too little about a layout to recognise even true samples.</param>
+    public static EnergyScore MeasureTargetFit(ImageDescription[][] draws, ImageDescription[] targets, bool readsImage)
     {
-        var correlations = NormaliseLayouts(generated).PointwiseMultiply(NormaliseLayouts(targets)).ColumnSums();
-        return Estimate.Average([.. correlations.Select(correlation => 1 - correlation)]);
+        var energy = EnergyScore.Measure(
+            targets.Select((_, input) => Array.ConvertAll(draws, draw => draw[input].Layout)),
+            Array.ConvertAll(targets, target => target.Layout)
+        );
+        var ignored = readsImage ? MeasureConfusion(draws, targets, Recognisable) : default;
+        return energy with { Score = Add(energy.Score, Divide(ignored, 1 / IgnoredInput)) };
     }
 
-    /// <summary>Returns how often images would fit each other's labels better. A ridge regression on the real images predicts the labels.</summary>
+    /// <summary>
+    /// Returns how often images would fit each other's labels better. A ridge regression on the real images predicts the labels. The result is at
+    /// least that of real images, so a generator gains nothing by making only the most typical images of a class.
+    /// </summary>
     /// <param name="labels">The one-hot class or the attributes of each generated image.</param>
     /// <param name="realLabels">The same for the real images.</param>
     public static Estimate MeasureLabelFit(
@@ -85,28 +104,33 @@ internal static class ImageDistance
 
         var ridge = Math.Max(Tiny, scatter.Trace() / scatter.RowCount);
         scatter.SetDiagonal(scatter.Diagonal() + ridge);
-        var weights = scatter.Cholesky().Solve(ColumnProducts.Compute(known, Centre(realLabels).Transpose()));
+        var regression = scatter.Cholesky().Solve(known.Transpose());
+        var answers = Centre(realLabels).Transpose();
+        var weights = ColumnProducts.Compute(regression.Transpose(), answers);
         var predicted = ColumnProducts.Compute(weights, Centre(generated.Select(image => image.Features)));
-        return CountSwaps(ColumnProducts.Compute(predicted, Centre(labels)), labels);
+        var swaps = CountSwaps(ColumnProducts.Compute(predicted, Centre(labels)), labels);
+
+        // A class with one or two real images can't be recognised without them. That must not hide a generator's wrong classes.
+        var leftOut = PredictLeftOut(ColumnProducts.Compute(regression, known.Transpose()), answers);
+        var realSwaps = CountSwaps(ColumnProducts.Compute(leftOut, Centre(realLabels)), realLabels);
+        return swaps with { Value = Math.Max(swaps.Value, Math.Min(realSwaps.Value, Recognisable)) };
     }
 
     /// <summary>
-    /// Returns how often translations would fit each other's inputs better, by their layouts. It's 0 as soon as the inputs can be recognised, so a
-    /// generator gains nothing by changing them less.
+    /// Returns about 1 if translations have nothing to do with their inputs. It's 0 as soon as the inputs can be recognised, so a generator gains
+    /// nothing by changing them less, or by varying less.
     /// </summary>
-    public static Estimate MeasureInputFit(ImageDescription[] generated, ImageDescription[] inputs)
-    {
-        var correlations = ColumnProducts.Compute(NormaliseLayouts(generated), NormaliseLayouts(inputs));
-        return CountSwaps(correlations, Array.ConvertAll(inputs, input => input.Layout));
-    }
+    /// <param name="draws">[draws][inputs].</param>
+    public static Estimate MeasureInputFit(ImageDescription[][] draws, ImageDescription[] inputs) =>
+        MeasureConfusion(draws, inputs, RecognisableTranslation);
 
     /// <summary>Returns the gap of translations between two domains: up to 1 for losing the input, plus up to 1 for staying in its domain.</summary>
     /// <param name="generated">The translations into each domain.</param>
-    /// <param name="inputs">Their inputs.</param>
+    /// <param name="inputFits">Their results of <see cref="MeasureInputFit"/>.</param>
     /// <param name="real">Real images of each domain.</param>
     public static Estimate MeasureDomainFit(
         ImageDescription[][] generated,
-        ImageDescription[][] inputs,
+        Estimate[] inputFits,
         ImageDescription[][] real
     )
     {
@@ -116,10 +140,38 @@ internal static class ImageDistance
             [.. real[0], .. real[1]],
             Label(real)
         );
-        return Add(Average([.. generated.Zip(inputs, MeasureInputFit)]), Divide(domain, 2));
+        return Add(Average(inputFits), Divide(domain, 2));
 
         static float[][] Label(ImageDescription[][] domains) =>
             [.. domains.SelectMany((images, number) => images.Select(_ => new float[] { number }))];
+    }
+
+    /// <summary>Returns the labels that a regression without each image would predict for it, [labels, images] (Allen, 1974).</summary>
+    /// <param name="influences">The hat matrix of the centred regression, [images, images].</param>
+    /// <param name="answers">The centred labels, [images, labels].</param>
+    private static Matrix<double> PredictLeftOut(Matrix<double> influences, Matrix<double> answers)
+    {
+        var own = influences.Diagonal() + (1.0 / answers.RowCount);
+        return ColumnProducts
+            .Compute(answers, influences)
+            .MapIndexed(
+                (label, image, fitted) => (fitted - (own[image] * answers[image, label])) / (1 - own[image]),
+                Zeros.Include
+            );
+    }
+
+    /// <summary>Returns how often samples would fit each other's real images better, by their layouts: 0 up to a tolerance, and 1 for chance.</summary>
+    /// <param name="draws">[draws][real images].</param>
+    private static Estimate MeasureConfusion(ImageDescription[][] draws, ImageDescription[] real, double tolerance)
+    {
+        var correlations = new ColumnProducts(NormaliseLayouts(real));
+        var conditions = Array.ConvertAll(real, image => image.Layout);
+        var swaps = Average([
+            .. draws.Select(draw => CountSwaps(correlations.Multiply(NormaliseLayouts(draw)), conditions)),
+        ]);
+        return swaps.Value <= tolerance
+            ? default
+            : Divide(swaps with { Value = swaps.Value - tolerance }, 1 - tolerance);
     }
 
     /// <summary>

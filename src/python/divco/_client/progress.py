@@ -115,7 +115,8 @@ def _choose_parts(sweep: Json) -> list[str]:
     reported = {name for trial in sweep["status"]["trials"] for name in trial["metrics"]} - {
         sweep["spec"]["metric"]["name"]
     }
-    return [name for name in ("realism_gap", "fit_gap", "diversity", "skipped_updates") if name in reported]
+    parts = ("realism_gap", "fit_gap", "spread_ratio", "diversity", "skipped_updates")
+    return [name for name in parts if name in reported]
 
 
 def _choose_losses(sweep: Json) -> list[str]:

@@ -14,4 +14,13 @@ public sealed class PythonJudgeTests
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_judge.py", tests);
     }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task No_step_beats_the_true_distribution()
+    {
+        Python.Require("pandas");
+        await using var scenario = new Scenario();
+        await PythonTestFile.Run(scenario, "test_known_answers.py", "TrueDistribution");
+    }
 }

@@ -105,11 +105,11 @@ public sealed class ImageDistanceTests
     }
 
     [Theory]
-    [InlineData(Photos.Classes, 5, true)]
-    [InlineData(Photos.Pairs, 4, false)]
-    [InlineData(Photos.Domains, 10, true)]
-    [InlineData(Photos.Domains, 9, false)]
-    public void There_are_160_different_samples_and_ten_held_out_images_suffice(string task, int count, bool usesTest)
+    [InlineData(Photos.Classes, 5, true, 160)]
+    [InlineData(Photos.Pairs, 4, false, 320)]
+    [InlineData(Photos.Domains, 10, true, 320)]
+    [InlineData(Photos.Domains, 9, false, 306)]
+    public void All_samples_differ_and_ten_held_out_images_suffice(string task, int count, bool usesTest, int expected)
     {
         var photos = new Photos(task, 2, 8, count);
         var judge = new ImitationJudge(photos.Training, photos.Test, Cancel);
@@ -121,7 +121,7 @@ public sealed class ImageDistanceTests
                 chw.Clear();
             }
         );
-        Assert.Equal(160, samples.Count);
+        Assert.Equal(expected, samples.Count);
         Assert.Mentions(judged.Against, usesTest ? "test" : "training");
     }
 
@@ -171,7 +171,8 @@ public sealed class ImageDistanceTests
             var flawed = Estimate.Read(found[name], MetricNames.ImageDistance);
             Assert.True(flawed.Value > soft.Value + 0.1 && !flawed.IsTiedWith(soft), $"{flawed} {soft}");
         });
-        Assert.InRange(found[Ignoring][MetricNames.FitGap], 0.7, 1.3);
+        var chance = test is ImagePairs ? 5 : 1;
+        Assert.InRange(found[Ignoring][MetricNames.FitGap] / chance, 0.7, 1.3);
     }
 
     private static Dictionary<string, StandIn> CreateGenerators(Dataset training, Dataset test)

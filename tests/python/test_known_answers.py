@@ -1,0 +1,135 @@
+"""Tests that no step beats one that draws exactly as the data do. PythonJudgeTests runs each class; by hand:
+
+PYTHONPATH=src/python python tests/python/test_known_answers.py TrueDistribution
+"""
+
+import contextlib
+import functools
+import gzip
+import io
+import os
+import pathlib
+import unittest
+
+import divco
+import torch
+from test_judge import SHORT, Still, write_image
+from test_run import InFolder
+from torch.nn import functional as F
+from torch.utils.data import StackDataset
+
+ROWS = 320
+VARIETIES = {"truth": 1, "collapsed": 0, "one_answer": 1, "narrow": 0.5, "wide": 2, "noise": 1, "ignoring": 1}
+
+
+@functools.cache
+def read_garments():
+    """Returns Fashion-MNIST's test images as [10000, 3, 32, 32] in [-1, 1], and their classes."""
+
+    def read(name, header):
+        folder = pathlib.Path(os.environ.get("DIVCO_DATA", "/usr/share/datasets"), "fashion-mnist")
+        content = gzip.decompress((folder / f"t10k-{name}-ubyte.gz").read_bytes())
+        return torch.frombuffer(bytearray(content[header:]), dtype=torch.uint8)
+
+    grey = F.pad(read("images-idx3", 16).view(-1, 1, 28, 28) / 127.5, (2, 2, 2, 2)) - 1
+    return grey.expand(-1, 3, -1, -1), read("labels-idx1", 8).long()
+
+
+def paint(grey, styles):
+    """Gives garments a colour and a badge, by styles [rows, 5]. The brightest channel of a pixel keeps its value."""
+    colour = (torch.tensor([1.0, 0, -1]) + 0.8 * styles[:, :3]).sigmoid()[:, :, None, None]
+    axis = torch.arange(32.0)
+    x, y = (16 + 3 * styles[:, 3:]).T[:, :, None, None, None]
+    badge = torch.exp(-((axis - x) ** 2 + (axis[:, None] - y) ** 2) / 12)
+    shares = torch.lerp(colour, 1 - colour, badge)
+    return (grey + 1) * shares / shares.amax(1, keepdim=True) - 1
+
+
+class Formula(Still):
+    """A generator for pairs, with one of the flaws in VARIETIES."""
+
+    def __init__(self, kind="truth"):
+        super().__init__()
+        self.kind = kind
+
+    def sample(self, batch):
+        return {"target": self.colour(batch["input"])}
+
+    def follow(self, grey):
+        others = read_garments()[0][2 * ROWS :]
+        return others[torch.randint(len(others), grey.shape[:1])] if self.kind == "ignoring" else grey
+
+    def colour(self, grey):
+        styles = torch.randn(len(grey), 5)
+        if self.kind == "one_answer":
+            seeds = (1000 * (grey + 1).sum((1, 2, 3))).long().tolist()
+            styles = torch.stack([torch.randn(5, generator=torch.Generator().manual_seed(seed)) for seed in seeds])
+        images = paint(self.follow(grey.clone()), VARIETIES[self.kind] * styles)
+        return images + 0.05 * torch.randn_like(images) if self.kind == "noise" else images
+
+
+class ClassFormula(Formula):
+    def sample(self, batch):
+        grey, labels = (tensor[ROWS:] for tensor in read_garments())
+        matches = (batch["label"][:, None] == labels).float()
+        rows = matches.argmax(1) if self.kind in ("collapsed", "one_answer") else matches.multinomial(1)[:, 0]
+        return {"image": self.colour(grey[rows])}
+
+
+class DomainFormula(Formula):
+    def sample(self, batch):
+        grey = batch["b"].amax(1, keepdim=True).repeat(1, 3, 1, 1)
+        return {"b": self.colour(batch["a"]), "a": self.follow(grey)}
+
+
+class TrueDistribution(InFolder):
+    def setUp(self):
+        super().setUp()
+        self.grey, self.labels = (tensor[:ROWS].clone() for tensor in read_garments())
+        self.painted = paint(self.grey, torch.randn(ROWS, 5, generator=torch.Generator().manual_seed(1)))
+
+    def judge_all(self, step, **tensors):
+        search = {"method": "grid", "parameters": {"arguments.kind": list(VARIETIES)}}
+        sweep = divco.run(StackDataset(**tensors), step=step, **search, **SHORT)
+        table = sweep.trials().set_index("params.arguments.kind")
+        print(step.__name__, table.filter(regex="image_distance|_gap|spread").round(3).to_string(), sep="\n")
+        return table.rename(columns=lambda name: name.removeprefix("metrics."))
+
+    def assert_unbeaten(self, table):
+        truth = table.loc["truth"]
+        self.assertGreater(table["value"].min(), truth["value"] - truth["image_distance_error"])
+        self.assertGreater(table["value"]["one_answer"], truth["value"])
+
+    def test_pairs(self):
+        table = self.judge_all(Formula, input=self.grey, target=self.painted)
+        truth = table.loc["truth"]
+        for kind, other in table.drop("truth").iterrows():
+            errors = truth["image_distance_error"] + other["image_distance_error"]
+            self.assertGreater(other["value"], truth["value"] + errors, kind)
+        self.assertAlmostEqual(truth["spread_ratio"], 1, delta=0.08)
+
+    def test_classes(self):
+        self.assert_unbeaten(self.judge_all(ClassFormula, image=self.painted, label=self.labels))
+
+    def test_two_domains(self):
+        others = read_garments()[0][ROWS : 2 * ROWS].clone()
+        self.assert_unbeaten(self.judge_all(DomainFormula, a=others, b=self.painted))
+
+    def test_real_images_of_other_inputs_lose_to_a_briefly_trained_generator_without_variety(self):
+        for row, pair in enumerate(torch.cat([self.grey, self.painted], 3)):
+            folder = "pairs/test" if row < 100 else "pairs/train"
+            os.makedirs(folder, exist_ok=True)
+            write_image(f"{folder}/{row}.png", pair)
+        settings = SHORT | {"task": "paired", "evaluation": None}
+        model = {"width": 8, "latent_dim": 0, "image_size": 32}
+        with contextlib.redirect_stderr(io.StringIO()) as remarks:
+            trained = divco.run("pairs", objective="none", model=model, **settings | {"steps": 100}).best
+        ignoring = divco.run("pairs", step=Formula("ignoring"), model={"image_size": 32}, **settings).best
+        print("trained", trained.metrics, "ignoring", ignoring.metrics)
+        self.assertLess(ignoring.metrics["realism_gap"], trained.metrics["realism_gap"])
+        self.assertGreater(ignoring.value, trained.value + 2 * ignoring.metrics["image_distance_error"])
+        self.assertRegex(remarks.getvalue(), "spread_ratio is 0.00.*model.latent_dim")
+
+
+if __name__ == "__main__":
+    unittest.main()
