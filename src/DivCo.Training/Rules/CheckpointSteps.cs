@@ -20,7 +20,7 @@ public static class CheckpointSteps
     /// <summary>The time for hashing, auditing and copying the state, and for the features of the samples, in steps.</summary>
     private const int FixedCost = 90;
 
-    /// <summary>The usual number of samples for a picture and the default metric, rounded up.</summary>
+    /// <summary>The usual number of samples for a picture and the default metric. Labels need about 240, and inputs about 380.</summary>
     private const int Samples = 300;
 
     /// <summary>Training on a row takes about three forward passes. Counting only two leaves a margin.</summary>
