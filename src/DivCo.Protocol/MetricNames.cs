@@ -54,6 +54,9 @@ public static class MetricNames
     /// <summary>Number of updates that the trial has skipped so far, because they weren't finite. Absent if there are none.</summary>
     public const string SkippedUpdates = "skipped_updates";
 
+    /// <summary>Mean loss of a Python step's first update in the last tenth of the steps so far. It ranks trials that have no other metric.</summary>
+    public const string RecentLoss = "recent_loss";
+
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
     public const string SamplesPerS = "samples_per_s";
 
@@ -226,8 +229,11 @@ public static class MetricNames
         || metric.StartsWith(MaxStepPrefix, StringComparison.Ordinal);
 
     /// <summary>Returns true if the training itself may report a metric of this name, so that no metric of a user can have it.</summary>
-    public static bool IsReserved(string metric) =>
-        metric.StartsWith(LossPrefix, StringComparison.Ordinal) || metric == SkippedUpdates || IsDiagnostic(metric);
+    public static bool IsReserved(string metric) => IsLoss(metric) || metric == SkippedUpdates || IsDiagnostic(metric);
+
+    /// <summary>Returns true if a metric comes from the training's batches.</summary>
+    public static bool IsLoss(string metric) =>
+        metric.StartsWith(LossPrefix, StringComparison.Ordinal) || metric == RecentLoss;
 
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);

@@ -122,6 +122,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         var history = new TrainingHistory
         {
             Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
+            RecentLoss = manifest.RecentLoss,
             Skips = manifest.Skips ?? SkipHistory.None,
             Timeline = manifest.Timeline ?? Timeline.Empty,
             HasUpdates = true,

@@ -133,7 +133,11 @@ class Scores(InFolder):
         step = divco.run("pairs", step=Exported, arguments=arguments, model={"image_size": 32}, **settings).best
 
         one, other = (
-            {name: value for name, value in trial.metrics.items() if not name.startswith(("loss_", "samples_per"))}
+            {
+                name: value
+                for name, value in trial.metrics.items()
+                if not name.startswith(("loss_", "recent_", "samples_"))
+            }
             for trial in (built_in, step)
         )
         self.assertLessEqual({"image_distance", "fit_gap", "frechet_distance", "l1_error", "psnr"}, one.keys())

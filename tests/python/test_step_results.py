@@ -407,7 +407,7 @@ class Searches(InFolder):
             ValueError, "diversity.*loss_d, loss_g, loss_contra", run, MODES, Drawing(), goal="diversity"
         )
         best = run(MODES, Drawing(), steps=250, checkpoint={"every": 50}, on_collapse="stop").best
-        self.assertEqual((best.state, best.step, best.value), ("succeeded", 250, best.metrics["loss_d"]))
+        self.assertEqual((best.state, best.step, best.value), ("succeeded", 250, best.metrics["recent_loss"]))
         self.assertFalse(_program.call("get", best.id).get("collapse"))
         self.assertRaisesRegex(ValueError, "no method sample", best.generate)
 

@@ -81,7 +81,7 @@ class Settings(InFolder):
         step = Simple(lambda x: {"contra": 0 * x + tau, "b": 0 * x + other})
         step.weights = {"b": 100}
         parameters = {"weights.b": [0, 1], "numbers.n": [-3], "tau": [0.5], "lambda_contra": [4]}
-        sweep = self.run_step(step, parameters=parameters, method="grid")
+        sweep = self.run_step(step, parameters=parameters, method="grid", goal="loss_g")
         self.assertEqual([2, -1], [sweep[index].metrics["loss_g"] for index in range(2)])
 
     def test_the_trial_overrides_the_optimizers_of_the_step(self):

@@ -326,7 +326,7 @@ internal static class SweepTables
         var shown = reported.Where(name =>
             name is not (MetricNames.SamplesPerS or MetricNames.SkippedUpdates) && !MetricNames.IsError(name)
         );
-        return [.. shown.OrderBy(name => name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal))];
+        return [.. shown.OrderBy(MetricNames.IsLoss)];
     }
 
     /// <summary>Returns the column with the number of skipped updates, or none if no trial has skipped any.</summary>

@@ -43,6 +43,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.Timeline"/>
     public Timeline? Timeline { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.RecentLoss"/>
+    public RecentLoss? RecentLoss { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 }

@@ -486,6 +486,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             PixelsSha256 = facts.PixelsSha256,
             Skips = facts.Skips,
             Timeline = facts.Timeline,
+            RecentLoss = facts.RecentLoss,
             Approximation = facts.Approximation,
         };
     }

@@ -100,6 +100,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Timeline? Timeline { get; init; }
 
+    /// <summary>The sums from which a resumed Python step continues its metric <c>recent_loss</c>. Absent for a built-in task.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public RecentLoss? RecentLoss { get; init; }
+
     /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Approximation { get; init; }

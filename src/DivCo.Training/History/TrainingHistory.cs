@@ -17,6 +17,9 @@ internal sealed record TrainingHistory
     /// <summary>The losses and gradient norms since the last report, by metric name.</summary>
     public IReadOnlyDictionary<string, CurveSummary> Summaries { get; init; } = new Dictionary<string, CurveSummary>();
 
+    /// <summary>Null for a built-in task, and until a Python step has its first loss.</summary>
+    public RecentLoss? RecentLoss { get; init; }
+
     public SkipHistory Skips { get; init; } = SkipHistory.None;
 
     public Timeline Timeline { get; init; } = Timeline.Empty;
@@ -25,7 +28,8 @@ internal sealed record TrainingHistory
     public bool HasUpdates { get; init; }
 
     /// <summary>Returns the history after more updates, oldest first.</summary>
-    public TrainingHistory Add(IReadOnlyCollection<UpdateRecord> records)
+    /// <param name="mainLoss">The name of the loss for <see cref="RecentLoss"/>. Null if there is none.</param>
+    public TrainingHistory Add(IReadOnlyCollection<UpdateRecord> records, string? mainLoss = null)
     {
         if (records.Count == 0)
         {
@@ -36,6 +40,7 @@ internal sealed record TrainingHistory
         var gauges = Sort(Gauges);
         var summaries = Sort(Summaries);
         var skips = Skips;
+        var recent = RecentLoss;
         foreach (var record in records)
         {
             skips = skips.Add(record.Step, record.Update, record.Outcome);
@@ -58,6 +63,10 @@ internal sealed record TrainingHistory
             {
                 losses[name] = loss;
                 Summarize(name, loss, record.Step);
+                if (name == mainLoss)
+                {
+                    recent = (recent ?? RecentLoss.Empty).Add(record.Step, loss);
+                }
             }
 
             foreach (var (network, norm) in record.Norms)
@@ -72,6 +81,7 @@ internal sealed record TrainingHistory
             Losses = losses,
             Gauges = gauges,
             Summaries = summaries,
+            RecentLoss = recent,
             Skips = skips,
             HasUpdates = true,
         };
@@ -80,10 +90,15 @@ internal sealed record TrainingHistory
             summaries[name] = summaries.GetValueOrDefault(name)?.Add(value, step) ?? new(value, 1, value, step);
     }
 
-    /// <summary>Returns the metrics of a checkpoint: the latest losses, and the number of skips if there are any.</summary>
+    /// <summary>Returns the metrics of a checkpoint: the latest losses, and the recent loss and the number of skips if there are any.</summary>
     public IReadOnlyDictionary<string, double> ListMetrics()
     {
         var metrics = Sort(Losses);
+        if (RecentLoss is not null)
+        {
+            metrics[MetricNames.RecentLoss] = RecentLoss.Mean;
+        }
+
         if (Skips.Total > 0)
         {
             metrics[MetricNames.SkippedUpdates] = Skips.Total;

@@ -393,11 +393,11 @@ internal sealed class PythonState : IDisposable
             throw Python.Child.Reject($"it has the numbers of {records.Count} updates instead of {_pending.Count}");
         }
 
-        var history = _history.Add([
-            .. _pending.Zip(records, (pending, record) =>
-                record.ToRecord(pending.Step, pending.Update, pending.Shards)
-            ),
-        ]);
+        var updates = _pending.Zip(records, (pending, record) =>
+            record.ToRecord(pending.Step, pending.Update, pending.Shards)
+        );
+        var mainLoss = Probe.Curves.Select(PythonStepLosses.NameMetric).FirstOrDefault();
+        var history = _history.Add([.. updates], mainLoss);
         PythonStepLosses.CheckCount(history.Losses.Count);
         _history = history;
         _pending.Clear();

@@ -30,6 +30,7 @@ public static class GoalRules
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         CheckReported(spec, space)
             .Concat(CheckMetrics(spec))
+            .Concat(CheckSearchedWeights(spec))
             .Concat(CheckRungs(spec, space))
             .Concat(CheckRepeats(spec))
             .Concat(CheckPopulation(spec));
@@ -109,6 +110,19 @@ public static class GoalRules
         spec.Metrics.Count > 0
             ? spec.Metrics.Select((metric, k) => (Field: $"metrics[{k}].name", metric.Name))
             : [(Field: "metric.name", spec.Metric.Name)];
+
+    /// <summary>Refuses a search over a term's weight whose only goal is the weighted loss.</summary>
+    /// <param name="spec">A spec with its defaults.</param>
+    public static IEnumerable<Violation> CheckSearchedWeights(SweepSpec spec) =>
+        from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
+        where MetricsOf(spec).All(metric => metric.Name == MetricNames.RecentLoss)
+        where PythonStepFields.Shorthands.GetValueOrDefault(path, path).StartsWith("weights.", StringComparison.Ordinal)
+        where spec.Parameters[path].Values.Count != 1
+        select new Violation(
+            $"parameters.{path}",
+            $"can't be searched with the goal {MetricNames.RecentLoss}, because a smaller weight lowers a loss without making the model better; "
+                + "give the step a method measure, and name one of its results as metric (in Python: goal)"
+        );
 
     private static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
         from entry in MetricsOf(spec)

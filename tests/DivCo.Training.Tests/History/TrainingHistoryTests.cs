@@ -4,6 +4,27 @@ namespace DivCo.Training.Tests.History;
 
 public sealed class TrainingHistoryTests
 {
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(25, 23)]
+    [InlineData(1000, 901)]
+    [InlineData(2500, 2251)]
+    [InlineData(12_345, 11_101)]
+    public void The_recent_loss_is_the_mean_of_the_last_tenth_whenever_reports_come(int steps, int first)
+    {
+        var records = Enumerable.Range(1, steps).Select(step => Record(step, Math.Sqrt(step))).ToList();
+        var atOnce = TrainingHistory.Empty.Add(records, "loss_g");
+        var reported = records
+            .Chunk(7)
+            .Aggregate(TrainingHistory.Empty, (history, some) => history.Add(some, "loss_g").AfterReport());
+        var sent = StateTrailer.Decode(new StateTrailer(reported, []).Encode()).History;
+
+        var expected = Enumerable.Range(first, steps - first + 1).Average(step => Math.Sqrt(step));
+        Assert.Equal(expected, atOnce.ListMetrics()["recent_loss"], tolerance: 1e-9);
+        Assert.Equal(atOnce.ListMetrics(), sent.ListMetrics());
+        Assert.InRange(atOnce.RecentLoss!.Blocks.Count, 1, 101);
+    }
+
     [Fact]
     public void A_report_shows_a_spike_with_its_step_and_the_next_one_starts_anew()
     {

@@ -175,7 +175,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                     $". For {name}, its method sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsEvaluated(name) =>
                     $". For {name}, the data needs held-out rows, and sample must return an image with the name and the shape of one in the batch",
-                _ when name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) =>
+                _ when MetricNames.IsLoss(name) =>
                     ". An update only has a loss if it returns a tensor with a gradient, or calls backward()",
                 _ => "",
             };
@@ -183,26 +183,25 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
-    /// <summary>Gives a sweep without a metric the step's first loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
+    /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
     private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
     {
-        var loss = rehearsal.Metrics.FirstOrDefault(name =>
-            name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal)
-        );
         var hasMetric = file.Spec is { Metric: not null } or { Metrics.Count: > 0 };
-        if (hasMetric || loss is null || rehearsal.Metrics.Contains(MetricNames.ImageDistance))
+        if (!hasMetric && !rehearsal.Metrics.Contains(MetricNames.ImageDistance))
         {
-            return file;
+            file = file with { Spec = new(file.Spec) { Metric = new() { Name = MetricNames.RecentLoss } } };
+            file = file.With(GoalRules.CheckSearchedWeights(SweepDefaults.Apply(file.Spec)), []);
         }
 
-        var reason =
-            $"trials are ranked by {loss} of their last batch, because the step samples no image of its data; "
-            + "for a steadier rank, add a method measure, and name its result as metric (in Python: goal)";
-        return file with
-        {
-            Spec = new(file.Spec) { Metric = new() { Name = loss } },
-            StepSummary = [.. file.StepSummary, reason],
-        };
+        var remark =
+            $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
+            + "to rank by held-out rows, name a result of the step's method measure as metric (in Python: goal)";
+        return file.Spec.Metric?.Name == MetricNames.RecentLoss
+            ? file with
+            {
+                StepSummary = [.. file.StepSummary, remark],
+            }
+            : file;
     }
 
     private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, CancellationToken kill)
@@ -282,10 +281,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         using var replica = new PythonReplica(config, rows, host, cancel);
         var samples = replica.CheckSamples(heldOut, cancel);
+        string[] losses = replica.LossNames.Count > 0 ? [.. replica.LossNames, MetricNames.RecentLoss] : [];
         var rehearsal = new Rehearsal(
             [.. replica.Summary, .. samples.Remarks],
             [.. replica.Warnings, .. samples.Warnings],
-            [.. samples.Metrics, .. replica.LossNames],
+            [.. samples.Metrics, .. losses],
             replica.Survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses
         );

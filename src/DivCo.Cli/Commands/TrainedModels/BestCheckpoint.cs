@@ -64,14 +64,14 @@ internal static class BestCheckpoint
 
     /// <summary>
     /// Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.
-    /// A loss can't show that, because each checkpoint has the loss of another batch.
+    /// A loss can't show that, because each checkpoint has the loss of other batches.
     /// </summary>
     public static void Mention(string trial, IReadOnlyList<Checkpoint> kept, Metric? metric, Action<string> write)
     {
         if (
             CheckpointAddress.FindBest(kept, metric) is { } best
             && best.Name != kept[^1].Name
-            && !metric!.Name.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal)
+            && !MetricNames.IsLoss(metric!.Name)
             && kept[^1].Metrics.TryGetValue(metric.Name, out var last)
             && !AreTied(best, kept[^1], metric)
         )

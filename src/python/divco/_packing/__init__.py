@@ -37,7 +37,6 @@ from .._child.errors import StepError, format_names
 from .._child.variables import describe_variables
 from .._program import Json
 from ..data import Data
-from ..steps import Update
 from .identity import Identity, find_files, list_hooks, stamp_files
 from .own_modules import OwnModules, read_version
 from .training_identity import describe_training
@@ -333,17 +332,8 @@ def _describe_goal(step: nn.Module, name: str) -> Json:
         raise StepError(f'{name}: its goal is {directions!r}; expected a dictionary such as {{"psnr": "maximize"}}')
     metrics = [str(metric) for metric in directions]
     if not callable(getattr(step, "sample", None)):
-        metrics += [f"loss_{update}" for update in _list_updates(step)]
+        metrics.append("recent_loss")
     return {"directions": dict(directions), "metric": metrics[0] if metrics else None}
-
-
-def _list_updates(step: nn.Module) -> list[str]:
-    return [
-        name
-        for owner in [*reversed(type(step).__mro__), step]
-        for name, value in vars(owner).items()
-        if isinstance(getattr(value, "divco_method", None), Update) and getattr(step, name) is not None
-    ]
 
 
 def _describe_changes(name: str, target: Any, before: Mapping[str, str] | None, now: Mapping[str, str]) -> str | None:
