@@ -57,6 +57,15 @@ public static class MetricNames
     /// <summary>Mean loss of a Python step's first update in the last tenth of the steps so far. It ranks trials that have no other metric.</summary>
     public const string RecentLoss = "recent_loss";
 
+    /// <summary>Number of rows from which a checkpoint has the metrics of a Python step's method measure.</summary>
+    public const string MeasuredRows = "measured_rows";
+
+    /// <summary>Start of the name of the standard error of a user's metric, such as stderr/psnr. A user may give psnr_error another meaning.</summary>
+    public const string ErrorPrefix = "stderr/";
+
+    /// <summary>Start of the names of the last checkpoint's metrics on the rows of the earlier ones, if it has more rows than those.</summary>
+    public const string SubsetPrefix = "subset/";
+
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
     public const string SamplesPerS = "samples_per_s";
 
@@ -160,6 +169,7 @@ public static class MetricNames
         MeanPrefix,
         MaxPrefix,
         MaxStepPrefix,
+        SubsetPrefix,
     ];
 
     private static readonly Dictionary<string, string> _elsewhere = new()
@@ -218,7 +228,7 @@ public static class MetricNames
                 or ModeCoverage
                 or ModeHits;
 
-    /// <summary>Returns true if a metric only shows how the training goes. Reports have such metrics, but checkpoints don't.</summary>
+    /// <summary>Returns true if a metric only shows how the training goes. Tables of trials leave it out.</summary>
     public static bool IsDiagnostic(string metric) =>
         Array.Exists(_diagnosticPrefixes, prefix => metric.StartsWith(prefix, StringComparison.Ordinal));
 
@@ -229,7 +239,8 @@ public static class MetricNames
         || metric.StartsWith(MaxStepPrefix, StringComparison.Ordinal);
 
     /// <summary>Returns true if the training itself may report a metric of this name, so that no metric of a user can have it.</summary>
-    public static bool IsReserved(string metric) => IsLoss(metric) || metric == SkippedUpdates || IsDiagnostic(metric);
+    public static bool IsReserved(string metric) =>
+        IsLoss(metric) || metric is SkippedUpdates or MeasuredRows || IsError(metric) || IsDiagnostic(metric);
 
     /// <summary>Returns true if a metric comes from the training's batches.</summary>
     public static bool IsLoss(string metric) =>
@@ -239,5 +250,11 @@ public static class MetricNames
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);
 
     /// <summary>Returns true if a metric is the standard error of another one.</summary>
-    public static bool IsError(string metric) => metric is ImageDistanceError or FrechetError or KernelError;
+    public static bool IsError(string metric) =>
+        metric is ImageDistanceError or FrechetError or KernelError
+        || metric.StartsWith(ErrorPrefix, StringComparison.Ordinal);
+
+    /// <summary>Returns the name that a metric's standard error has, if it has one.</summary>
+    public static string NameError(string metric) =>
+        IsError(metric + ErrorSuffix) ? metric + ErrorSuffix : ErrorPrefix + metric;
 }

@@ -22,7 +22,7 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
     /// <summary>Makes the samples of a saved checkpoint without the other ranks, on any thread.</summary>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
     public FinishSamples MakeAlone(WrittenCheckpoint checkpoint) =>
-        run.Replica.UseSampler(checkpoint, Judge.Example, Make, cancel);
+        run.Replica.UseSampler(checkpoint, Judge.Example, sampler => Make(sampler, checkpoint.Manifest.Step), cancel);
 
     /// <summary>Makes the samples of the current state, after all earlier results. All ranks must call it between the same two steps.</summary>
     /// <param name="needsOutputs">True to return null for a Python step that has no method <c>sample</c>.</param>
@@ -43,10 +43,10 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
 
             if (isShared)
             {
-                return Make(new SharedSampler(own, run, exchange));
+                return Make(new SharedSampler(own, run, exchange), run.Replica.Step);
             }
 
-            return IsFirst ? Make(own) : null;
+            return IsFirst ? Make(own, run.Replica.Step) : null;
         }
     }
 
@@ -71,11 +71,11 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
         return new Judge(training, heldOut, cancel) { Megapixels = run.Replica.Config.HeldOutMegapixels };
     }
 
-    private FinishSamples Make(Sampler sampler)
+    private FinishSamples Make(Sampler sampler, int step)
     {
         var config = run.Replica.Config;
         var draw = Judge.PreparePicture(sampler, config);
-        var judge = Judge.PrepareMetrics(sampler, seed: 0);
+        var judge = Judge.PrepareMetrics(sampler, seed: 0, RowLimit.For(config, step));
         List<MetricSet> own = [];
         if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
         {

@@ -103,7 +103,7 @@ public sealed class PythonReplica : Replica
 
     public override string Sha256() => _state.Files.Sha256(Updates);
 
-    /// <summary>Calls the step's methods <c>sample</c> and <c>measure</c> once, with the current weights. The state stays the same.</summary>
+    /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> with the current weights. The state stays the same.</summary>
     /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     /// <exception cref="DatasetException">The first row is damaged.</exception>
@@ -111,12 +111,9 @@ public sealed class PythonReplica : Replica
     {
         var (training, test) = OpenRows(heldOut);
         var example = (test ?? training).Get(0);
-        var judge = new Judge(training, test, cancel) { Megapixels = Config.HeldOutMegapixels };
         return PythonStepSampler.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step =>
-        {
-            var check = SampleCheck.Create(Config, step.Probe, training, test);
-            return judge.DescribeSizes(step) is { } sizes ? check with { Remarks = [.. check.Remarks, sizes] } : check;
-        });
+            SampleCheck.Create(Config, step, training, test, cancel)
+        );
     }
 
     internal override IStepRunner OpenSteps(TrainingRun run) =>

@@ -21,7 +21,7 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
         Share(draws.Chunk(Probe.Rows).Index(), batch =>
-            [.. own.Sample(batch.Item, request with { Skipped = batch.Index * Probe.Rows })]
+            [.. own.Sample(batch.Item, request with { Skipped = request.Skipped + (batch.Index * Probe.Rows) })]
         );
 
     internal override IEnumerable<SampleResult> Share<T>(
@@ -32,11 +32,10 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
     internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) =>
         own.FindSizes(grid, input, example);
 
-    internal override IReadOnlyDictionary<string, double> Measure(
-        DataRow row,
-        IReadOnlyList<RowTensor> sample,
-        int position
-    ) => own.Measure(row, sample, position);
+    internal override Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) =>
+        own.Measure(row, sample, position);
+
+    internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => own.Reduce(rows);
 
     internal override string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) => own.TestMeasure(row, sample);
 

@@ -105,6 +105,7 @@ public sealed class ContinuingTests
     [Theory]
     [InlineData("image_distance", 1)]
     [InlineData("loss_g", 0)]
+    [InlineData("recent_loss", 0)]
     public void An_earlier_checkpoint_is_not_recommended_for_the_loss_of_one_batch(string metric, int expected)
     {
         Checkpoint[] kept = [CreateCheckpoint(step: 10, value: 0.5), CreateCheckpoint(step: 20, value: 0.8)];
@@ -119,6 +120,31 @@ public sealed class ContinuingTests
                 Step = step,
                 Metrics = { [metric] = value },
             };
+    }
+
+    [Theory]
+    [InlineData(0.4, 0)]
+    [InlineData(0.52, 0)]
+    [InlineData(0.6, 1)]
+    public void Checkpoints_are_compared_on_the_rows_that_they_share(double onSharedRows, int expected)
+    {
+        Checkpoint[] kept =
+        [
+            new() { Name = "early", Metrics = { ["x"] = 0.5, ["x_error"] = 9 } },
+            new()
+            {
+                Name = "last",
+                Metrics =
+                {
+                    ["x"] = 0.8,
+                    ["subset/x"] = onSharedRows,
+                    ["subset/stderr/x"] = 0.02,
+                },
+            },
+        ];
+        List<string> messages = [];
+        BestCheckpoint.Mention("s/0", kept, new Metric { Name = "x", Goal = "minimize" }, messages.Add);
+        Assert.Equal(expected, messages.Count);
     }
 
     [Fact]

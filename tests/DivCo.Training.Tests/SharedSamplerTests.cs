@@ -55,9 +55,14 @@ public sealed class SharedSamplerTests
     [Fact]
     public void A_record_keeps_a_NaN_and_is_refused_if_it_is_cut()
     {
-        var sample = CreateSample(1, 2) with { Measures = new Dictionary<string, double> { ["psnr"] = double.NaN } };
+        var sample = CreateSample(1, 2) with
+        {
+            Measures = new(new Dictionary<string, double> { ["psnr"] = double.NaN }, [7, 8]),
+        };
         var record = SampleRecord.Encode([sample])!;
-        Assert.Equal(sample.Measures, SampleRecord.Decode(record)[0].Measures);
+        var decoded = SampleRecord.Decode(record)[0].Measures;
+        Assert.Equal(sample.Measures.Numbers, decoded.Numbers);
+        Assert.Equal(sample.Measures.Packed, decoded.Packed);
         Assert.All(Enumerable.Range(0, record.Length), length =>
             Assert.Throws<InvalidDataException>(() => SampleRecord.Decode(record[..length]))
         );

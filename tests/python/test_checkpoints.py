@@ -136,6 +136,7 @@ class Clock(InFolder):
         resumed = run(MODES, Denoiser, "killed", steps=40)
         self.assertEqual((whole.id, whole.best.weights_sha256), (resumed.id, resumed.best.weights_sha256))
         self.assertEqual(read_results("whole"), read_results("killed"))
+        self.assertEqual(whole.best.metrics["recent_loss"], resumed.best.metrics["recent_loss"])
         self.assertEqual([1], [line["epoch"] for line in read_lines("killed") if line["step"] == 10])
         self.assertEqual([40], list_saved("killed"))
 

@@ -74,7 +74,7 @@ class NotFinite(unittest.TestCase):
         self.assertEqual(list(table["state"]), ["succeeded", "failed"])
         self.assertEqual(table["metrics.skipped_updates"][0], 3)
         self.assertTrue(math.isnan(table["metrics.error"][0]))
-        self.assertFalse([name for name in table if "/" in name])
+        self.assertEqual([name for name in table if "/" in name], ["metrics.stderr/error"])
         self.assertTrue(sweep[1].diverged)
 
         trial = sweep.best

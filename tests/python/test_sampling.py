@@ -4,6 +4,7 @@ PYTHONPATH=src/python python tests/python/test_sampling.py Sessions
 """
 
 import contextlib
+import itertools
 import random
 import unittest
 
@@ -82,7 +83,8 @@ class Messages:
         batch = {"rows": [0, 1, 2], "is_held_out": True, "later": []}
         address = {"seed": 1, "series": 0, "first": first}
         rows = self.child.send("sample", *self.files, batch=batch, count=3, measured=measured, names=names, **address)
-        return [tensors.read(self.files[1], row["tensors"][0]) for row in rows], [row["measures"] for row in rows]
+        samples = [tensors.read(self.files[1], row["tensors"][0]) for row in rows]
+        return samples, [row["measures"]["numbers"] for row in rows]
 
 
 def save(trial):
@@ -189,6 +191,85 @@ class Sessions(unittest.TestCase):
         self.assertEqual(probe(Plain.sample, held_out_sides=(9, 9, 9)), (["image"], False, 1))
         self.assertRaisesRegex(StepError, r"2 rows.*\[3, 5\]", probe, lambda *_: torch.zeros(3, 5))
         self.assertRaisesRegex(StepError, "words.*tensor", probe, lambda _, batch: {"words": batch["text"]})
+
+
+class Remembering(Plain):
+    held_out_sides = (4,) * 12
+
+    def __init__(self):
+        super().__init__()
+        self.seen = []
+        self.cache = {}
+        self.counter = itertools.count()
+        self.register_buffer("calls", torch.zeros(()))
+
+    def remember(self, value):
+        self.seen.append(float(value))
+        return torch.tensor(self.seen)
+
+
+def measure_rows(measure, reduce=None):
+    """Measures twelve rows as a checkpoint does. `measure` gets the step and the row's number."""
+    methods = {"measure": lambda step, batch, _: measure(step, batch["label"].item()), "reduce_measures": reduce}
+    trial = stand_in.Trial(type("Step", (Remembering,), methods), shards=1)
+    with sampling(trial, save(trial)) as messages:
+        messages.probe()
+        send = messages.child.send
+        batch = {"rows": list(range(12)), "is_held_out": True, "later": []}
+        rows = send("sample", *messages.files, batch=batch, count=12, measured=12, names=[], seed=0, series=0, first=0)
+        lengths = [row["measures"]["bytes"] for row in rows]
+        metrics = send("reduce_measures", messages.files[1], lengths=lengths) if reduce else None
+        send("check_measures", is_thorough=True)
+    return metrics
+
+
+class Measuring(unittest.TestCase):
+    def test_results_that_depend_on_earlier_rows_are_refused(self):
+        cases = {
+            "a mean whose first rows are equal": lambda step, row: step.remember(row != 9).mean(),
+            "a maximum that the first row has": lambda step, row: step.remember(-row).max(),
+            "a maximum that the last row has": lambda step, row: step.remember(row == 5 or row == 11).max(),
+            "the row before": lambda step, row: step.remember(row)[-2:].sum(),
+            "a random mean": lambda step, _: step.remember(random.random()).mean(),
+            "a buffer": lambda step, _: step.calls.add_(1),
+            "a counter that can't be rewound": lambda step, _: next(step.counter),
+        }
+        for (name, measure), reduce in itertools.product(cases.items(), [None, lambda *_: 0]):
+            with self.subTest(name), self.assertRaisesRegex(StepError, "earlier rows.*reduce_measures"):
+                measure_rows(measure, reduce)
+
+    def test_random_numbers_caches_and_logs_are_allowed(self):
+        def project(step, row):
+            if not step.cache:
+                step.cache["direction"] = torch.randn(())
+            return row * step.cache["direction"] + torch.rand(())
+
+        cases = [
+            project,
+            lambda step, row: step.cache.setdefault(row, random.random()),
+            lambda step, row: step.remember(row)[-1],
+            lambda *_: random.Random().random(),
+            lambda *_: float("nan"),
+        ]
+        for measure, reduce in itertools.product(cases, [None, lambda *_: 0]):
+            measure_rows(measure, reduce)
+
+    def test_the_reduction_gets_each_result_as_it_was(self):
+        def measure(_, row):
+            return {"mask": torch.ones(row, 2, dtype=torch.bool), "half": torch.tensor(row).bfloat16(), "sum": row / 7}
+
+        def reduce(step, rows):
+            self.assertEqual([row.pop("text") for row in rows], [["a" * row] for row in range(12)])
+            torch.testing.assert_close(rows, [measure(step, row) for row in range(12)], atol=0, rtol=0)
+            return {"count": len(rows), "mean": [row["half"] for row in rows]}
+
+        metrics = measure_rows(lambda step, row: measure(step, row) | {"text": ["a" * row]}, reduce)
+        self.assertEqual(metrics, {"count": [12], "mean": list(range(12))})
+        self.assertRaisesRegex(StepError, "3 values.*12 rows", measure_rows, measure, lambda *_: torch.ones(3))
+
+    def test_the_reduction_must_not_read_what_measure_has_collected(self):
+        with self.assertRaisesRegex(StepError, "reduce_measures depends.*step.seen"):
+            measure_rows(lambda step, row: step.remember(row)[-1], lambda step, _: sum(step.seen))
 
 
 if __name__ == "__main__":

@@ -211,6 +211,9 @@ class MeasuredMore(Tuned):
     def measure(self, batch, sample):
         return super().measure(batch, sample) | {"judged": self.judge.running_var}
 
+    def reduce_measures(self, rows):
+        return {name: [row[name] for row in rows] for name in rows[0]}
+
 
 class Measuring(InFolder):
     def test_the_start_is_measured_and_new_metrics_need_no_training(self):
@@ -230,7 +233,8 @@ class Measuring(InFolder):
 
         more = create(MeasuredMore)
         expected = {"error": errors[2], "judged": 1.0}
-        torch.testing.assert_close(trial.evaluate(step=2, using=more, against="train"), expected)
+        evaluated = trial.evaluate(step=2, using=more, against="train")
+        torch.testing.assert_close({name: evaluated[name] for name in expected}, expected)
         again = run(more, **settings).best
         self.assertIn(f"takes the training of {trial.id}", again.remark)
         self.assertNotIn("from the beginning", again.remark)

@@ -261,6 +261,7 @@ class Commands(InFolder):
             best.generate(truncation=0.5, seed=1, count=2)
 
         names = ("psnr", "image_distance", "image_distance_error", "realism_gap", "fit_gap", "copied_share")
+        names += ("stderr/psnr", "measured_rows")
         figures = _program.call("evaluate", best.id, "--metrics", "psnr", "fit_gap")["figures"]
         self.assertEqual(figures, {name: best.metrics[name] for name in names})
 
@@ -310,7 +311,8 @@ class Commands(InFolder):
         best = run("voices", Vocoder()).best
         self.assertEqual(PIL.Image.open(io.BytesIO(best.picture().png)).format, "PNG")
 
-        self.assertEqual(_program.call("evaluate", best.id)["figures"], {"error": best.value})
+        expected = {"error": best.value, "stderr/error": best.metrics["stderr/error"], "measured_rows": 4}
+        self.assertEqual(_program.call("evaluate", best.id)["figures"], expected)
         self.assertRaisesRegex(ValueError, "recall.*image", _program.call, "evaluate", best.id, "--metrics", "recall")
 
         mel = torch.randn(1, 20, 30)

@@ -18,8 +18,8 @@ function groups() {
   const sizes = losses.map(name => Math.abs(start[name])), areApart = Math.max(...sizes) > APART * Math.min(...sizes);
   const first = [[metric], ...areApart ? losses.map(alone) : [losses]];
   const last = [...starting('grad_norm/').map(alone), ...chunks(starting('lr/')), ...chunks(starting('scale/')), ['samples_per_s']];
-  const taken = [...first.flat(), ...last.flat(), 'skipped_updates'];
-  const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step)\//.test(name));
+  const taken = [...first.flat(), ...last.flat(), 'skipped_updates', 'measured_rows'];
+  const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step|stderr|subset)\//.test(name));
   return [...first, ...others.map(alone), ...last].map(group => group.filter(name => names.has(name))).filter(group => group.length);
 }
 

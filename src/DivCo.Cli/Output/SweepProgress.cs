@@ -147,13 +147,14 @@ internal static class SweepEvents
     private static bool IsOfCheckpoint(string name, SweepSpec? spec) =>
         name
             is MetricNames.ImageDistance
-                or MetricNames.ImageDistanceError
+                or MetricNames.MeasuredRows
                 or MetricNames.RealismGap
                 or MetricNames.FitGap
                 or MetricNames.SpreadRatio
                 or MetricNames.CopiedShare
                 or MetricNames.Diversity
                 or MetricNames.SampleVariance
+        || MetricNames.IsError(name)
         || MetricNames.IsEvaluated(name)
         || (spec is not null && PythonStepFields.IsMeasured(spec, name));
 }

@@ -191,6 +191,7 @@ internal static class SweepTables
             new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
             new(MetricNames.Heading(compared), 3, trial => CreateValueCell(trial, compared, sweep)),
+            .. CreateErrorColumns(sweep, MetricNames.ErrorPrefix + compared),
             new("", 4, trial => new Cell(DescribeStanding(trial, sweep), Color.Green)),
             new("parameters", 5, trial => Display.FormatParameters(trial), IsText: true),
             .. metrics.Where(name => name != compared).Select((name, i) => CreateColumn(name, 6 + i)),
@@ -333,6 +334,12 @@ internal static class SweepTables
     private static Column<Trial>[] CreateSkipColumns(Sweep sweep) =>
         sweep.Status.Trials.Any(trial => SkipText.Count(trial) > 0)
             ? [new("skips", 4, trial => $"{SkipText.Count(trial)}")]
+            : [];
+
+    /// <summary>Returns the column with a standard error, or none if no trial has it.</summary>
+    private static Column<Trial>[] CreateErrorColumns(Sweep sweep, string error) =>
+        sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(error))
+            ? [new("+/-", 6, trial => FormatMetric(trial, error))]
             : [];
 
     private static Column<Trial> CreateColumn(string metric, int rank) =>

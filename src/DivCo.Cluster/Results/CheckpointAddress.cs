@@ -25,8 +25,13 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
     /// <summary>Returns the checkpoint with the best value, or the last of equally good ones. Null if none has a value.</summary>
     public static Checkpoint? FindBest(IEnumerable<Checkpoint> kept, Metric? metric) =>
         kept.Reverse()
-            .Where(checkpoint => double.IsFinite(checkpoint.Metrics.GetValueOrDefault(metric?.Name ?? "", double.NaN)))
-            .MinBy(checkpoint => checkpoint.Metrics[metric!.Name] * (metric.Goal == SweepSpecRules.Maximize ? -1 : 1));
+            .Select(checkpoint =>
+                (Checkpoint: checkpoint, Estimate.ReadComparable(checkpoint.Metrics, metric?.Name ?? "").Value)
+            )
+            .Where(one => double.IsFinite(one.Value))
+            .OrderBy(one => metric!.Goal == SweepSpecRules.Maximize ? -one.Value : one.Value)
+            .Select(one => one.Checkpoint)
+            .FirstOrDefault();
 
     /// <exception cref="RpcException">The sweep has no best trial.</exception>
     public TrialId ChooseTrial(Sweep sweep) =>

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
@@ -67,5 +68,7 @@ internal static class CheckpointLedger
             : null;
 
     private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
-        entry.Metrics.TryGetValue(spec.Metric.Name, out var value) && double.IsFinite(value) ? value : null;
+        Estimate.ReadComparable(entry.Metrics, spec.Metric.Name).Value is var value && double.IsFinite(value)
+            ? value
+            : null;
 }

@@ -161,6 +161,16 @@ public sealed record TrainingConfig
     public double HeldOutMegapixels { get; init; } = UsualMegapixels;
 
     [Setting(
+        "held_out_rows",
+        "Most held-out rows for your step's method measure at each checkpoint; also the most whole rows.",
+        Min = 1,
+        Max = 1_000_000,
+        DefaultText = "256; all at the last checkpoint if that's cheap beside the training",
+        OtherNames = ["limit_val_batches", "max_eval_samples", "val_rows"]
+    )]
+    public int? HeldOutRows { get; init; }
+
+    [Setting(
         "seed",
         "Seed of all random numbers of the trial. A fixed seed may use all 64 bits.",
         Min = 0,

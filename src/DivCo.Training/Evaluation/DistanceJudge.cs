@@ -2,7 +2,6 @@ using DivCo.Protocol;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using Measures = System.Collections.Generic.IReadOnlyDictionary<string, double>;
 
 namespace DivCo.Training.Evaluation;
 

@@ -16,12 +16,10 @@ namespace DivCo.Training.Evaluation;
 /// <param name="heldOut">Null if there are no held-out rows. Training rows then take their place.</param>
 public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToken abort)
 {
-    /// <summary>The most rows over which a checkpoint's results of <c>measure</c> are averaged.</summary>
-    public const int MeasuredRows = 256;
-
     private const int MostOwnMetricRows = 16;
 
     private readonly DistanceJudge _distance = new(training, heldOut, abort);
+    private readonly MeasureJudge _measures = new(heldOut ?? training, heldOut is not null);
     private readonly DataRows _rows = heldOut ?? training;
 
     /// <summary>The metrics of <see cref="PrepareMetrics"/> for a sampler that generates an image of the data.</summary>
@@ -46,10 +44,10 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
 
     private WholeJudge Whole => field ??= new(_rows, _distance, Megapixels, abort);
 
-    private string RowName => heldOut is null ? "training row" : "test row";
+    private string RowName => _measures.RowName;
 
     /// <summary>Returns a line for the user on the size of the rows that the metrics use. Null if all rows have the training's size.</summary>
-    public string? DescribeSizes(Sampler sampler, int measuredRows = MeasuredRows)
+    public string? DescribeSizes(Sampler sampler, int measuredRows)
     {
         var (plan, obstacle) = HasMetrics(sampler.Probe) ? Whole.Plan(sampler) : default;
         if (plan is not null)
@@ -60,35 +58,27 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         return obstacle is null ? null : $"metrics use only the middle crop of each {RowName}, because {obstacle}";
     }
 
-    /// <summary>Makes the samples for the mean results of <c>measure</c>, and for the default metric if they are images of the data.</summary>
+    /// <summary>Makes the samples for the metrics of <c>measure</c>, and for the default metric if they are images of the data.</summary>
     /// <param name="seed">0 for the values of a checkpoint.</param>
-    /// <param name="measuredRows">The most rows that <c>measure</c> gets.</param>
+    /// <param name="limit">Null for <see cref="RowLimit.Usual"/>.</param>
     /// <exception cref="DatasetException">The rows are damaged.</exception>
-    /// <exception cref="TrainingConfigException">A result of <c>measure</c> has a name that isn't allowed.</exception>
-    public Func<IReadOnlyList<MetricSet>> PrepareMetrics(Sampler sampler, ulong seed, int measuredRows = MeasuredRows)
+    /// <exception cref="TrainingConfigException">The results of <c>measure</c> are too large, or have a name that isn't allowed.</exception>
+    public Func<IReadOnlyList<MetricSet>> PrepareMetrics(Sampler sampler, ulong seed, RowLimit? limit = null)
     {
+        limit ??= RowLimit.Usual;
         if (HasMetrics(sampler.Probe) && Whole.Plan(sampler).Plan is { } plan)
         {
-            return PrepareWhole(plan, seed, measuredRows);
+            return PrepareWhole(plan, seed, limit.Most);
         }
 
-        var rows = _rows.Choose(sampler.Probe.Measures.Count > 0 ? measuredRows : 0);
         Func<MetricSet>? judge = null;
-        Dictionary<int, IReadOnlyDictionary<string, double>> shared = [];
+        Dictionary<int, Measures> shared = [];
         if (sampler.Probe.HasImage)
         {
-            (judge, shared) = _distance.Prepare(sampler, seed, rows.Length);
+            (judge, shared) = _distance.Prepare(sampler, seed, sampler.Probe.HasMeasure ? limit.Most : 0);
         }
 
-        var others = rows.Except(shared.Keys).Take(rows.Length - shared.Count).ToList();
-        var request = new SampleRequest(seed, SampleRequest.MeasuredAlone) { Names = [], Measured = rows.Length };
-        var alone = sampler.Sample(others.Select(row => new Draw(_rows.Get(row), row, Number: 0)), request);
-        var byRow = shared.Concat(alone.Zip(others, (sample, row) => KeyValuePair.Create(row, sample.Measures)));
-        var values = byRow.SelectMany(row => row.Value, (row, value) => new RowValue(row.Key, value.Key, value.Value));
-        var against = CountText.Format(rows.Length, RowName);
-        var means = Average("measure", against, [.. values]);
-        SampleProbe.CheckNames(samples: [], [.. means.Metrics.Keys]);
-        MetricSet[] measured = means.Metrics.Count > 0 ? [means] : [];
+        MetricSet[] measured = sampler.Probe.HasMeasure ? [_measures.Measure(sampler, seed, shared, limit)] : [];
         return () => judge is null ? measured : [.. measured, judge()];
     }
 
@@ -156,13 +146,41 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         };
     }
 
+    /// <summary>Tries <c>measure</c> before the training. It gets many rows only if the step reduces them, or may remember them.</summary>
+    /// <param name="last">The limit of the last checkpoint.</param>
+    /// <returns>The names of its metrics, and a line for the user on their rows. The line is null if there is no such method.</returns>
+    internal (IReadOnlyList<string> Names, string? Remark) RehearseMeasure(Sampler sampler, RowLimit last)
+    {
+        if (sampler.Probe.Measure is not { } probe)
+        {
+            return ([], null);
+        }
+
+        var plan = Whole.Plan(sampler).Plan;
+        var tried = probe.Reduces || probe.KeepsState ? Math.Min(last.Most, RowLimit.Usual.Most) : 0;
+        var measured = plan is null || tried == 0 ? [] : Whole.Prepare(plan, seed: 0, tried).Measured;
+        if (plan is null)
+        {
+            _measures.Fill(sampler, seed: 0, measured, tried);
+        }
+
+        var rows = plan is null ? _measures.Forecast(sampler.Probe, measured, last) : $"whole {RowName}s";
+        if (probe.Names is { } names)
+        {
+            return (names, $"measure gets one row at a time, and its results are averaged over {rows}");
+        }
+
+        var reduced = _measures.Reduce(sampler, measured).Metrics.Keys.Where(name => !MetricNames.IsReserved(name));
+        return ([.. reduced], $"reduce_measures gets the results of measure for {rows}");
+    }
+
     /// <summary>Returns the mean of each of a trial's own metrics. All trials and checkpoints compute them from the same rows and latents.</summary>
     /// <param name="sampler">A sampler that generates an image of the data.</param>
     /// <param name="metrics">Null for a worker that only helps to make the samples.</param>
     internal MetricSet MeasureOwn(Sampler sampler, OwnMetrics? metrics)
     {
         var comparison = new Comparison(sampler.Probe, _rows);
-        return Average("own metrics", "their rows", [.. comparison.Names.SelectMany(Measure)]);
+        return _measures.Average("own metrics", "their rows", [.. comparison.Names.SelectMany(Measure)]);
 
         IEnumerable<RowValue> Measure(string name, int direction)
         {
@@ -188,17 +206,15 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         }
     }
 
-    private static bool HasMetrics(SampleProbe probe) => probe.HasImage || probe.Measures.Count > 0;
+    private static bool HasMetrics(SampleProbe probe) => probe.HasImage || probe.HasMeasure;
 
     /// <inheritdoc cref="PrepareMetrics"/>
     private Func<IReadOnlyList<MetricSet>> PrepareWhole(WholePlan plan, ulong seed, int measuredRows)
     {
         var (windows, byRow) = Whole.Prepare(plan, seed, measuredRows);
         var against = Whole.Describe(plan, measuredRows, RowName);
-        var values = byRow.SelectMany(row => row.Value, (row, value) => new RowValue(row.Key, value.Key, value.Value));
-        var means = Average("measure", against, [.. values]);
-        SampleProbe.CheckNames(samples: [], [.. means.Metrics.Keys]);
-        MetricSet[] measured = means.Metrics.Count > 0 ? [means] : [];
+        MetricSet[] measured =
+            byRow.Count > 0 ? [_measures.Reduce(plan.Sampler, byRow) with { Against = against }] : [];
         if (windows is not null)
         {
             return () => [.. measured, windows() with { Against = $"windows of {against}" }];
@@ -240,22 +256,6 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         return new(field.Name, [rows.Length, .. field.Shape], values);
     }
 
-    /// <summary>Returns the mean of each metric, over the rows that have it.</summary>
-    private MetricSet Average(string net, string against, List<RowValue> values)
-    {
-        var means = values
-            .GroupBy(one => one.Metric)
-            .ToDictionary(metric => metric.Key, metric => metric.Average(one => one.Value));
-        var badRows = values
-            .Where(one => !double.IsFinite(one.Value))
-            .GroupBy(one => one.Metric)
-            .ToDictionary(
-                metric => metric.Key,
-                metric => _rows.Describe(metric.Min(one => one.Row), heldOut is not null)
-            );
-        return new(net, against, means) { BadRows = badRows };
-    }
-
     private static float[] Shrink(Comparison comparison, SampleResult sample, string name)
     {
         var (channels, size, _) = comparison.Form;
@@ -283,6 +283,4 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             [MetricNames.SampleVariance] = Diversity.LeastVariance(images, rows.Count, draws),
         };
     }
-
-    private readonly record struct RowValue(int Row, string Metric, double Value);
 }

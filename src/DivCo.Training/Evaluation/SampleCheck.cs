@@ -5,9 +5,9 @@ using DivCo.Training.Export;
 
 namespace DivCo.Training.Evaluation;
 
-/// <summary>The metrics that a Python step's checkpoints will get, as far as its probe shows that before the training.</summary>
+/// <summary>The metrics that a Python step's checkpoints will get, as far as a rehearsal shows that before the training.</summary>
 /// <param name="Metrics">The names by which a sweep can rank the checkpoints, except for the losses.</param>
-/// <param name="Remarks">A line for each usual metric that can't be measured, and one on the size of the rows.</param>
+/// <param name="Remarks">A line for each usual metric that can't be measured, and lines on the number and the size of the rows.</param>
 /// <param name="Warnings">Lines that start with the field that asks for something impossible.</param>
 public sealed record SampleCheck(
     IReadOnlyList<string> Metrics,
@@ -18,13 +18,27 @@ public sealed record SampleCheck(
     /// <inheritdoc cref="SampleProbe.Passes"/>
     public int? Passes { get; init; }
 
+    /// <summary>True if the size of a trial's training may decide how many rows its last checkpoint measures.</summary>
+    public bool MayAddRows { get; init; }
+
     /// <param name="heldOut">Null if there are no held-out rows.</param>
     /// <exception cref="TrainingConfigException">Own metrics can't be computed, or have the names of results of <c>measure</c>.</exception>
-    internal static SampleCheck Create(TrainingConfig config, SampleProbe probe, DataRows training, DataRows? heldOut)
+    internal static SampleCheck Create(
+        TrainingConfig config,
+        Sampler sampler,
+        DataRows training,
+        DataRows? heldOut,
+        CancellationToken cancel
+    )
     {
-        CheckOwnMetrics(config, probe);
-        List<string> metrics = [.. probe.Measures, .. config.Metrics.Keys];
-        List<string> remarks = [];
+        var probe = sampler.Probe;
+        var judge = new Judge(training, heldOut, cancel) { Megapixels = config.HeldOutMegapixels };
+        var limit = RowLimit.For(config, config.Steps);
+        var (measures, rows) = judge.RehearseMeasure(sampler, limit);
+        CheckOwnMetrics(config, probe, measures);
+        List<string> metrics = [.. measures, .. config.Metrics.Keys];
+        string?[] onRows = [rows, judge.DescribeSizes(sampler, limit.Most)];
+        List<string> remarks = [.. onRows.OfType<string>()];
         if (probe.HasImage)
         {
             var comparison = new Comparison(probe, heldOut ?? training);
@@ -39,14 +53,18 @@ public sealed record SampleCheck(
             metrics.AddRange(MetricNames.Evaluated.Where(metric => isEvaluated && Exists(metric, comparison)));
         }
 
-        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)]) { Passes = probe.Passes };
+        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)])
+        {
+            Passes = probe.Passes,
+            MayAddRows = probe.HasMeasure && config.HeldOutRows is null && judge.RowCount > limit.Most,
+        };
     }
 
-    private static void CheckOwnMetrics(TrainingConfig config, SampleProbe probe)
+    private static void CheckOwnMetrics(TrainingConfig config, SampleProbe probe, IReadOnlyList<string> measures)
     {
         var errors =
             from name in config.Metrics.Keys
-            where !probe.HasImage || probe.Measures.Contains(name)
+            where !probe.HasImage || measures.Contains(name)
             let error = probe.HasImage
                 ? "is also a result of the step's method measure; rename one of them"
                 : $"{Evaluator.NoImage}; compute it in the step's method measure"
@@ -75,9 +93,14 @@ public sealed record SampleCheck(
         var (field, advice) = training.Dataset is null
             ? ("trial.step", "give divco.Data the argument held_out")
             : ("trial.dataset.path", "add a folder test (or testA and testB), or write the pack with held_out");
-        if (heldOut is null && probe.Measures.Count > 0)
+        if (heldOut is null && probe.HasMeasure)
         {
             yield return $"{field}: there are no held-out rows, so measure gets training rows and can't show overfitting; {advice}";
+        }
+
+        if (probe.Measure?.Warning is { } warning)
+        {
+            yield return $"trial.step: {warning}";
         }
 
         if (config.Spec.Evaluation is not null && !probe.HasImage)

@@ -23,7 +23,7 @@ internal sealed class StandInSampler : Sampler
     {
         _images = images;
         _replaced = replaced;
-        Probe = replaced.Probe with { IsRandom = true, Measures = [] };
+        Probe = replaced.Probe with { IsRandom = true, Measure = null };
         Device = replaced.Device;
         Host = replaced.Host;
     }

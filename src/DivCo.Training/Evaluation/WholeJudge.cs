@@ -2,7 +2,6 @@ using DivCo.Protocol;
 using DivCo.Training.Config;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Export;
-using Measures = System.Collections.Generic.IReadOnlyDictionary<string, double>;
 
 namespace DivCo.Training.Evaluation;
 
@@ -131,7 +130,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         Dictionary<int, Measures> measured = [];
         if (comparison is null || windows.Exists(some => some.Count < ImageDistance.LeastHeldOut))
         {
-            var samples = plan.Sampler.Probe.Measures.Count > 0 ? SampleAll(direction: 0, names: []) : [];
+            var samples = plan.Sampler.Probe.HasMeasure ? SampleAll(direction: 0, names: []) : [];
             foreach (var (row, sample) in samples)
             {
                 measured[row.Index] = sample.Measures;
@@ -166,7 +165,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
 
             IEnumerable<float[]> TakeWindows(Chosen row, SampleResult sample)
             {
-                if (sample.Measures.Count > 0)
+                if (!sample.Measures.IsEmpty)
                 {
                     measured[row.Index] = sample.Measures;
                 }
@@ -203,7 +202,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             var (number, place) = Math.DivRem(position, chosen.Count);
             var index = chosen[place].Index;
             var row = plan.Read(index, leader, chosen[place].Size);
-            var measures = direction == 0 && number == 0 && plan.Sampler.Probe.Measures.Count > 0;
+            var measures = direction == 0 && number == 0 && plan.Sampler.Probe.HasMeasure;
             var request = new SampleRequest(seed, SampleRequest.Judged)
             {
                 Names = measures ? null : names,
@@ -219,7 +218,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
     /// <summary>Returns the exception of <c>measure</c> for a row of this size. Null if there is none.</summary>
     private static string? TestMeasure(WholePlan plan, int[] size)
     {
-        if (plan.Sampler.Probe.Measures.Count == 0)
+        if (!plan.Sampler.Probe.HasMeasure)
         {
             return null;
         }

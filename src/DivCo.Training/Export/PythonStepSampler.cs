@@ -63,7 +63,9 @@ public sealed class PythonStepSampler : Sampler
                 messages.LoadExtraState(checkpoint);
             }
 
-            return use(new PythonStepSampler(messages, options));
+            var result = use(new PythonStepSampler(messages, options));
+            messages.CheckMeasures(isThorough: checkpoint is null);
+            return result;
         }
         finally
         {
@@ -100,11 +102,10 @@ public sealed class PythonStepSampler : Sampler
         });
     }
 
-    internal override IReadOnlyDictionary<string, double> Measure(
-        DataRow row,
-        IReadOnlyList<RowTensor> sample,
-        int position
-    ) => _messages.Measure(row, sample, position, isTest: false).Measures;
+    internal override Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) =>
+        _messages.Measure(row, sample, position, isTest: false).Measures;
+
+    internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => _messages.Reduce(rows);
 
     internal override string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) =>
         _messages.Measure(row, sample, position: 0, isTest: true).Failure;

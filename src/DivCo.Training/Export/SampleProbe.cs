@@ -11,7 +11,7 @@ namespace DivCo.Training.Export;
 /// <param name="Inputs">Names of the values of the data that the sampler reads. A Dataset's may be no tensors.</param>
 /// <param name="Sized">Names of the tensors of which it reads only the shape.</param>
 /// <param name="IsRandom">True if it draws random numbers.</param>
-/// <param name="Measures">Names of the results of <c>measure</c>. Empty if there is no such method.</param>
+/// <param name="Measure">Null if there is no method <c>measure</c>.</param>
 /// <param name="Rows">The most rows in one of its batches.</param>
 public sealed record SampleProbe(
     IReadOnlyList<TensorField> Batch,
@@ -19,7 +19,7 @@ public sealed record SampleProbe(
     IReadOnlyList<string> Inputs,
     IReadOnlyList<string> Sized,
     bool IsRandom,
-    IReadOnlyList<string> Measures,
+    MeasureProbe? Measure,
     int Rows
 )
 {
@@ -33,6 +33,8 @@ public sealed record SampleProbe(
 
     /// <summary>How often a Python step's sample passes through its networks, such as 50 for 50 denoising steps. Null if unknown.</summary>
     public int? Passes { get; init; }
+
+    public bool HasMeasure => Measure is not null;
 
     /// <summary>True if a sample is an image of the data, so that it can be compared with real ones.</summary>
     public bool HasImage => GeneratedImages.Any();
@@ -58,7 +60,7 @@ public sealed record SampleProbe(
         };
 
         SampleProbe Create(TensorField[] outputs, string[] inputs) =>
-            new(fields, outputs, inputs, Sized: [], isRandom, Measures: [], rows);
+            new(fields, outputs, inputs, Sized: [], isRandom, Measure: null, rows);
     }
 
     /// <summary>Checks the names of samples, which become those of folders, and the names of metrics.</summary>

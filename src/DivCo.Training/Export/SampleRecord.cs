@@ -5,7 +5,7 @@ using DivCo.Training.Data;
 
 namespace DivCo.Training.Export;
 
-/// <summary>Samples as ranks send them to each other: the length of a header, the header as JSON, and the values of all tensors.</summary>
+/// <summary>Samples as ranks send them to each other: the length of a header, the header as JSON, and each sample's tensors and packed measures.</summary>
 internal static class SampleRecord
 {
     public const int MaxBytes = 1 << 30;
@@ -20,7 +20,9 @@ internal static class SampleRecord
     public static byte[]? Encode(IReadOnlyList<SampleResult> samples)
     {
         var header = JsonSerializer.SerializeToUtf8Bytes(samples.Select(Describe), _json);
-        var values = samples.SelectMany(sample => sample.Tensors, (_, tensor) => tensor.Bytes);
+        var values = samples.SelectMany(sample =>
+            sample.Tensors.Select(tensor => tensor.Bytes).Append(sample.Measures.Packed)
+        );
         List<byte[]> parts = [BitConverter.GetBytes(header.Length), header, .. values];
         var length = parts.Sum(part => part.LongLength);
         if (length > MaxBytes)
@@ -40,7 +42,10 @@ internal static class SampleRecord
         var end = 0;
         var header = Take(BitConverter.ToInt32(Take(sizeof(int))));
         var samples = UntrustedJson.Parse<List<SampleEntry>>(header, _json);
-        return samples.ConvertAll(sample => new SampleResult([.. sample.Tensors.Select(ReadTensor)], sample.Measures));
+        return samples.ConvertAll(sample => new SampleResult(
+            [.. sample.Tensors.Select(ReadTensor)],
+            new(sample.Numbers, Take(sample.PackedBytes))
+        ));
 
         RowTensor ReadTensor(FieldEntry entry)
         {
@@ -63,10 +68,15 @@ internal static class SampleRecord
     private static SampleEntry Describe(SampleResult sample) =>
         new(
             [.. sample.Tensors.Select(one => new FieldEntry(one.Field.Name, one.Field.Shape, one.Field.IsInteger))],
-            sample.Measures
+            sample.Measures.Numbers,
+            sample.Measures.Packed.Length
         );
 
-    private sealed record SampleEntry(FieldEntry[] Tensors, IReadOnlyDictionary<string, double> Measures);
+    private sealed record SampleEntry(
+        FieldEntry[] Tensors,
+        IReadOnlyDictionary<string, double> Numbers,
+        int PackedBytes
+    );
 
     private sealed record FieldEntry(string Name, long[] Shape, bool IsInteger);
 }

@@ -25,7 +25,7 @@ internal sealed record SampleRequest(ulong Seed, int Series)
     /// <summary>Number of samples, from the start of the series, for which a Python step calls <c>measure</c>.</summary>
     public int Measured { get; init; }
 
-    /// <summary>Number of draws of the series that come before the given ones, in whole batches.</summary>
+    /// <summary>Number of draws of the series that come before the given ones.</summary>
     public int Skipped { get; init; }
 
     /// <summary>The position of the first draw in its series, for whole rows and tiles. Nothing fills their batches. Null for other rows.</summary>

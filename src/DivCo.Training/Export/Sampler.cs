@@ -39,11 +39,10 @@ public abstract class Sampler
 
     /// <summary>Returns the results of a Python step's method <c>measure</c> for a row and its whole sample.</summary>
     /// <param name="position">Selects the random numbers.</param>
-    internal virtual IReadOnlyDictionary<string, double> Measure(
-        DataRow row,
-        IReadOnlyList<RowTensor> sample,
-        int position
-    ) => new Dictionary<string, double>();
+    internal virtual Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) => Measures.None;
+
+    /// <summary>Returns the metrics of a Python step's method <c>reduce_measures</c>. Each has one value, or one for each row.</summary>
+    internal virtual Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => [];
 
     /// <summary>Returns the exception that <see cref="Measure"/> would end in, and leaves the sampler usable. Null if there is none.</summary>
     internal virtual string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) => null;

@@ -16,6 +16,8 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
 
     private readonly SharedFile _rows = new();
     private readonly SharedFile _results = new();
+    private long _packedBytes;
+    private int _packedRows;
 
     /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
     /// <param name="checkpoint">Null for the weights that the step has now.</param>
@@ -39,6 +41,10 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         child.Call("load_extra_state", new { optimizer.Entries }, optimizer.File.Handle);
     }
 
+    /// <summary>Fails if the results of <c>measure</c> since <see cref="Begin"/> have depended on earlier rows.</summary>
+    /// <param name="isThorough">True to repeat more than two rows.</param>
+    public void CheckMeasures(bool isThorough) => child.Call("check_measures", new { IsThorough = isThorough });
+
     public void End() => child.Call("end_sampling", new { });
 
     /// <param name="rows">The most rows in a batch, unless the child finds that it must be 1.</param>
@@ -57,14 +63,14 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             throw child.Reject($"it asks for batches of {found.Rows} rows");
         }
 
-        SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measures);
+        SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measure?.Names ?? []);
         var probe = new SampleProbe(
             [.. found.Batch.Select(ToField)],
             [.. found.Outputs.Select(ToField)],
             found.Inputs,
             found.Sized,
             found.IsRandom,
-            found.Measures,
+            found.Measure is { } measure ? measure with { Accumulator = Clean(measure.Accumulator) } : null,
             found.Rows
         );
         TensorField[] fields = [.. probe.Batch, .. probe.Outputs];
@@ -106,7 +112,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         var samples = Call("sample", fields, batch.Count);
         foreach (var sample in samples)
         {
-            SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], [.. sample.Measures.Keys]);
+            SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], measures: []);
         }
 
         return samples;
@@ -122,7 +128,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
 
     /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
     /// <param name="isTest">True to return an exception of the user's code as the failure, instead of ending the child.</param>
-    public (IReadOnlyDictionary<string, double> Measures, string? Failure) Measure(
+    public (Measures Measures, string? Failure) Measure(
         DataRow row,
         IReadOnlyList<RowTensor> sample,
         int position,
@@ -137,8 +143,25 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             IsTest = isTest,
         };
         var answer = child.Call<Measured>("measure_sample", request, _rows.Handle, _results.Handle);
-        SampleProbe.CheckNames(samples: [], [.. answer.Measures.Keys]);
-        return (answer.Measures, Clean(answer.Failure));
+        return (isTest ? Measures.None : ReadMeasures(answer.Measures), Clean(answer.Failure));
+    }
+
+    /// <inheritdoc cref="Sampler.Reduce"/>
+    public Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows)
+    {
+        using var file = new SharedFile();
+        var offset = 0L;
+        foreach (var row in rows)
+        {
+            file.Write(offset, row.Packed);
+            offset += row.Packed.Length;
+        }
+
+        var request = new { Lengths = rows.Select(row => row.Packed.Length) };
+        var metrics = child.Call<Dictionary<string, double[]>>("reduce_measures", request, file.Handle);
+        return metrics.Values.All(values => values is not null && (values.Length == 1 || values.Length == rows.Count))
+            ? metrics
+            : throw child.Reject("its answer to reduce_measures doesn't fit the rows");
     }
 
     /// <inheritdoc cref="Sampler.Describe"/>
@@ -229,7 +252,31 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             throw child.Reject($"its answer to {kind} has more bytes than its file");
         }
 
-        return answers.ConvertAll(answer => new SampleResult([.. answer.Tensors.Select(ReadTensor)], answer.Measures));
+        return answers.ConvertAll(answer => new SampleResult(
+            [.. answer.Tensors.Select(ReadTensor)],
+            ReadMeasures(answer.Measures)
+        ));
+    }
+
+    private Measures ReadMeasures(AnsweredMeasures answer)
+    {
+        SampleProbe.CheckNames(samples: [], [.. answer.Numbers.Keys]);
+        if (answer.Bytes == 0)
+        {
+            return new(answer.Numbers, Packed: []);
+        }
+
+        if (answer.Bytes < 0 || answer.Offset < 0 || answer.Offset > _results.Length - answer.Bytes)
+        {
+            throw child.Reject("the results of measure lie outside their file");
+        }
+
+        _packedRows++;
+        Measures.CheckBytes((double)_packedBytes + answer.Bytes, _packedRows);
+        _packedBytes += answer.Bytes;
+        var packed = new byte[answer.Bytes];
+        _results.Read(answer.Offset, packed);
+        return new(answer.Numbers, packed);
     }
 
     private RowTensor ReadTensor(TensorEntry entry)
@@ -270,7 +317,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         IReadOnlyList<string> Inputs,
         IReadOnlyList<string> Sized,
         bool IsRandom,
-        IReadOnlyList<string> Measures,
+        MeasureProbe? Measure,
         int Rows,
         int? Passes,
         double? SampleRate,
@@ -284,7 +331,9 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         IReadOnlyList<long> Attended
     );
 
-    private sealed record Measured(IReadOnlyDictionary<string, double> Measures, string? Failure);
+    private sealed record AnsweredMeasures(IReadOnlyDictionary<string, double> Numbers, long Offset, long Bytes);
 
-    private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, IReadOnlyDictionary<string, double> Measures);
+    private sealed record Measured(AnsweredMeasures Measures, string? Failure);
+
+    private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, AnsweredMeasures Measures);
 }

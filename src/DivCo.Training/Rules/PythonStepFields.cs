@@ -33,6 +33,7 @@ public static class PythonStepFields
         "batch_size",
         "exact",
         "held_out_megapixels",
+        "held_out_rows",
         "model.channels",
         "model.image_size",
         "model.input_channels",

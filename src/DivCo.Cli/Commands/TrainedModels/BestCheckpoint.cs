@@ -72,10 +72,11 @@ internal static class BestCheckpoint
             CheckpointAddress.FindBest(kept, metric) is { } best
             && best.Name != kept[^1].Name
             && !MetricNames.IsLoss(metric!.Name)
-            && kept[^1].Metrics.TryGetValue(metric.Name, out var last)
+            && kept[^1].Metrics.ContainsKey(metric.Name)
             && !AreTied(best, kept[^1], metric)
         )
         {
+            var last = Estimate.ReadComparable(kept[^1].Metrics, metric.Name).Value;
             write(
                 $"{trial} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
                     + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best (in Python: step=\"best\")"
@@ -92,5 +93,7 @@ internal static class BestCheckpoint
             ?.Id;
 
     private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
-        Estimate.Read(one.Metrics, metric.Name).IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
+        Estimate
+            .ReadComparable(one.Metrics, metric.Name)
+            .IsTiedWith(Estimate.ReadComparable(other.Metrics, metric.Name));
 }

@@ -20,6 +20,8 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     /// <summary>True if the user has named the number of samples. It then also sets the rows for <c>measure</c>, however large they are.</summary>
     public required bool HasChosenSamples { get; init; }
 
+    private bool HasOnlyEvaluatedMetrics => HasChosenMetrics && settings.Metrics.All(MetricNames.IsEvaluated);
+
     /// <summary>Returns the rows that provide the conditions: the test rows, or the training rows if the user allows that.</summary>
     /// <exception cref="DatasetException">There are no test rows.</exception>
     public DataRows OpenConditions(DataRows training, Func<DataRows> openTest)
@@ -55,13 +57,20 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     )
     {
         var probe = sampler.Probe;
-        Check(probe);
+
+        // Only its results show which metrics reduce_measures has.
+        var reduces = probe.Measure is { Reduces: true };
+        if (!reduces || HasOnlyEvaluatedMetrics)
+        {
+            Check(probe, probe.Measure?.Names ?? []);
+        }
+
         var evaluated = settings with { Metrics = [.. settings.Metrics.Intersect(MetricNames.Evaluated)] };
         var result =
             probe.HasImage && evaluated.Metrics.Count > 0
                 ? Evaluate(evaluated, sampler, step, training, test, runner)
                 : new EvaluationResult(IsReal ? null : step, Images: 0, Sets: []);
-        if (HasChosenMetrics && settings.Metrics.All(MetricNames.IsEvaluated))
+        if (HasOnlyEvaluatedMetrics)
         {
             return result;
         }
@@ -71,8 +80,8 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         {
             Megapixels = HasChosenSamples && megapixels > 0 ? double.PositiveInfinity : megapixels,
         };
-        var rows = HasChosenSamples ? settings.Samples : Judge.MeasuredRows;
-        if (!IsReal && judge.DescribeSizes(sampler, rows) is { } sizes)
+        var rows = HasChosenSamples ? new RowLimit(settings.Samples) : RowLimit.For(config, step);
+        if (!IsReal && judge.DescribeSizes(sampler, rows.Most) is { } sizes)
         {
             terminal.WriteRemark(sizes);
         }
@@ -80,6 +89,16 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         var sets = IsReal
             ? [judge.JudgeReal(sampler, settings.Seed)]
             : judge.PrepareMetrics(sampler, settings.Seed, rows)();
+        if (reduces)
+        {
+            Check(probe, [.. sets.SelectMany(set => set.Metrics.Keys).Except(Judge.DistanceMetrics)]);
+        }
+
+        if (probe.Measure?.Warning is { } ofMeans)
+        {
+            terminal.WriteRemark($"warning: {ofMeans}");
+        }
+
         foreach (var set in sets)
         {
             WarnOfLeftOut(set.LeftOut);
@@ -101,10 +120,10 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         };
     }
 
-    private void Check(SampleProbe probe)
+    private void Check(SampleProbe probe, IReadOnlyList<string> measures)
     {
         const string Advice = "for other samples, compute metrics in the step's method measure";
-        List<string> known = [.. MetricNames.Evaluated, .. Judge.DistanceMetrics, .. probe.Measures];
+        List<string> known = [.. MetricNames.Evaluated, .. Judge.DistanceMetrics, .. measures];
         if (settings.Metrics.Except(known).FirstOrDefault() is { } unknown)
         {
             throw new EvaluationException(
@@ -117,8 +136,8 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
             return;
         }
 
-        var impossible = HasChosenMetrics ? settings.Metrics.Except(probe.Measures).FirstOrDefault() : null;
-        if (impossible is not null || probe.Measures.Count == 0)
+        var impossible = HasChosenMetrics ? settings.Metrics.Except(measures).FirstOrDefault() : null;
+        if (impossible is not null || !probe.HasMeasure)
         {
             throw new CommandException(
                 ExitCode.Usage,

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
@@ -22,7 +23,7 @@ internal static class StartComparison
         }
 
         var before = FormattableString.Invariant($"{start[metric.Name]:G4}");
-        var now = FormattableString.Invariant($"{last.Metrics[metric.Name]:G4}");
+        var now = FormattableString.Invariant($"{Read(last.Metrics):G4}");
         var verdict = before == now ? "no better" : "worse";
         var best = measured.MinBy(one => Score(one.Metrics))!;
         var advice =
@@ -33,7 +34,8 @@ internal static class StartComparison
             $"is {verdict} than its start: {metric.Name} was {before} before its first step, and is {now} at step {last.Step}; {advice}"
         );
 
-        double Score(IReadOnlyDictionary<string, double> metrics) =>
-            TrialScores.ToScore(metric, metrics.GetValueOrDefault(metric.Name, double.NaN));
+        double Score(IReadOnlyDictionary<string, double> metrics) => TrialScores.ToScore(metric, Read(metrics));
+
+        double Read(IReadOnlyDictionary<string, double> metrics) => Estimate.ReadComparable(metrics, metric.Name).Value;
     }
 }

@@ -46,6 +46,7 @@ internal static class ResultReuse
         var training = new TrialSpec(trial) { Checkpoint = null, Evaluation = null };
         training.Metrics.Clear();
         training.ClearHeldOutMegapixels();
+        training.ClearHeldOutRows();
         training.ClearReportEvery();
         training.ClearStartFrom();
         training.ClearSteps();
@@ -394,6 +395,7 @@ internal static class ResultReuse
                 isCurrent
                 && trial.Metrics.Equals(earlier.Trial.Metrics)
                 && GetMegapixels(trial) == GetMegapixels(earlier.Trial)
+                && trial.HeldOutRows == earlier.Trial.HeldOutRows
                 && heldOut.Distinct().SequenceEqual([data.Test]);
             var tests = earlier
                 .Checkpoints.Where(one => one.Evaluation is not null)

@@ -10,12 +10,14 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.utils import _pytree as pytree
 
 from . import features, objects, tensors, trees
 from .costs import CostWatch, counting_calls
 from .data import Request, Rows
 from .errors import ChangedError, StepError, format_names, summarize
 from .gpu import Device
+from .measuring import PROBE, REDUCE, Measurer, Measures
 from .optimizers import AVERAGE
 from .seeds import Generators
 from .state import StoredFile, read_tree
@@ -32,7 +34,7 @@ class _Row:
     """The tensors of one row, without the axis of the rows, and the results of `measure`."""
 
     tensors: dict[str, Tensor]
-    measures: dict[str, float] = dataclasses.field(default_factory=dict)
+    measures: Measures = dataclasses.field(default_factory=Measures)
 
 
 @dataclasses.dataclass
@@ -109,10 +111,11 @@ class Session:
         self._step = step
         self._rows = rows
         self._device = device
-        self._switches = switches
         self._number = number
         self._last_cut: tuple[Request, dict[str, Any]] | None = None
         self._generators = Generators({"step": step.module}, device.name)
+        self._call = functools.partial(_call_method, step, switches)
+        self.measurer = Measurer(step, device, self._generators, self._call)
         with contextlib.ExitStack() as undo:
             if checkpoint is None:
                 undo.enter_context(_preserving(step, step.trained, frozen={}))
@@ -148,7 +151,8 @@ class Session:
             "batch", "outputs": The name, type and shape of each tensor of a row of the data, and of a sample.
             "inputs": The names of the values that `sample` reads.
             "sized": The names of the tensors of which it reads no more than the shape.
-            "is_random", "measures": True if it draws random numbers; the names of the results of `measure`.
+            "is_random": True if it draws random numbers.
+            "measure": The fields of the server's MeasureProbe. None if `measure` wasn't called.
             "rows": The most rows that a batch may have: `count`, or 1.
             "passes": The most calls of one layer, such as 50 for 50 denoising steps. None if none was seen.
             "sample_rate", "sample_rates": The step's attribute if it's a number, and if it's a dictionary.
@@ -173,7 +177,7 @@ class Session:
             "inputs": [name for name in single if name in watched.inputs],
             "sized": [name for name in single if name in watched.sized - watched.inputs],
             "is_random": is_random,
-            "measures": list(self._call_measure(single, sample)) if measures else [],
+            "measure": self._probe_measure(single, sample) if measures else None,
             "rows": count,
             "passes": max(calls.values(), default=None) if results else 0,
             **_read_sample_rate(self._step),
@@ -207,8 +211,7 @@ class Session:
             samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
             rows += map(_Row, samples)
             for position, single in enumerate(unchanged, start):
-                self._generators.seed("measure", first + position)
-                rows[position].measures = self._call_measure(single, rows[position].tensors)
+                rows[position].measures = self._call_measure(single, rows[position].tensors, first + position)
         return _write(results, rows[:count], names)
 
     def test_sample(self, file: int, batch: Json) -> Json:
@@ -227,7 +230,7 @@ class Session:
         with self._catching() as failures, watch:
             sample = self._split_samples(self._call_sample(create_batch(row, self._number)), 1)[0]
             if not sample:
-                self._call_measure(row, sample)
+                self._call_measure(row, sample, PROBE)
         return {
             "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
             "failure": failures[0] if failures else None,
@@ -239,11 +242,10 @@ class Session:
         """Returns the "measures" of a row and its sample. With `is_test`, an exception becomes the "failure"."""
         row = self._read(file, batch)
         outputs = {entry["name"]: tensors.read(results, entry)[0].to(self._device.name) for entry in sample}
-        measures = {}
-        self._generators.seed("measure", position)
+        measures = Measures()
         with self._catching() if is_test else contextlib.nullcontext([]) as failures:
-            measures = self._call_measure(row, outputs)
-        return {"measures": measures, "failure": failures[0] if failures else None}
+            measures = self._call_measure(row, outputs, position)
+        return {"measures": measures.write(results, 0), "failure": failures[0] if failures else None}
 
     @contextlib.contextmanager
     def _catching(self) -> Iterator[list[str]]:
@@ -303,45 +305,37 @@ class Session:
         training = _split(self._read(-1, {"rows": [0], "is_held_out": False}), 1)[0]
         return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
 
-    def _call(self, method: str, *arguments: Any, **keywords: Any) -> Mapping[str, Any]:
-        """Returns a method's results by name. Empty if the step has no such method."""
-        function = getattr(self._step.module, method, None)
-        if not callable(function):
-            return {}
-        with torch.no_grad(), self._step.autocast():
-            result = function(*arguments, **keywords)
-        self._switches.check(method)
-        named = result if isinstance(result, Mapping) else {method: result}
-        if not named or not all(isinstance(name, str) for name in named):
-            raise StepError(
-                f"{self._step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys"
-            )
-        return named
-
     def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor]:
         """`names` are the results that are needed, or None for all. Only a method with that parameter gets them."""
         method = getattr(self._step.module, "sample", None)
         takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
         keywords = {"names": names} if names and takes_names else {}
         results = self._call("sample", batch, **keywords)
-        return {name: self._to_tensor("sample", name, value) for name, value in results.items()}
+        return {name: self._to_tensor(name, value) for name, value in results.items()}
 
-    def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> dict[str, float]:
-        copies = {name: tensor[None].clone() for name, tensor in sample.items()}
-        results = self._call("measure", create_batch(row, self._number), copies)
-        return {name: self._to_number(name, value) for name, value in results.items()}
+    def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor], position: int | str) -> Measures:
+        return self.measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
 
-    def _to_number(self, name: str, value: Any) -> float:
-        if isinstance(value, (int, float)):
-            return float(value)
-        return self._to_tensor("measure", name, value).double().mean().item()
+    def _probe_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> Json | None:
+        if not self.measurer.exists:
+            return None
+        self.measurer.watch()  # before the hooks that count, or a rewind would bring them back
+        with counting_calls(self._step.module) as calls:
+            measures = self._call_measure(row, sample, PROBE)
+        changes = self.measurer.list_changes()
+        return {
+            "names": None if self.measurer.reduces else list(measures.numbers),
+            "passes": max(calls.values(), default=0),
+            "keeps_state": bool(changes),
+            "accumulator": self.measurer.find_accumulator(changes),
+        }
 
-    def _to_tensor(self, method: str, name: str, value: Any) -> Tensor:
+    def _to_tensor(self, name: str, value: Any) -> Tensor:
         try:
             return _convert(torch.as_tensor(value))
         except (TypeError, ValueError, RuntimeError):
             raise StepError(
-                f"{self._step.name}.{method} returns {value!r:.60} for {name!r}; return a tensor, an array or a number"
+                f"{self._step.name}.sample returns {value!r:.60} for {name!r}; return a tensor, an array or a number"
             ) from None
 
     def _split_samples(self, results: Mapping[str, Tensor], count: int) -> list[dict[str, Tensor]]:
@@ -352,6 +346,21 @@ class Session:
                     f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]"
                 )
         return _split(results, count)
+
+
+def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, **keywords: Any) -> Mapping[str, Any]:
+    """Returns a method's results by name. Empty if the step has no such method."""
+    function = getattr(step.module, method, None)
+    if not callable(function):
+        return {}
+    precision = contextlib.nullcontext() if method == REDUCE else step.autocast()
+    with torch.no_grad(), precision:
+        result = function(*arguments, **keywords)
+    switches.check(method)
+    named = result if isinstance(result, Mapping) else {method: result}
+    if not named or not all(isinstance(name, str) for name in named):
+        raise StepError(f"{step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys")
+    return named
 
 
 def read_rows(source: Rows, results: int, rows: list[int], is_held_out: bool, names: list[str] | None) -> list[Json]:
@@ -542,6 +551,12 @@ def _take_row(value: Any, row: int, count: int) -> Any:
     return [_take_row(part, row, count) for part in value]
 
 
+def _copy_arguments(row: Mapping[str, Any], sample: Mapping[str, Tensor], number: int) -> tuple[Batch, Json]:
+    """Returns the arguments of `measure`, which may change them."""
+    copies = {name: tensor[None].clone() for name, tensor in sample.items()}
+    return create_batch(pytree.tree_map_only(Tensor, Tensor.clone, dict(row)), number), copies
+
+
 def _write(file: int, rows: Iterable[_Row], names: list[str] | None = None) -> list[Json]:
     """Writes the tensors with these names to a file, or all. Returns the "tensors" and the "measures" of each row."""
     answers = []
@@ -553,7 +568,8 @@ def _write(file: int, rows: Iterable[_Row], names: list[str] | None = None) -> l
                 entries.append(tensors.describe(name, tensor) | {"offset": end})
                 tensors.write(file, end, tensor)
                 end += tensor.nbytes
-        answers.append({"tensors": entries, "measures": row.measures})
+        answers.append({"tensors": entries, "measures": row.measures.write(file, end)})
+        end += len(row.measures.packed)
     return answers
 
 

@@ -66,6 +66,12 @@ def write(file: int, offset: int, tensor: Tensor) -> None:
         offset += written
 
 
+def to_bytes(tensor: Tensor) -> bytes:
+    """Returns the values of a tensor on any device, in row-major order."""
+    dense = _flatten(tensor).cpu()
+    return bytes(view_memory(dense))
+
+
 def read(file: int, entry: Mapping[str, Any], pinned: bool = False) -> Tensor:
     """Returns a new tensor on the host. `entry` is a result of `describe`, with the "offset" in the file."""
     tensor = torch.empty(entry["shape"], dtype=TYPES[entry["dtype"]], pin_memory=pinned)

@@ -53,7 +53,7 @@ class Encoder:
         if kind is collections.deque:
             return {name: [value.maxlen, self._encode_parts(value, path)]}
         raise StepError(
-            f"{path} is a {name}, which a checkpoint can't hold; "
+            f"{path} is a {name}, which divco can't store; "
             "use tensors, arrays, numbers and texts, in lists, tuples, sets and dictionaries"
         )
 

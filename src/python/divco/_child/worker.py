@@ -398,6 +398,14 @@ class Worker:
         with self._checking_device():
             return self._session.measure(file, results, **fields)
 
+    def reduce_measures(self, file: int, *, lengths: list[int]) -> dict[str, list[float]]:
+        with self._checking_device():
+            return self._session.measurer.reduce(file, lengths)
+
+    def check_measures(self, *, is_thorough: bool) -> None:
+        with self._checking_device():
+            self._session.measurer.check(is_thorough)
+
     def end_sampling(self) -> None:
         self._session.close()
         del self._session

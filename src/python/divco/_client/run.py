@@ -98,7 +98,7 @@ def run(
         goal: The metric that decides which trial is the best, or several. Your own one needs an attribute `goal`,
             "maximize" or "minimize".
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
-            The first of them is its default goal.
+            The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
         inputs: Example inputs, if `run` can't work out their shapes: {"generator": (latents, labels)}.
         features: The discriminator's layer whose input the contrastive term compares, or latent regression reads.
             By default, its second result, or else the input of its last linear layer or convolution.

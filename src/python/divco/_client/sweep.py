@@ -90,17 +90,21 @@ class Sweep:
         """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric
         as value.
 
-        To find the best trials, sort by rank (1 is the best).
+        To find the best trials, sort by rank (1 is the best). If others are within the noise of the best one, they all
+        are tied. A mean of `measure` has its standard error in metrics.stderr/NAME.
         Values of different steps can't be compared, and a collapsed trial may have a good one.
         The weights of an inexact trial can't be reproduced bit for bit.
         """
         import pandas
 
-        trials = [Trial(self, trial) for trial in self._get()["status"]["trials"]]
+        status = self._get()["status"]
+        trials = [Trial(self, trial) for trial in status["trials"]]
+        tied = status.get("tied", [])
         rows = [
             {
                 "state": trial.state,
                 "rank": trial.rank,
+                "tied": trial.index in tied or (bool(tied) and trial.id == status["best"]),
                 "value": trial.value,
                 "step": trial.step,
                 **{f"params.{name}": value for name, value in trial.parameters.items()},

@@ -22,7 +22,7 @@ from ..steps import Update
 from .identity import CODE, Identity
 from .own_modules import OwnModules, is_script, parse
 
-_MEASURING = {"sample", "measure", "goal", "sample_rate"}
+_MEASURING = {"sample", "measure", "reduce_measures", "goal", "sample_rate"}
 _READ_BY_TRAINER = {"create_optimizers", "load_data", "optimizers", "per_shard", "summed", "weights", *dir(nn.Module)}
 _VARYING = {"initial_seed", "manual_seed", "number", "seed"}
 _READING_VARIABLES = {"eval", "exec", "globals"}

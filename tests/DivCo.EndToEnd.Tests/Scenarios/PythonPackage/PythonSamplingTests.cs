@@ -9,6 +9,6 @@ public sealed class PythonSamplingTests
     {
         Python.Require("numpy");
         await using var scenario = new Scenario();
-        await PythonTestFile.Run(scenario, "test_sampling.py", "Sessions");
+        await PythonTestFile.Run(scenario, "test_sampling.py", "Sessions", "Measuring");
     }
 }
