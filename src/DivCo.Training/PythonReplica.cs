@@ -103,7 +103,7 @@ public sealed class PythonReplica : Replica
 
     public override string Sha256() => _state.Files.Sha256(Updates);
 
-    /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> with the current weights. The state stays the same.</summary>
+    /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> before the training. The state stays the same.</summary>
     /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     /// <exception cref="DatasetException">The first row is damaged.</exception>

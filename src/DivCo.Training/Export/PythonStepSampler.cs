@@ -43,7 +43,7 @@ public sealed class PythonStepSampler : Sampler
     public bool IsImage(TensorField field) => InputImages.FindFormat(field, Config) is not null;
 
     /// <summary>Borrows a child, and calls <paramref name="use"/>. Afterwards, the child's state is exactly what it was before.</summary>
-    /// <param name="checkpoint">Null for the weights that the step has now, without their averages.</param>
+    /// <param name="checkpoint">Null for a check before the training, whose values nobody sees.</param>
     /// <exception cref="CheckpointException">The step has extra state, and its file is missing or damaged.</exception>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     internal static T Use<T>(

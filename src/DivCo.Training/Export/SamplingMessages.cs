@@ -20,7 +20,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     private int _packedRows;
 
     /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
-    /// <param name="checkpoint">Null for the weights that the step has now.</param>
+    /// <param name="checkpoint">Null for a check before the training.</param>
     public bool Begin(PythonStepCheckpoint? checkpoint)
     {
         var request = new

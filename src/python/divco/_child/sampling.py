@@ -93,7 +93,7 @@ class Session:
     If the server has cut a row of the Dataset, "parts" names the tensors in the file that replace the row's own.
 
     Args:
-        checkpoint: None for the weights that the step has now.
+        checkpoint: None for a check before the training, whose values nobody sees.
         number: The step of these weights.
 
     Raises ChangedError if the checkpoint belongs to other tensors than the step has.
@@ -119,6 +119,8 @@ class Session:
         with contextlib.ExitStack() as undo:
             if checkpoint is None:
                 undo.enter_context(_preserving(step, step.trained, frozen={}))
+                self._generators.seed("probe")
+                _replace_zeros(step)
             else:
                 checkpoint.check(step)
                 undo.enter_context(_preserving(step, checkpoint.weights.entries, checkpoint.frozen))
@@ -492,6 +494,14 @@ def _preserving(step: Step, written: Iterable[str], frozen: Mapping[str, str]) -
             f"sample, measure or eval() changes the frozen tensors {format_names(changed)}, so the training would "
             "depend on its checkpoints; don't merge adapters into them or convert them there"
         )
+
+
+@torch.no_grad()
+def _replace_zeros(step: Step) -> None:
+    """Gives small values to trained weights that start at zero. Equal results of all rows would hide a running mean."""
+    for name, tensor in step.tensors.items():
+        if name in step.trained and not tensor.any():
+            tensor.uniform_(0, 0.1)
 
 
 def _read_sample_rate(step: Step) -> Json:
