@@ -69,6 +69,7 @@ public static class Routes
         trial.MapGet("", TrialEndpoints.Page);
         trial.MapGet("live", TrialEndpoints.Updates);
         trial.MapGet("history", TrialEndpoints.History);
+        trial.MapGet("samples", TrialEndpoints.PictureSteps);
         trial.MapGet("samples/{step}", TrialEndpoints.Picture);
         trial.MapGet("samples/{step}/thumbnail", TrialEndpoints.Thumbnail);
         trial.MapGet("samples/{step}/rows", TrialEndpoints.Rows);

@@ -82,6 +82,9 @@ internal static class TrialEndpoints
             History(await cluster.GetHistory($"{id}/{trial}"), await cluster.GetTrial($"{id}/{trial}"))
         );
 
+    public static async Task<IResult> PictureSteps(HttpContext call, Api cluster, string id, int trial) =>
+        CompressedJson.Send(call, await Steps(cluster, $"{id}/{trial}"));
+
     public static Task<IResult> Picture(HttpContext call, Api cluster, string id, int trial, string step) =>
         SendSample(call, cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Picture }, step, "image/png");
 
@@ -144,7 +147,7 @@ internal static class TrialEndpoints
         var part = await cluster.Checkpoints.DownloadSampleAsync(request, cluster.Deadline);
 
         // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
-        var isForEver = request.Name != "" && StepOf(request.Name) == wanted;
+        var isForEver = DisplayText.FindStep(request.Name) == wanted;
         call.Response.Headers.CacheControl = isForEver ? "private, max-age=31536000, immutable" : "private, max-age=5";
 
         // Without ranges, Safari plays no sound, and other browsers can't seek in it.
@@ -163,9 +166,5 @@ internal static class TrialEndpoints
             skips = trial.Skips.Select(skip => skip.Step).Distinct(),
         };
 
-    private static int StepOf(Sample sample) => StepOf(sample.Name);
-
-    /// <summary>Returns the step in a picture's name, such as 200 for step-000200.png.</summary>
-    private static int StepOf(string name) =>
-        int.TryParse(Path.GetFileNameWithoutExtension(name).Split('-')[^1], out var step) ? step : -1;
+    private static int StepOf(Sample sample) => DisplayText.FindStep(sample.Name) ?? -1;
 }

@@ -2,6 +2,7 @@
 import { listen, load } from './live.js';
 import { colours, course, element, floor, frame, gutter, scale, short, surface } from './draw.js';
 import { rowCard } from './rows.js';
+import { stepSlider } from './slider.js';
 
 const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'], BOTTOM = 22, DECADES = 1e6;
 const list = document.getElementById('compared');
@@ -63,23 +64,14 @@ function wear() {
 if (list) {
   wear();
   addEventListener('theme', wear);
-  const pictures = [...list.querySelectorAll('img')], step = document.getElementById('step'), steps = +step.dataset.steps;
+  const pictures = [...list.querySelectorAll('img')];
   const isOneSweep = new Set(pictures.map(picture => picture.dataset.trial.split('/')[0])).size === 1;
-  const panels = pictures.map(({ dataset }) => {
-    const own = dataset.steps.split(',').map(Number), title = isOneSweep ? `trial ${dataset.trial.split('/')[1]}` : dataset.trial;
-    return { trial: dataset.trial, title, steps: own, step: own.at(-1) };
+  const panels = pictures.map(image => {
+    const { trial, steps } = image.dataset, title = isOneSweep ? `trial ${trial.split('/')[1]}` : trial;
+    return { trial, title, image, steps: steps.split(',').map(Number) };
   });
-  const card = rowCard(panels);
-  step.oninput = () => {
-    const isLast = step.value === step.max, at = isLast ? Infinity : Math.round(steps * step.value / step.max);
-    step.nextElementSibling.value = isLast ? 'the latest step' : `step ${at}`;
-    panels.forEach((panel, i) => {
-      panel.step = panel.steps.findLast(own => own <= at) ?? panel.steps[0];
-      pictures[i].src = `sweeps/${panel.trial}/samples/${panel.step}/thumbnail`;
-    });
-    card.draw();
-  };
-  await card.draw();
+  const showCards = stepSlider(rowCard(panels).draw);
+  await showCards(panels);
   await compare();
 }
 listen();

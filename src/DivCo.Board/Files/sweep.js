@@ -5,6 +5,7 @@ import { Trials, TRIAL } from './trials.js';
 import { parallel } from './parallel.js';
 import { slices } from './slices.js';
 import { history, learning } from './curves.js';
+import { stepSlider } from './slider.js';
 import { table } from './table.js';
 
 const find = id => document.getElementById(id), here = location.pathname.replace(/\/$/, '');
@@ -63,16 +64,18 @@ table(find('table'), trials, {
 choose();
 
 // Show the pictures of all trials at the same step. They can be compared, because all of them use the same latent codes.
-const step = find('step');
-function pictures() {
-  const isLast = step.value === step.max;
-  step.nextElementSibling.value = isLast ? 'the latest step' : `step ${step.value}`;
-  for (const picture of document.querySelectorAll('.bests img')) {
-    const source = isLast ? picture.dataset.last : `sweeps/${picture.dataset.trial}/samples/${step.value}/thumbnail`;
-    if (picture.getAttribute('src') !== source) picture.src = source;
-  }
+const showCards = stepSlider(), stepsByPicture = new Map();
+async function loadSteps({ dataset: { trial, last } }) {
+  // Unlike `load`, this doesn't retry, so a trial whose pictures can't be listed doesn't block the others.
+  const answer = await fetch(`sweeps/${trial}/samples`);
+  if (answer.ok) stepsByPicture.set(last, await answer.json());
 }
-step.oninput = pictures;
+async function pictures() {
+  const listImages = () => [...document.querySelectorAll('.bests img')];
+  const unknown = listImages().filter(image => !stepsByPicture.has(image.dataset.last));
+  await Promise.allSettled(unknown.map(loadSteps));
+  showCards(listImages().map(image => ({ image, steps: stepsByPicture.get(image.dataset.last) ?? [] })));
+}
 
 on('trials', ({ revision, rows }) => {
   trials.take(rows);
@@ -82,5 +85,5 @@ on('trials', ({ revision, rows }) => {
 });
 addEventListener('news', pictures);
 listen(() => `${here}/live?after=${trials.revision}&metrics=${trials.metrics}`);
-await learn();
+await Promise.all([learn(), pictures()]);
 document.body.dataset.ready = '';

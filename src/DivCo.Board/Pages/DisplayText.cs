@@ -165,6 +165,16 @@ internal static class DisplayText
     public static string Picture(string trial, double? value, bool isSmall = true) =>
         $"sweeps/{trial}/samples/last{(isSmall ? "/thumbnail" : "")}?of={value?.ToString("R")}";
 
+    /// <summary>Returns the address of the thumbnail that a trial's value belongs to.</summary>
+    public static string CardPicture(Trial trial) =>
+        FindStep(trial.Sample) is { } step
+            ? $"sweeps/{trial.Id}/samples/{step}/thumbnail?of={trial.Value:R}"
+            : Picture(trial.Id, trial.Value);
+
+    /// <summary>Returns the step in a picture's name, such as 200 for step-000200.png. Null if the name has none.</summary>
+    public static int? FindStep(string picture) =>
+        int.TryParse(Path.GetFileNameWithoutExtension(picture).Split('-')[^1], out var step) ? step : null;
+
     /// <summary>Returns a sweep's data, its step or objective, and its search method. Leaves out what differs between its trials.</summary>
     public static IEnumerable<string> About(Sweep sweep)
     {
