@@ -21,6 +21,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     private readonly DistanceJudge _distance = new(training, heldOut, abort);
     private readonly MeasureJudge _measures = new(heldOut ?? training, heldOut is not null);
     private readonly DataRows _rows = heldOut ?? training;
+    private ScatterPlot? _plot;
 
     /// <summary>The metrics of <see cref="PrepareMetrics"/> for a sampler that generates an image of the data.</summary>
     public static IReadOnlyList<string> DistanceMetrics { get; } =
@@ -100,6 +101,13 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     internal Func<(byte[] Png, MetricSet Diversity)> PreparePicture(Sampler sampler, TrainingConfig config)
     {
         var probe = sampler.Probe;
+        if (ScatterPlot.CanShow(probe))
+        {
+            _plot ??= new(probe, _rows);
+            var encode = _plot.Prepare(sampler, config.Seed);
+            return () => (encode(), new MetricSet("pixels", "each other", MeasureDiversity([])));
+        }
+
         var comparison = probe.HasImage ? new Comparison(probe, _rows) : null;
         var shown = _rows.ChooseShown();
 

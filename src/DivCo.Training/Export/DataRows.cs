@@ -226,7 +226,7 @@ public sealed class DataRows
         ];
 
     /// <summary>Returns null unless the tensors are a single whole number.</summary>
-    private static int? FindClass(IReadOnlyList<RowTensor> tensors) =>
+    internal static int? FindClass(IReadOnlyList<RowTensor> tensors) =>
         tensors is [{ Field.IsInteger: true, Bytes.Length: sizeof(long) } label] ? (int)label.ToFloats()[0] : null;
 
     /// <summary>Returns rows in random order, each with its class. All have class 0 if the data have no classes.</summary>

@@ -178,6 +178,9 @@ public enum CellKind
     /// <summary>A whole image or map. A large one is reduced.</summary>
     Image,
 
+    /// <summary>A scatter plot of many rows.</summary>
+    Points,
+
     /// <summary>Curves or a number.</summary>
     Values,
 }

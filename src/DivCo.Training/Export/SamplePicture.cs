@@ -15,6 +15,7 @@ namespace DivCo.Training.Export;
 internal sealed class SamplePicture
 {
     public const int MostDraws = 8;
+    public const int LineHeight = RowNames.Height + Gutter;
 
     private const int MostTensors = 32; // of the data, and of the samples
     private const int LeastDraws = 2; // and the most that have sound
@@ -25,7 +26,6 @@ internal sealed class SamplePicture
     private const int LeastWidth = 32;
     private const int NumberWidth = 120;
     private const int DrawsWidth = 1536; // Further draws must fit into this many pixels.
-    private const int LineHeight = RowNames.Height + Gutter;
     private const int FileLines = 3;
 
     private readonly TrainingConfig _config;
@@ -250,7 +250,7 @@ internal sealed class SamplePicture
         return new Block(shown, new RowNames(heading), ChooseWidth(shown, heights), range);
     }
 
-    private static string Format(float value) =>
+    public static string Format(float value) =>
         Math.Abs(value) is >= 100 and < 1e7f ? Invariant($"{value:0}") : Invariant($"{value:g3}");
 
     /// <summary>Paints one row of a block, adds its sounds to <paramref name="sounds"/>, and returns the places of its cells.</summary>
@@ -309,7 +309,7 @@ internal sealed class SamplePicture
         }
     }
 
-    private static void Write(SKBitmap bitmap, RowNames lines, int left, int top)
+    public static void Write(SKBitmap bitmap, RowNames lines, int left, int top)
     {
         var pixels = bitmap.GetPixelSpan()[(left * bitmap.BytesPerPixel)..];
         for (var line = 0; line < lines.Count; line++)

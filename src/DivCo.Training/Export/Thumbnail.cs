@@ -37,11 +37,15 @@ public static class Thumbnail
         using var canvas = new SKCanvas(card);
         canvas.Clear(new(SampleGrid.GutterLevel, SampleGrid.GutterLevel, SampleGrid.GutterLevel));
         var tile = new SKSize((float)Width / columns, (float)Height / lines);
+
+        // Other cells are cropped to fill their tiles, but a cropped plot would hide modes.
+        var isPlot = picture.Rows is [{ Cells: [{ Kind: CellKind.Points }, ..] }, ..];
         foreach (var (position, cell) in tiles.Take(lines * columns).Index())
         {
             var (line, column) = Math.DivRem(position, columns);
             var place = SKRect.Create(new SKPoint(column * tile.Width, line * tile.Height), tile);
             place.Inflate(-1, -1);
+            place = isPlot ? place.AspectFit(cell.Size) : place;
             var sampling = new SKSamplingOptions(SKFilterMode.Linear, SKMipmapMode.Linear);
             canvas.DrawImage(full, cell.AspectFit(place.Size), place, sampling);
         }
