@@ -134,6 +134,7 @@ def main(steps=STEPS):
         shards={"data": 1},
         steps=steps,
         checkpoint={"every": 1250},
+        report_every=250,
     )
 
     torch.manual_seed(0)

@@ -68,7 +68,7 @@ class Strips(nn.Module):
         self.reads_label = reads_label
 
     def load_data(self):
-        return [{"point": torch.tensor([row % 2, row / 20]), "label": row % 2} for row in range(21)]
+        return [{"point": torch.tensor([row % 2, row / 50]), "label": row % 2} for row in range(51)]
 
     @divco.update("G")
     def g(self, batch):
