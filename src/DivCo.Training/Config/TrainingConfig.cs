@@ -153,7 +153,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "held_out_megapixels",
-        "Limit for the samples of whole held-out rows that each checkpoint's metrics use, in millions of pixels, voxels or sound samples. With 0, they use only the middle crop of each row.",
+        "Limit for the whole held-out rows that each checkpoint's metrics use, in millions of pixels, voxels or sound samples. With 0, they use only the middle crop of each row.",
         Min = 0,
         Max = 1_000_000,
         WhenAbsent = UsualMegapixels

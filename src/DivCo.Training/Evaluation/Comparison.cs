@@ -72,7 +72,7 @@ internal sealed class Comparison
     public bool ReadsImage =>
         Probe
             .Batch.Where(tensor => Probe.Inputs.Contains(tensor.Name))
-            .Any(input => input.Shape.Length >= 3 || input.Shape.SequenceEqual(Image.Shape[1..]));
+            .Any(input => input.Shape.Length >= 3 || input.Shape.SequenceEqual(Image.Shape.AsSpan(1)));
 
     /// <summary>The data set whose labels are the conditions. Null if rows are.</summary>
     public LabelledImages? Classes { get; }

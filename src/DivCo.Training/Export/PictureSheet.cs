@@ -8,7 +8,7 @@ namespace DivCo.Training.Export;
 public static class PictureSheet
 {
     private const int Gap = 24;
-    private const int LineHeight = RowNames.Height + 6;
+    private const int Margin = 8;
 
     /// <summary>Draws the sheet, and returns it as PNG.</summary>
     /// <param name="pictures">PNG files, each with the lines of its caption.</param>
@@ -18,7 +18,7 @@ public static class PictureSheet
         var panels = pictures
             .Select(picture => new Panel(ImageDecoder.Decode(picture.Png), new(picture.Caption, mostLetters: 80)))
             .ToList();
-        var top = (panels.Max(panel => panel.Caption.Count) * LineHeight) + (LineHeight / 2);
+        var top = (panels.Max(panel => panel.Caption.Count) * SamplePicture.LineHeight) + (2 * Margin);
         var width = panels.Sum(panel => panel.Width + Gap) - Gap;
         var height = top + panels.Max(panel => panel.Picture.Height);
         if ((long)width * height > ImageLimits.MaxPixels)
@@ -28,23 +28,11 @@ public static class PictureSheet
 
         using var sheet = new SKBitmap(new SKImageInfo(width, height, SKColorType.Rgba8888, SKAlphaType.Opaque));
         sheet.Erase(new SKColor(32, 32, 32));
-        using var pixels = sheet.PeekPixels();
         var left = 0;
         foreach (var panel in panels)
         {
-            var corner = pixels.GetPixelSpan()[(left * pixels.BytesPerPixel)..];
-            for (var line = 0; line < panel.Caption.Count; line++)
-            {
-                panel.Caption.Write(
-                    line,
-                    corner,
-                    pixels.RowBytes,
-                    pixels.BytesPerPixel,
-                    (line * LineHeight) + RowNames.Height
-                );
-            }
-
-            Paint(panel.Picture, corner[(top * pixels.RowBytes)..], pixels.RowBytes);
+            SamplePicture.Write(sheet, panel.Caption, left, Margin);
+            Paint(panel.Picture, sheet.GetPixelSpan(left, top), sheet.RowBytes);
             left += panel.Width + Gap;
         }
 

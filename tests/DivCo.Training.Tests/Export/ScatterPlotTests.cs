@@ -75,7 +75,7 @@ public sealed class ScatterPlotTests
         Assert.False(CanShow([tokens], tokens));
 
         static bool CanShow(TensorField[] batch, params TensorField[] outputs) =>
-            ScatterPlot.CanShow(new(batch, outputs, Inputs: [], Sized: [], IsRandom: true, Measures: [], Rows: 8));
+            ScatterPlot.CanShow(new(batch, outputs, Inputs: [], Sized: [], IsRandom: true, Measure: null, Rows: 8));
     }
 
     private static RowTensor[] CreateRow(float x, float y) => [RowTensor.FromFloats("point", [2], [x, y])];

@@ -53,7 +53,6 @@ internal sealed record TrainingRecipe(
         var penalty = ($"r1: {weight:0.###}", "without augment, this keeps the discriminator from winning");
 
         const string Average = "average: 0.999";
-        var rates = Vary("optimizer.lr", 0.0002, 0.004);
         (string, string)[] contrast =
         [
             ("objective: divco", "for a plain GAN, write none and remove the next line"),
@@ -74,7 +73,7 @@ internal sealed record TrainingRecipe(
                 "modulated_unet",
                 Average,
                 [.. contrast, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
-                [rates, Vary("lambda_contra", 0.03, 1), Vary("tau", 0.01, 0.1), radii]
+                [Vary("lambda_contra", 0.1, 2), Vary("tau", 0.01, 0.1), radii]
             ),
             Tasks.Unpaired => new(
                 Architecture: null,
