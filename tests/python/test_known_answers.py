@@ -4,7 +4,6 @@ PYTHONPATH=src/python python tests/python/test_known_answers.py TrueDistribution
 """
 
 import contextlib
-import functools
 import gzip
 import io
 import os
@@ -22,17 +21,16 @@ ROWS = 320
 VARIETIES = {"truth": 1, "collapsed": 0, "one_answer": 1, "narrow": 0.5, "wide": 2, "noise": 1, "ignoring": 1}
 
 
-@functools.cache
 def read_garments():
-    """Returns Fashion-MNIST's test images as [10000, 3, 32, 32] in [-1, 1], and their classes."""
+    """Returns test images of Fashion-MNIST as [2000, 3, 32, 32] in [-1, 1], and their classes."""
 
     def read(name, header):
         folder = pathlib.Path(os.environ.get("DIVCO_DATA", "/usr/share/datasets"), "fashion-mnist")
         content = gzip.decompress((folder / f"t10k-{name}-ubyte.gz").read_bytes())
         return torch.frombuffer(bytearray(content[header:]), dtype=torch.uint8)
 
-    grey = F.pad(read("images-idx3", 16).view(-1, 1, 28, 28) / 127.5, (2, 2, 2, 2)) - 1
-    return grey.expand(-1, 3, -1, -1), read("labels-idx1", 8).long()
+    grey = F.pad(read("images-idx3", 16).view(-1, 1, 28, 28)[:2000] / 127.5, (2, 2, 2, 2)) - 1
+    return grey.expand(-1, 3, -1, -1), read("labels-idx1", 8)[:2000].long()
 
 
 def paint(grey, styles):
@@ -51,13 +49,13 @@ class Formula(Still):
     def __init__(self, kind="truth"):
         super().__init__()
         self.kind = kind
+        self.unseen, self.labels = (tensor[2 * ROWS :].clone() for tensor in read_garments())
 
     def sample(self, batch):
         return {"target": self.colour(batch["input"])}
 
     def follow(self, grey):
-        others = read_garments()[0][2 * ROWS :]
-        return others[torch.randint(len(others), grey.shape[:1])] if self.kind == "ignoring" else grey
+        return self.unseen[torch.randint(len(self.unseen), grey.shape[:1])] if self.kind == "ignoring" else grey
 
     def colour(self, grey):
         styles = torch.randn(len(grey), 5)
@@ -70,10 +68,9 @@ class Formula(Still):
 
 class ClassFormula(Formula):
     def sample(self, batch):
-        grey, labels = (tensor[ROWS:] for tensor in read_garments())
-        matches = (batch["label"][:, None] == labels).float()
+        matches = (batch["label"][:, None] == self.labels).float()
         rows = matches.argmax(1) if self.kind in ("collapsed", "one_answer") else matches.multinomial(1)[:, 0]
-        return {"image": self.colour(grey[rows])}
+        return {"image": self.colour(self.unseen[rows])}
 
 
 class DomainFormula(Formula):
@@ -121,14 +118,14 @@ class TrueDistribution(InFolder):
             os.makedirs(folder, exist_ok=True)
             write_image(f"{folder}/{row}.png", pair)
         settings = SHORT | {"task": "paired", "evaluation": None}
-        model = {"width": 8, "latent_dim": 0, "image_size": 32}
+        model = {"width": 8, "image_size": 32}
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
-            trained = divco.run("pairs", objective="none", model=model, **settings | {"steps": 100}).best
+            trained = divco.run("pairs", objective="none", model=model, **settings | {"steps": 200}).best
         ignoring = divco.run("pairs", step=Formula("ignoring"), model={"image_size": 32}, **settings).best
         print("trained", trained.metrics, "ignoring", ignoring.metrics)
         self.assertLess(ignoring.metrics["realism_gap"], trained.metrics["realism_gap"])
         self.assertGreater(ignoring.value, trained.value + 2 * ignoring.metrics["image_distance_error"])
-        self.assertRegex(remarks.getvalue(), "spread_ratio is 0.00.*model.latent_dim")
+        self.assertRegex(remarks.getvalue(), "spread_ratio .*objective: divco")
 
 
 if __name__ == "__main__":

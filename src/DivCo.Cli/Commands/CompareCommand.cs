@@ -13,7 +13,7 @@ internal static class CompareCommand
     public static readonly Argument<string[]> Trials = new("trials")
     {
         Description = "Two to eight trials: <sweep>/<index>, or <sweep> for its best trial",
-        Arity = new(2, 8),
+        Arity = ArgumentArity.OneOrMore,
     };
 
     public static readonly Option<string> To = new("--to")
@@ -55,6 +55,11 @@ internal static class CompareCommand
 
     private static IEnumerable<string> FindErrors(string[] ids, string path)
     {
+        if (ids.Length is < 2 or > 8)
+        {
+            yield return $"expected 2 to 8 trials, found {ids.Length}; for example: divco compare SWEEP/0 SWEEP/1";
+        }
+
         foreach (var id in ids.Where(id => CheckpointAddress.Parse(id) is not { Step: null }))
         {
             yield return $"'{id}' is not a valid id; expected <sweep> or <sweep>/<index>, without @";

@@ -83,9 +83,9 @@ internal static class SweepTables
             terminal.WriteInfo(FormatBestTrials(sweep), MessageKind.Progress);
         }
 
-        if (terminal.MessageFormat == OutputFormat.Json && VarietyAdvice.Find(sweep) is { } advice)
+        if (terminal.MessageFormat == OutputFormat.Json)
         {
-            terminal.WriteRemark(advice);
+            ListDoubts(sweep).ForEach(terminal.WriteRemark);
         }
 
         if (terminal.Json)
@@ -112,7 +112,7 @@ internal static class SweepTables
 
         // 1. Choose the trials that fit on the screen.
         var height = GetHeight(terminal, console);
-        var meaning = new Rows(DescribeMetric(sweep).Select(line => new Text(line)));
+        var meaning = new Rows(DescribeMetric(sweep).Concat(ListDoubts(sweep)).Select(line => new Text(line)));
         var around = LinesAroundSummary + Segment.SplitLines(meaning.GetSegments(console)).Count;
         var shown = trials.ToList();
         var places = trials.SelectMany(PlacesOf).ToList();
@@ -199,7 +199,7 @@ internal static class SweepTables
         return FittingTable.Create(columns, trials, width);
     }
 
-    /// <summary>Explains the metric by which trials are compared, and warns if the best one hardly varies.</summary>
+    /// <summary>Explains the metric by which trials are compared.</summary>
     private static IEnumerable<string> DescribeMetric(Sweep sweep)
     {
         var compared = ComparedMetric(sweep);
@@ -214,11 +214,23 @@ internal static class SweepTables
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
             yield return $"ranked by the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
         }
+    }
 
-        if (VarietyAdvice.Find(sweep) is { } advice)
-        {
-            yield return advice;
-        }
+    /// <summary>Returns the reasons why the best trial may not be what the user wants.</summary>
+    private static List<string> ListDoubts(Sweep sweep) =>
+        [.. new[] { WarnOfOtherRows(sweep), VarietyAdvice.Find(sweep) }.OfType<string>()];
+
+    /// <summary>Returns null unless finished trials differ in their measured rows. That happens if all rows are cheap for only some of them.</summary>
+    private static string? WarnOfOtherRows(Sweep sweep)
+    {
+        var counts = sweep
+            .Status.Trials.Where(trial => trial.State == State.Succeeded)
+            .Select(trial => trial.Metric(MetricNames.MeasuredRows))
+            .ToList();
+        return counts.Min() < counts.Max()
+            ? $"warning: measure got {counts.Min()} rows in some trials and {counts.Max()} in others, so its metrics can't rank them; "
+                + $"run the sweep with held_out_rows: {counts.Max()}, which reuses the weights of equal trials"
+            : null;
     }
 
     /// <summary>Returns "best" for the best trial, or "tie" if others are within its noise, and then for these too. Otherwise empty.</summary>

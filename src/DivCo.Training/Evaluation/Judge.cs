@@ -165,7 +165,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         }
 
         var plan = Whole.Plan(sampler).Plan;
-        var tried = probe.Reduces || probe.KeepsState ? Math.Min(last.Most, RowLimit.Usual.Most) : 0;
+        var tried = probe.Reduces || probe.KeepsState ? last.Most : 0;
         var measured = plan is null || tried == 0 ? [] : Whole.Prepare(plan, seed: 0, tried).Measured;
         if (plan is null)
         {

@@ -18,9 +18,6 @@ public sealed record SampleCheck(
     /// <inheritdoc cref="SampleProbe.Passes"/>
     public int? Passes { get; init; }
 
-    /// <summary>True if the size of a trial's training may decide how many rows its last checkpoint measures.</summary>
-    public bool MayAddRows { get; init; }
-
     /// <param name="heldOut">Null if there are no held-out rows.</param>
     /// <exception cref="TrainingConfigException">Own metrics can't be computed, or have the names of results of <c>measure</c>.</exception>
     internal static SampleCheck Create(
@@ -53,11 +50,7 @@ public sealed record SampleCheck(
             metrics.AddRange(MetricNames.Evaluated.Where(metric => isEvaluated && Exists(metric, comparison)));
         }
 
-        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)])
-        {
-            Passes = probe.Passes,
-            MayAddRows = probe.HasMeasure && config.HeldOutRows is null && judge.RowCount > limit.Most,
-        };
+        return new(metrics, remarks, [.. ListWarnings(config, probe, training, heldOut)]) { Passes = probe.Passes };
     }
 
     private static void CheckOwnMetrics(TrainingConfig config, SampleProbe probe, IReadOnlyList<string> measures)

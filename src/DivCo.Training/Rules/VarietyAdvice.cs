@@ -9,17 +9,24 @@ public static class VarietyAdvice
     /// <summary>Below this ratio, the samples in a row of a picture look nearly the same.</summary>
     private const double LeastRatio = 0.4;
 
+    /// <summary>Below this gap, the samples equal their targets, so the task has one right answer.</summary>
+    private const double ExactFit = 0.02;
+
     /// <summary>Returns the advice for a sweep's best trial. Null if it varies enough, has no targets, or is still training.</summary>
     public static string? Find(Sweep sweep)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
         var ratio = best?.Metrics.GetValueOrDefault(MetricNames.SpreadRatio, double.NaN);
-        if (best is not { State: State.Succeeded or State.Stopped } || ratio is not < LeastRatio)
+        if (
+            best is not { State: State.Succeeded or State.Stopped }
+            || ratio is not < LeastRatio
+            || best.Metrics.GetValueOrDefault(MetricNames.FitGap, 1) < ExactFit
+        )
         {
             return null;
         }
 
-        return $"the samples of {best.Id} vary far too little if an input has several right answers: its {MetricNames.SpreadRatio} is {ratio:0.00}, and the right variety gives 1. "
+        return $"the samples of {best.Id} vary far too little for their error, if an input has several right answers: its {MetricNames.SpreadRatio} is {ratio:0.00}, and the right variety gives 1. "
             + $"For more variety, {ChooseDial(sweep.Spec, best)}. With one right answer, as in denoising, this is no fault";
     }
 

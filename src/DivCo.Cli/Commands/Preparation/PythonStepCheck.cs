@@ -183,14 +183,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
-    private static IEnumerable<Violation> WarnOfOtherRows(SweepSpec spec, Rehearsal rehearsal) =>
-        from path in spec.Parameters.Keys
-        where rehearsal.MayAddRows && path is "steps" or "batch_size"
-        select new Violation(
-            $"parameters.{path}",
-            "larger trainings may be measured on more rows than smaller ones; to compare all trials on the same rows, set held_out_rows"
-        );
-
     /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
     private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
     {
@@ -232,7 +224,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
-            file = file.With([], WarnOfOtherRows(file.Spec, rehearsal));
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
                 rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
@@ -296,8 +287,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             [.. replica.Warnings, .. samples.Warnings],
             [.. samples.Metrics, .. losses],
             replica.Survey,
-            samples.Passes ?? CheckpointSteps.AssumedPasses,
-            samples.MayAddRows
+            samples.Passes ?? CheckpointSteps.AssumedPasses
         );
         CheckCache.Write(key, rehearsal);
         return rehearsal;
@@ -327,7 +317,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Warnings,
         IReadOnlyList<string> Metrics,
         DataSurvey? Survey,
-        int Passes,
-        bool MayAddRows
+        int Passes
     );
 }

@@ -78,7 +78,15 @@ internal static class ImageDistance
             targets.Select((_, input) => Array.ConvertAll(draws, draw => draw[input].Layout)),
             Array.ConvertAll(targets, target => target.Layout)
         );
-        var ignored = readsImage ? MeasureConfusion(draws, targets, Recognisable) : default;
+        if (!readsImage)
+        {
+            return energy;
+        }
+
+        // Pixels show a small given part, as in outpainting, which the network's wide view blurs.
+        var byLayout = MeasureConfusion(draws, targets, image => image.Layout, Recognisable);
+        var byPixels = MeasureConfusion(draws, targets, image => image.Thumbnail, Recognisable);
+        var ignored = byPixels.Value < byLayout.Value ? byPixels : byLayout;
         return energy with { Score = Add(energy.Score, Divide(ignored, 1 / IgnoredInput)) };
     }
 
@@ -122,7 +130,7 @@ internal static class ImageDistance
     /// </summary>
     /// <param name="draws">[draws][inputs].</param>
     public static Estimate MeasureInputFit(ImageDescription[][] draws, ImageDescription[] inputs) =>
-        MeasureConfusion(draws, inputs, RecognisableTranslation);
+        MeasureConfusion(draws, inputs, image => image.Layout, RecognisableTranslation);
 
     /// <summary>Returns the gap of translations between two domains: up to 1 for losing the input, plus up to 1 for staying in its domain.</summary>
     /// <param name="generated">The translations into each domain.</param>
@@ -160,14 +168,22 @@ internal static class ImageDistance
             );
     }
 
-    /// <summary>Returns how often samples would fit each other's real images better, by their layouts: 0 up to a tolerance, and 1 for chance.</summary>
+    /// <summary>Returns how often samples would fit each other's real images better: 0 up to a tolerance, and 1 for chance.</summary>
     /// <param name="draws">[draws][real images].</param>
-    private static Estimate MeasureConfusion(ImageDescription[][] draws, ImageDescription[] real, double tolerance)
+    /// <param name="read">Returns the values by which images are compared.</param>
+    private static Estimate MeasureConfusion(
+        ImageDescription[][] draws,
+        ImageDescription[] real,
+        Func<ImageDescription, float[]> read,
+        double tolerance
+    )
     {
-        var correlations = new ColumnProducts(NormaliseLayouts(real));
-        var conditions = Array.ConvertAll(real, image => image.Layout);
+        var samples = Array.ConvertAll(draws, draw => Centre(draw.Select(read)));
+        var weights = MeasureAgreement(samples);
+        var correlations = new ColumnProducts(Normalise(Centre(real.Select(read)), weights));
+        float[][] conditions = [.. real.Select(image => image.Layout)];
         var swaps = Average([
-            .. draws.Select(draw => CountSwaps(correlations.Multiply(NormaliseLayouts(draw)), conditions)),
+            .. samples.Select(draw => CountSwaps(correlations.Multiply(Normalise(draw, weights)), conditions)),
         ]);
         return swaps.Value <= tolerance
             ? default
@@ -211,18 +227,62 @@ internal static class ImageDistance
         }
     }
 
-    /// <summary>Returns the directions in which the layouts differ from their mean, [L, images].</summary>
-    private static Matrix<double> NormaliseLayouts(ImageDescription[] images)
+    /// <summary>
+    /// Returns the share of each value's variance that comes from the input (the intraclass correlation). Without these weights, the values that the
+    /// latent decides would hide the input, and variety would be punished.
+    /// </summary>
+    /// <param name="draws">The centred values of each draw, [values, inputs].</param>
+    private static double[] MeasureAgreement(Matrix<double>[] draws)
     {
-        var centred = Centre(images.Select(image => image.Layout));
-        foreach (var (image, squares) in ColumnProducts.SumSquares(centred).Index())
+        if (draws is [var only])
         {
-            var layout = centred.AsColumnMajorArray().AsSpan(image * centred.RowCount, centred.RowCount);
-            TensorPrimitives.Divide<double>(layout, Math.Sqrt(Math.Max(Tiny, squares)), layout);
+            return [.. Enumerable.Repeat(1.0, only.RowCount)];
         }
 
-        return centred;
+        var squares = new double[draws[0].RowCount];
+        var squaredSums = new double[squares.Length];
+        var sum = new double[squares.Length];
+        for (var input = 0; input < draws[0].ColumnCount; input++)
+        {
+            Array.Clear(sum);
+            foreach (var draw in draws)
+            {
+                var values = GetColumn(draw, input);
+                TensorPrimitives.Add<double>(sum, values, sum);
+                TensorPrimitives.FusedMultiplyAdd<double>(values, values, squares, squares);
+            }
+
+            TensorPrimitives.FusedMultiplyAdd<double>(sum, sum, squaredSums, squaredSums);
+        }
+
+        return
+        [
+            .. squaredSums.Zip(squares, (all, own) =>
+                Math.Max(0, all - own) / Math.Max(Tiny, own) / (draws.Length - 1)
+            ),
+        ];
     }
+
+    /// <summary>Weights the rows of a matrix, and scales its columns to length 1. It changes and returns that matrix.</summary>
+    private static Matrix<double> Normalise(Matrix<double> images, double[] weights)
+    {
+        for (var image = 0; image < images.ColumnCount; image++)
+        {
+            var values = GetColumn(images, image);
+            TensorPrimitives.Multiply<double>(values, weights, values);
+        }
+
+        foreach (var (image, squares) in ColumnProducts.SumSquares(images).Index())
+        {
+            var values = GetColumn(images, image);
+            TensorPrimitives.Divide<double>(values, Math.Sqrt(Math.Max(Tiny, squares)), values);
+        }
+
+        return images;
+    }
+
+    private static Span<double> GetColumn(Matrix<double> matrix, int column) =>
+        matrix.AsColumnMajorArray().AsSpan(column * matrix.RowCount, matrix.RowCount);
 
     /// <summary>Returns the differences of rows from their mean, as columns.</summary>
     private static Matrix<double> Centre(IEnumerable<float[]> rows)

@@ -63,6 +63,21 @@ public sealed class FitGapTests
     }
 
     [Fact]
+    public void An_input_that_decides_a_small_part_of_the_image_is_not_ignored()
+    {
+        var given = DrawPoints(80);
+        var fit = ImageDistance.MeasureTargetFit(
+            [Complete(), Complete(), Complete(), Complete()],
+            Complete(),
+            readsImage: true
+        );
+        Assert.InRange(fit.Score.Value, 0.95, 1.05);
+
+        ImageDescription[] Complete() =>
+            Describe([.. given.Select(part => DrawPoints(50).Append(part).SelectMany(values => values).ToArray())]);
+    }
+
+    [Fact]
     public void Typical_images_of_overlapping_classes_fit_only_as_well_as_real_ones()
     {
         const float Apart = 1.5f;
@@ -76,7 +91,7 @@ public sealed class FitGapTests
     }
 
     private static ImageDescription[] Describe(float[][] points) =>
-        Array.ConvertAll(points, point => new ImageDescription(point, point, Thumbnail: []));
+        Array.ConvertAll(points, point => new ImageDescription(point, point, point));
 
     private float[][] DrawPoints(int count) =>
         [.. _normal.Samples().Select(value => (float)value).Chunk(2).Take(count)];
