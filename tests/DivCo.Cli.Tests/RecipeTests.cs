@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using DivCo.Cli.Spec;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Rules;
 using Google.Protobuf.WellKnownTypes;
@@ -19,6 +20,23 @@ public sealed class RecipeTests
         var file = SweepFile.Read(path);
         Assert.Empty(file.Errors);
         Assert.Empty(file.Warnings);
+    }
+
+    /// <summary>examples/demo draws trial 0 beside the winner.</summary>
+    [Fact]
+    public void The_demo_begins_with_its_baseline_and_tries_each_weight_once()
+    {
+        var spec = SweepDefaults.Apply(SweepFile.Read(Path.Combine(Repository(), "examples/fashion-demo.yaml")).Spec);
+        var method = SearchMethods.Get(spec.Method).Method;
+        var weights = Enumerable
+            .Range(0, spec.Limits.MaxTrials)
+            .Select(index =>
+                method.Next(SweepSpace.Create(spec), new(spec.Seed, index, [], []), new(spec.Seed, index, "search"))
+            )
+            .Select(proposal => proposal.Parameters["lambda_contra"].NumberValue)
+            .ToList();
+        Assert.Equal(0, weights[0]);
+        Assert.Distinct(weights);
     }
 
     /// <summary>A refusal would lock users out of their own checkpoints.</summary>

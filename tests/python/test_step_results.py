@@ -260,7 +260,15 @@ class Commands(InFolder):
         with self.assertRaisesRegex(ValueError, "(?s)--truncation.*--seed.*--count"):
             best.generate(truncation=0.5, seed=1, count=2)
 
-        names = ("psnr", "image_distance", "image_distance_error", "realism_gap", "fit_gap", "copied_share")
+        names = (
+            "psnr",
+            "image_distance",
+            "image_distance_error",
+            "realism_gap",
+            "fit_gap",
+            "spread_ratio",
+            "copied_share",
+        )
         names += ("stderr/psnr", "measured_rows")
         figures = _program.call("evaluate", best.id, "--metrics", "psnr", "fit_gap")["figures"]
         self.assertEqual(figures, {name: best.metrics[name] for name in names})
