@@ -28,6 +28,7 @@ public sealed class SweepDefaultsTests
                 "encoder",
                 "evaluation.every",
                 "evaluation.samples",
+                "held_out_rows",
                 "lambda_kl",
                 "lambda_l1",
                 "lambda_ms",
