@@ -60,7 +60,7 @@ public sealed class EvaluationTests
             "json"
         );
         evaluated.MustSucceed();
-        Assert.Mentions(evaluated.Output, "ResNet18", "320 test images");
+        Assert.Mentions(evaluated.Output, "ResNet18", task == "paired" ? "80 test images" : "320 test images");
         Assert.Null(one.Status.Trials[0].Reused);
         foreach (var name in (string[])[MetricNames.ImageDistance, MetricNames.RealismGap, MetricNames.FitGap])
         {
