@@ -167,7 +167,7 @@ class Rows(InFolder):
 
         with self.assertRaisesRegex(divco.InputError, "loss_none.*noise, median, is_in_order, loss_fit"):
             run(create_data(3), Collecting, goal="loss_none")
-        with self.assertRaisesRegex(divco.InputError, "held_out_rows.*2100 rows.*1024 MiB"):
+        with self.assertRaisesRegex(divco.InputError, "held_out_rows.*1024 MiB.*below 2047"):
             run(create_data(2100), Large, held_out_rows=5000)
 
 
