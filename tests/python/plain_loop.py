@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 import torch
-from divco._child.seeds import Generators
+from divco._child.training.seeds import Generators
 from divco.steps import After, Update
 
 DEFAULTS = {"type": "adam", "lr": 2e-4, "beta1": 0.5, "beta2": 0.999, "epsilon": 1e-8, "weight_decay": 0}

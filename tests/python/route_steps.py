@@ -47,7 +47,7 @@ class Struck(FourUpdates):
 
     def __init__(self, proof="none", exchange="none", uses_gloo=False):
         super().__init__()
-        module = importlib.import_module("divco._child.route")
+        module = importlib.import_module("divco._child.training.direct_route")
         if uses_gloo:
             module._create_nccl = module._create_gloo
         swap_parts = module.Route._swap_parts

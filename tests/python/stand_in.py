@@ -12,7 +12,8 @@ from unittest import mock
 
 import plain_loop
 import torch
-from divco._child import tensors, worker
+from divco._child import worker
+from divco._core import tensors
 
 ROWS = 4
 """The rows of a shard."""

@@ -14,7 +14,7 @@ from unittest import mock
 
 import divco
 import torch
-from divco._child import optimizers
+from divco._child.training import optimizers
 from ordinary_steps import Base
 from stand_in import Trial
 from test_child import ChildTest

@@ -14,7 +14,7 @@ import textwrap
 import unittest
 
 import divco
-from divco._packing.identity import Identity
+from divco._bundle.identity import Identity
 
 PROJECT = {
     "train.py": """
@@ -95,7 +95,7 @@ step, rows = Step(), Rows()
 
 KERNEL = """
 import json, linecache, os, sys, torch
-from divco import _packing
+from divco._bundle import packing
 
 found = {}
 for name, (old, new) in json.loads(sys.argv[2]).items():
@@ -104,9 +104,9 @@ for name, (old, new) in json.loads(sys.argv[2]).items():
     linecache.cache[file] = (len(text), None, text.splitlines(True), file)
     exec(compile(text, file, "exec"))
     state = torch.get_rng_state()
-    packed = _packing.pack(_packing.Request(step, data=rows))
+    packed = packing.pack(packing.Request(step, data=rows))
     assert torch.equal(state, torch.get_rng_state()) and not rows.cache
-    assert _packing.pack(_packing.Request(step, data=rows)).value == packed.value
+    assert packing.pack(packing.Request(step, data=rows)).value == packed.value
     found[name] = [packed.value, packed.remark]
 found["loss"] = step.eval().fit(torch.ones(2)).tolist()
 print(json.dumps(found))
@@ -114,7 +114,7 @@ print(json.dumps(found))
 
 ORDERED = """
 import copy, json, re, divco, torch
-from divco._packing import Request, StepError, pack
+from divco._bundle.packing import Request, StepError, pack
 
 class Step(torch.nn.Linear):
     def __init__(self):
@@ -150,7 +150,7 @@ class Sizes:
 
 ASSIGNING = """
 import json, os, sys, divco, torch, settings
-from divco._packing import Request, pack
+from divco._bundle.packing import Request, pack
 
 class Step(torch.nn.Module):
     @divco.update("G")
@@ -190,7 +190,7 @@ class InProject(unittest.TestCase):
 
     def pack(self, **arguments):
         request = {"step": f"{self.project}/train.py:Step", "arguments": arguments, "loads_data": True}
-        return self.python("-c", "from divco import _packing; _packing.main()", input=json.dumps(request))
+        return self.python("-c", "from divco._bundle import packing; packing.main()", input=json.dumps(request))
 
     def edit(self, name, old, new):
         file = self.project / name
@@ -202,7 +202,7 @@ class InProject(unittest.TestCase):
         file = self.root / f"steps/{value.rpartition(':')[2]}.zip"
         start = (
             "import importlib, inspect, json, sys, torch\n"
-            "from divco._child import bundle, errors\n"
+            "from divco._bundle import bundle; from divco._core import errors\n"
             "bundle = bundle.load(open(sys.argv[1], 'rb'))\n"
             "def refusal(call):\n"
             "    try: call()\n"

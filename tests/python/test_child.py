@@ -12,8 +12,8 @@ import hidden_steps
 import ordinary_steps
 import plain_loop
 import torch
-from divco._child.data import Rows
-from divco._child.errors import StepError, suggest_fix
+from divco._child.data.rows import Rows
+from divco._core.errors import StepError, suggest_fix
 from ordinary_steps import Base
 from stand_in import Trial, run_loop
 from torch import nn, optim

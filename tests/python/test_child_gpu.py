@@ -14,8 +14,8 @@ PATIENCE_SECONDS = 300
 CHILD = """
 import torch
 from torch.nn import functional as F
-from divco._child.errors import StepError
-from divco._child.gpu import Device
+from divco._core.errors import StepError
+from divco._child.process.device import Device
 
 device = Device("cuda")
 try:

@@ -16,8 +16,8 @@ import numpy as np
 import PIL.Image
 import torch
 from divco import _program, models, recipes
-from divco._child.data import Rows
-from divco._child.survey import _spread, survey
+from divco._child.data.dataset_report import _spread, survey
+from divco._child.data.rows import Rows
 from test_run import InFolder
 from torch.utils.data import ConcatDataset, Subset
 

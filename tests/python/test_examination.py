@@ -10,7 +10,7 @@ import unittest
 import faulty_steps as cases
 import stand_in
 import torch
-from divco._child.row_names import find_listed_name
+from divco._core.row_names import find_listed_name
 from test_child import ChildTest
 from torch.utils.data import ConcatDataset, Subset
 

@@ -1,4 +1,4 @@
-"""Speaks the protocol of divco/_child/forks.py with a real fork server. ForkServerTests runs this file."""
+"""Speaks the protocol of divco/_child/process/fork_server.py with a real fork server."""
 
 import json
 import os

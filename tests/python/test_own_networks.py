@@ -13,7 +13,7 @@ import numpy as np
 import published
 import torch
 from divco import losses, models, recipes
-from divco._child.seeds import Generators
+from divco._child.training.seeds import Generators
 from divco._client import calls, own_networks
 from stand_in import Trial, choose_rows
 from test_run import Discriminator, Generator, InFolder, Network, translator, write_images

@@ -9,7 +9,7 @@ import itertools
 import unittest
 
 import torch
-from divco._child import replacements
+from divco._child.process import deterministic_operators
 from torch.nn import functional as F
 from torch.testing import assert_close
 from torch.utils.checkpoint import checkpoint
@@ -104,13 +104,13 @@ class OnCpu(unittest.TestCase):
             with self.subTest(function=function, shape=shape):
                 penalizes = function.func is not warp  # PyTorch has no second derivative for it
                 expected = differentiate(function, draw(shape), penalizes)
-                with replacements.register("CPU"):
+                with deterministic_operators.register("CPU"):
                     assert_close(differentiate(function, draw(shape), penalizes), expected)
 
     def test_grid_sample_gets_a_second_derivative(self):
         for mode in ("bilinear", "bicubic"):
             function = functools.partial(warp, mode=mode, align_corners=False)
-            with replacements.register("CPU"):
+            with deterministic_operators.register("CPU"):
                 torch.autograd.gradgradcheck(function, draw((2, 1, 3, 4)).requires_grad_())
 
 
@@ -122,9 +122,9 @@ class OnGpu(unittest.TestCase):
         for shape, function in list_cases(is_thorough=False):
             with self.subTest(function=function, shape=shape):
                 x = draw(shape).float()
-                with replacements.register("CPU"):
+                with deterministic_operators.register("CPU"):
                     expected = differentiate(function, x, penalizes=True)
-                with replacements.register("CUDA"):
+                with deterministic_operators.register("CUDA"):
                     found = differentiate(function, x.cuda(), penalizes=True)
                 assert_close(found, expected, rtol=1e-3, atol=1e-3)
 
@@ -135,14 +135,14 @@ class OnGpu(unittest.TestCase):
                 torch.use_deterministic_algorithms(False)
                 expected = differentiate(function, x, penalizes=False)
                 torch.use_deterministic_algorithms(True)
-                with replacements.register("CUDA"):
+                with deterministic_operators.register("CUDA"):
                     found = differentiate(function, x, penalizes=False)
                 self.assertEqual([tensor.dtype for tensor in found], [tensor.dtype for tensor in expected])
 
     def test_they_work_in_a_checkpoint_and_in_inference_mode(self):
         x = draw(IMAGE).float()
         function = functools.partial(checkpoint, warp, use_reentrant=False, align_corners=False)
-        with replacements.register("CUDA"):
+        with deterministic_operators.register("CUDA"):
             assert_close(differentiate(function, x.cuda(), False), differentiate(function, x, False))
             with torch.inference_mode():
                 assert_close(classify(x.cuda()).cpu(), classify(x))

@@ -7,8 +7,8 @@ import unittest
 from unittest import mock
 
 import torch
-from divco._child.gpu import Device
-from divco._child.route import Membership, Route
+from divco._child.process.device import Device
+from divco._child.training.direct_route import Membership, Route
 
 PATIENCE_SECONDS = 120
 
@@ -40,7 +40,7 @@ class RouteTests(unittest.TestCase):
         self.assertEqual([(task["is_done"], task.get("fault")) for task in tasks], [(True, None)] * len(routes))
         return tasks[0]
 
-    @mock.patch("divco._child.route._PIECE", 1000)
+    @mock.patch("divco._child.training.direct_route._PIECE", 1000)
     def test_all_ranks_get_the_bits_of_the_given_order_for_any_length(self):
         routes = self.connect([2, 3, 1], [[0, [1, 2]], [3, [4, 5]]])
         for length in (1, 65, 192, 1000, 2001):

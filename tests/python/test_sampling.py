@@ -11,8 +11,8 @@ import unittest
 import divco
 import stand_in
 import torch
-from divco._child import tensors
-from divco._child.errors import ChangedError, StepError
+from divco._core import tensors
+from divco._core.errors import ChangedError, StepError
 from torch import nn
 
 

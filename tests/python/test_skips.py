@@ -14,7 +14,7 @@ import divco
 import plain_loop
 import stand_in
 import torch
-from divco._child import replacements
+from divco._child.process import deterministic_operators
 from ordinary_steps import Base
 from test_child import ChildTest
 from torch import nn, optim
@@ -235,7 +235,9 @@ class OnGpu(OnCpu):
     @classmethod
     def setUpClass(cls):
         # A process can register the operators only once, and these tests have many children.
-        cls.enterClassContext(mock.patch.object(replacements, "register", functools.cache(replacements.register)))
+        cls.enterClassContext(
+            mock.patch.object(deterministic_operators, "register", functools.cache(deterministic_operators.register))
+        )
 
 
 if __name__ == "__main__":

@@ -16,7 +16,8 @@ import zipfile
 
 import divco
 import torch
-from divco import _packing, _program
+from divco import _program
+from divco._bundle import packing
 from divco._client.weights import _read_file
 from test_run import InFolder
 from torch import nn
@@ -292,7 +293,7 @@ class Identities(InFolder):
         if imports:
             sys.modules.pop("staged", None)
         importlib.invalidate_caches()
-        packed = _packing.pack(_packing.Request(os.path.abspath("staged.py:Step"), arguments))
+        packed = packing.pack(packing.Request(os.path.abspath("staged.py:Step"), arguments))
         with zipfile.ZipFile(f"steps/{packed.value.rpartition(':')[2]}.zip") as bundle:
             return json.loads(bundle.read("bundle.json"))["training"]
 

@@ -7,7 +7,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Cli.Connection;
 
 /// <summary>
-/// The bundles of the steps and metrics that this user trusts, by their hashes: those that <c>divco._packing</c> has written, and those that
+/// The bundles of the steps and metrics that this user trusts, by their hashes: those that <c>divco._bundle.packing</c> has written, and those that
 /// <c>--trust-code</c> has added. Commands run no other code.
 /// </summary>
 internal static class BundleStore

@@ -22,7 +22,7 @@ internal static class CodePacker
 {
     private const int ShownLines = 20;
     private const string Start =
-        "import sys; sys.path[0] = sys.argv.pop(); from divco import _packing; _packing.main()";
+        "import sys; sys.path[0] = sys.argv.pop(); from divco._bundle import packing; packing.main()";
 
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
     /// <param name="file">The resolved draft. If it has other errors, nothing is packed.</param>
@@ -125,7 +125,7 @@ internal static class CodePacker
         return await RunPythonAsync(request.ToJsonString(), folder, cancel);
     }
 
-    /// <summary>Returns what the packing must know about a sweep, as the fields of <c>divco._packing.Request</c>.</summary>
+    /// <summary>Returns what the packing must know about a sweep, as the fields of <c>divco._bundle.packing.Request</c>.</summary>
     public static JsonObject DescribeTrials(SweepSpec spec)
     {
         var first = CheckedTrials.Select(SweepDefaults.Apply(WithoutSearchedSteps(spec))).First();

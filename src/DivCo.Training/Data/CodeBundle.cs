@@ -7,7 +7,7 @@ using DivCo.Training.Rules;
 namespace DivCo.Training.Data;
 
 /// <summary>
-/// The description in the bundle of a step or a metric, a ZIP archive that <c>divco._packing</c> writes. All other entries are the user's code, which only a child
+/// The description in the bundle of a step or a metric, a ZIP archive that <c>divco._bundle.packing</c> writes. All other entries are the user's code, which only a child
 /// process may read.
 /// </summary>
 /// <param name="Name">The name that the user knows, such as <c>train.py:Step</c>.</param>

@@ -7,7 +7,7 @@ using Microsoft.Win32.SafeHandles;
 namespace DivCo.Training.Evaluation;
 
 /// <summary>
-/// A child Python with one metric, or one network for features: see <c>divco/_child/modules.py</c>. It starts at the first call, and again after a
+/// A child Python with one metric, or one network for features: see <c>divco/_child/evaluation/metric_modules.py</c>. It starts at the first call, and again after a
 /// failure. One thread at a time may use it.
 /// </summary>
 /// <param name="subject">The start of error messages.</param>

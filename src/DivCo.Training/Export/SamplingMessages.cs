@@ -6,7 +6,7 @@ using DivCo.Training.PythonSteps;
 
 namespace DivCo.Training.Export;
 
-/// <summary>The messages of <c>divco/_child/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
+/// <summary>The messages of <c>divco/_child/evaluation/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
 /// <remarks>Every method may throw a <see cref="ChildException"/>.</remarks>
 internal sealed class SamplingMessages(PythonChild child) : IDisposable
 {

@@ -9,7 +9,7 @@ namespace DivCo.Training.PythonSteps;
 
 /// <summary>
 /// A Python that imports PyTorch once, and then forks each child in milliseconds. It runs no code of a user, so every child is as good as a new
-/// process. <c>divco/_child/forks.py</c> describes the protocol.
+/// process. <c>divco/_child/process/fork_server.py</c> describes the protocol.
 /// </summary>
 /// <remarks>
 /// It ends with the process that has started it, or after some idle minutes. Its children outlive it, and the next child gets a new one.

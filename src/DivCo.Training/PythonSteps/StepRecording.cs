@@ -5,7 +5,7 @@ using Microsoft.Win32.SafeHandles;
 namespace DivCo.Training.PythonSteps;
 
 /// <summary>
-/// The messages with which a child creates a step, takes a state and trains one step, and copies of their files. <c>divco/_child/replay.py</c> sends
+/// The messages with which a child creates a step, takes a state and trains one step, and copies of their files. <c>divco/_client/replay.py</c> sends
 /// them again in the user's own process. So it needs no rule about rows, seeds, rates or the order of sums.
 /// </summary>
 /// <param name="folder">An empty folder for the files.</param>

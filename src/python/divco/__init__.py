@@ -16,12 +16,12 @@ them.
 import importlib
 import typing
 
-from ._client.opened import Batch, Replay
-from ._client.picture import Picture
-from ._client.run import int_log_uniform, int_uniform, log_uniform, run, uniform
-from ._client.sweep import Sweep, Trial
-from ._program import InputError, Message
-from .data import Data
+from divco._client.batch_and_replay import Batch, Replay
+from divco._client.picture import Picture
+from divco._client.run import int_log_uniform, int_uniform, log_uniform, run, uniform
+from divco._client.sweep import Sweep, Trial
+from divco._program import InputError, Message
+from divco.data import Data
 
 __all__ = [
     "Batch",
@@ -53,8 +53,8 @@ _IMPORTED_LATER = {
 }
 
 if typing.TYPE_CHECKING:
-    from .packs import write_pack, write_tensor_pack
-    from .steps import after, number, update
+    from divco.packs import write_pack, write_tensor_pack
+    from divco.steps import after, number, update
 else:
 
     def __getattr__(name):

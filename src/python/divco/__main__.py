@@ -1,5 +1,5 @@
 """`python -m divco` is the command `divco`, for environments that aren't on the path."""
 
-from ._program import main
+from divco._program import main
 
 main()

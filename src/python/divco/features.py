@@ -20,7 +20,7 @@ import torch
 from torch import nn
 from torch.nn import functional
 
-from ._child import tensors
+from divco._core import tensors
 
 __all__ = ["Classifier", "InceptionV3", "Lpips", "read_classes", "read_published", "save", "train_classifier"]
 

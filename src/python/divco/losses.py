@@ -8,8 +8,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from ._child.resnet import ResNet18
-from .steps import number
+from divco._core.resnet import ResNet18
+from divco.steps import number
 
 __all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "mode_seeking", "squared_gradient"]
 

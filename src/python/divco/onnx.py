@@ -28,10 +28,10 @@ import onnxruntime
 import torch
 from torch.utils._pytree import tree_leaves
 
-from ._child.step import create_batch
-from ._child.tensors import TYPES
-from ._client.borrowing import borrow
-from ._client.weights import load_export
+from divco._client.borrowing import borrow
+from divco._client.weights import load_export
+from divco._core.batch import create_batch
+from divco._core.tensors import TYPES
 
 __all__ = ["export", "export_network"]
 

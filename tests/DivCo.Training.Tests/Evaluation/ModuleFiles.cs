@@ -40,7 +40,7 @@ internal static class ModuleFiles
             folder,
             """
             import os, pathlib, mine
-            from divco._packing import Request, pack
+            from divco._bundle.packing import Request, pack
             os.environ["DIVCO_STEPS"] = "."
             names = [name for name, value in vars(mine).items() if isinstance(value, type)]
             values = [pack(Request(f"{mine.__file__}:{name}", is_step=False)).value for name in names]

@@ -11,7 +11,7 @@ namespace DivCo.Cli.Commands;
 
 /// <summary>
 /// The way back to a sweep that has failed at a row of its Dataset. The files of the data belong to a step's identity, so mending one would start a
-/// new sweep. <c>divco/_packing/versions.py</c> lists the earlier bundles of a step that differ only in a few such files.
+/// new sweep. <c>divco/_bundle/versions.py</c> lists the earlier bundles of a step that differ only in a few such files.
 /// </summary>
 internal static class MendedData
 {

@@ -14,7 +14,7 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 /// </summary>
 /// <remarks>
 /// The filters run at the image's own size, then at a quarter of it, and so on until it fits into a patch of 32 x 32 pixels. At each scale they see at
-/// most nine patches, so large images cost little more than small ones. After a change, change _child/features.py too, and raise the metrics' version.
+/// most nine patches, so large images cost little more than small ones. After a change, change _child/evaluation/image_features.py too, and raise the metrics' version.
 /// </remarks>
 internal sealed class FixedFilters : ILayoutNet
 {

@@ -6,7 +6,7 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>
 /// The normalised maps of three stages of <see cref="ResNet18"/>. Their squared distance is like LPIPS (Zhang et al., CVPR 2018), without its
-/// learned weights. After a change, change _child/features.py too.
+/// learned weights. After a change, change _child/evaluation/image_features.py too.
 /// </summary>
 internal sealed class PerceptualFeatures(ImageSize size, ComputeDevice device) : ITensorNet
 {

@@ -12,7 +12,7 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 /// </summary>
 /// <remarks>
 /// Only the size of the images decides what the network sees. So values of short and long trials can be compared. After a change, change
-/// _child/features.py too, and raise the metrics' version.
+/// _child/evaluation/image_features.py too, and raise the metrics' version.
 /// </remarks>
 internal sealed class PhotoFeatures(ImageSize size, int stages, ComputeDevice device) : ILayoutNet
 {

@@ -32,7 +32,7 @@ def main() -> None:
 
 def run_fork_server() -> int:
     """Imports PyTorch, and forks children. Returns only in those, with the socket to their server."""
-    from divco._child.forks import ForkServer
+    from divco._child.process.fork_server import ForkServer
 
     server = ForkServer(*sys.stdin.readline().split())
     lifeline = end_with_owner()
@@ -52,7 +52,7 @@ def run_fork_server() -> int:
 
 
 def run_child(socket: int) -> None:
-    from divco._child import channel
+    from divco._child.process import channel
 
     end_with_owner()
     name_process("divco-child")

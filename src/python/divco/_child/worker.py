@@ -16,12 +16,30 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from .. import steps
-from . import bundle, objects, tensors
-from .audit import Auditor, Plan
-from .buffers import BufferChanges
-from .data import Request, Rows
-from .errors import (
+from divco import steps
+from divco._bundle import bundle
+from divco._child.checks.audit import Auditor, Plan
+from divco._child.checks.nan_experiments import StateWatch, examine_shard
+from divco._child.checks.nan_tracing import TimeLimitError
+from divco._child.checks.step_summary import Summary
+from divco._child.data.dataset_report import survey
+from divco._child.data.rows import Request, Rows
+from divco._child.evaluation.metric_modules import Module
+from divco._child.evaluation.sampling import Checkpoint, Session, copy_buffers, describe_images, read_rows
+from divco._child.process.backend_flags import Switches
+from divco._child.process.device import Device
+from divco._child.training import object_graph
+from divco._child.training.buffers import BufferChanges
+from divco._child.training.direct_route import Membership, Route
+from divco._child.training.gradient_sums import Slots
+from divco._child.training.losses import Losses
+from divco._child.training.optimizers import Optimizers
+from divco._child.training.seeds import Generators
+from divco._child.training.state import Source, State, StoredFile
+from divco._child.training.step import Step
+from divco._child.training.updates import Computed, Pairs, Places, Record, Training
+from divco._core import tensors
+from divco._core.errors import (
     LostStateError,
     MissingError,
     RowError,
@@ -31,22 +49,6 @@ from .errors import (
     suggest_fix,
     summarize,
 )
-from .examination import StateWatch, examine_shard
-from .gpu import Device
-from .losses import Losses
-from .modules import Module
-from .optimizers import Optimizers
-from .origins import TimeLimitError
-from .route import Membership, Route
-from .sampling import Checkpoint, Session, copy_buffers, describe_images, read_rows
-from .seeds import Generators
-from .state import Source, State, StoredFile
-from .step import Step
-from .summary import Summary
-from .sums import Slots
-from .survey import survey
-from .switches import Switches
-from .training import Computed, Pairs, Places, Record, Training
 
 Json = dict[str, Any]
 
@@ -523,7 +525,7 @@ def _describe_row(batch: Mapping[str, Any]) -> list[Json]:
 def _set_numbers(module: nn.Module, given: Mapping[str, float]) -> Json:
     """Gives each `divco.number` the trial's value. Returns their defaults, by their fields."""
     numbers = dict(steps.created_numbers)
-    for _, value in objects.walk({"step": module}):
+    for _, value in object_graph.walk({"step": module}):
         if isinstance(value, Tensor) and hasattr(value, "divco_number"):
             name, default = value.divco_number
             numbers[name] = default
@@ -571,7 +573,7 @@ def _read_ranges(module: nn.Module) -> dict[str, list[float]]:
 
 def _list_versions(*roots: object) -> dict[str, str]:
     """Returns the versions of Python, PyTorch, and the libraries whose objects the step and its data have."""
-    modules = {type(value).__module__ for _, value in objects.walk({"": roots})}
+    modules = {type(value).__module__ for _, value in object_graph.walk({"": roots})}
     packages = {str(module).partition(".")[0] for module in modules} | {"torch", "numpy"}
     versions = {"python": platform.python_version()}
     for name in sorted(packages - sys.stdlib_module_names - {"divco"}):

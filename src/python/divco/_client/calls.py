@@ -14,7 +14,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from .borrowing import borrow
+from divco._client.borrowing import borrow
 
 CLASSES = "class_conditional"
 PAIRS = "paired"

@@ -14,12 +14,9 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from .. import models, recipes
-from .._program import InputError, Json, Message, to_json, write_remark
-from ..losses import Contrastive
-from ..recipes.arguments import logits_of, watch_input
-from .borrowing import borrow
-from .calls import (
+from divco import models, recipes
+from divco._client.borrowing import borrow
+from divco._client.calls import (
     CLASSES,
     DISCRIMINATOR_ROLES,
     DOMAINS,
@@ -35,6 +32,9 @@ from .calls import (
     inspect_discriminator,
     takes_condition_first,
 )
+from divco._program import InputError, Json, Message, to_json, write_remark
+from divco.losses import Contrastive
+from divco.recipes.arguments import logits_of, watch_input
 
 _ARGUMENTS = (
     "objective",

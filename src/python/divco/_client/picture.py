@@ -8,7 +8,7 @@ import json
 import pathlib
 from collections.abc import Iterator
 
-from .._program import AnyPath, Json
+from divco._program import AnyPath, Json
 
 _SIGNATURE_BYTES = 8
 _LAYOUT = b"dvLY"

@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .._program import Json, Message, write_remark
-from .picture import remove_sounds
+from divco._client.picture import remove_sounds
+from divco._program import Json, Message, write_remark
 
 _MOST_ROWS = 20
 _TABLE_PAUSE = 1  # seconds between two updates

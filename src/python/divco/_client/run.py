@@ -11,16 +11,16 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from .._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
-from .sweep import Sweep, follow
+from divco._client.sweep import Sweep, follow
+from divco._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
 
 if TYPE_CHECKING:
     from torch.nn import Module
     from torch.utils.data import Dataset
 
-    from .._packing import Request
-    from ..data import Data
-    from .own_networks import Settings
+    from divco._bundle.packing import Request
+    from divco._client.own_networks import Settings
+    from divco.data import Data
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
 
@@ -143,7 +143,7 @@ def run(
     if not networks and (inputs or features):
         raise ValueError("inputs= and features= describe generator= and discriminator=; give these, or remove them")
     if networks:
-        from .own_networks import Settings
+        from divco._client.own_networks import Settings
 
         own = Settings.translate(settings | _drop_none({"arguments": arguments}), parameters or {})
         settings = own.fixed
@@ -194,7 +194,7 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
 
     from torch.nn import Module
 
-    from .._packing import Request
+    from divco._bundle.packing import Request
 
     step = _locate_step(step)
 
@@ -210,7 +210,7 @@ def pack_for_trial(step: Any, data: Any, trial: Json, parameters: Mapping[str, A
     if isinstance(step, str) and data is None:
         return step
 
-    from .._packing import Request
+    from divco._bundle.packing import Request
 
     searched = {path.partition(".")[2]: value for path, value in parameters.items() if path.startswith("arguments.")}
     arguments = trial.get("arguments", {}) | searched
@@ -231,9 +231,9 @@ def _pack_networks(
     networks: Json, inputs: Mapping[str, Any], features: str | None, settings: Settings, sweep: list[str]
 ) -> Json:
     """Returns the field `step` for the user's networks, and the sizes that their generator needs."""
-    from .._packing import Request
-    from .borrowing import borrow
-    from .own_networks import prepare
+    from divco._bundle.packing import Request
+    from divco._client.borrowing import borrow
+    from divco._client.own_networks import prepare
 
     shapes = call("shapes", *sweep, *to_options(missing=["step"]))
     builder, sizes = prepare(networks, inputs, features, shapes, settings)
@@ -246,8 +246,8 @@ def _pack_metric(name: str, metric: Module | str) -> str:
     if isinstance(metric, str):
         return metric
 
-    from .._packing import Request
-    from ..metrics import PSNR, SSIM
+    from divco._bundle.packing import Request
+    from divco.metrics import PSNR, SSIM
 
     if type(metric) in (PSNR, SSIM):
         return f"divco.metrics:{type(metric).__name__}"
@@ -255,8 +255,8 @@ def _pack_metric(name: str, metric: Module | str) -> str:
 
 
 def _pack(request: Request, field: str = "trial.step") -> str:
-    from .._child.errors import StepError
-    from .._packing import pack
+    from divco._bundle.packing import pack
+    from divco._core.errors import StepError
 
     try:
         packed = pack(request)

@@ -10,10 +10,10 @@ import tempfile
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from .._program import AnyPath, Json, call, execute, to_changes, to_options, write_remark
-from .opened import Batch, Replay, read_batch
-from .picture import Picture
-from .progress import Progress, read_index, read_parameters, read_state, render_table
+from divco._client.batch_and_replay import Batch, Replay, read_batch
+from divco._client.picture import Picture
+from divco._client.progress import Progress, read_index, read_parameters, read_state, render_table
+from divco._program import AnyPath, Json, call, execute, to_changes, to_options, write_remark
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -279,7 +279,7 @@ class Trial:
 
         Raises RuntimeError if `using` has other trained tensors than the checkpoint.
         """
-        from .run import pack_for_trial
+        from divco._client.run import pack_for_trial
 
         if using is not None:
             trial = self._sweep._get()["spec"]["trial"]
@@ -317,7 +317,7 @@ class Trial:
 
         Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
         """
-        from .weights import load_export
+        from divco._client.weights import load_export
 
         if hasattr(step, "state_dict"):
             raise TypeError(
@@ -362,7 +362,7 @@ class Trial:
         Raises any exception of your step with its traceback, LookupError if the trial hasn't trained the step, and
         InputError for a built-in task, which has no Python code.
         """
-        from .._child.replay import Replayer, find_difference
+        from divco._client.replay import Replayer, find_difference
 
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)

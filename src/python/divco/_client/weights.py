@@ -10,10 +10,10 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from .._child import tensors
-from .._child.errors import format_names
-from .._program import Json
-from ..steps import Update
+from divco._core import tensors
+from divco._core.errors import format_names
+from divco._program import Json
+from divco.steps import Update
 
 _OWN_TENSORS = "step.own"
 _FROZEN = "frozen.json"

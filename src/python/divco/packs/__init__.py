@@ -16,9 +16,9 @@ import re
 
 import numpy as np
 
-from ._file import PackFile, check_floats, check_range
-from ._rows import BadRows, Rows, check_readable
-from ._tensors import write_tensors
+from divco.packs._file import PackFile, check_floats, check_range
+from divco.packs._rows import BadRows, Rows, check_readable
+from divco.packs._tensors import write_tensors
 
 __all__ = ["write_pack", "write_tensor_pack"]
 

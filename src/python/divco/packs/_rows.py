@@ -6,8 +6,8 @@ import itertools
 import sys
 from collections.abc import Iterable, Mapping, Sized
 
-from .._child.errors import summarize
-from .._child.row_names import find_listed_name
+from divco._core.errors import summarize
+from divco._core.row_names import find_listed_name
 
 _MOST_LISTED = 1000
 

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Mapping
 
 import numpy as np
 
-from .._child.errors import format_names
-from .._child.row_names import describe_row, find_batch_names, find_name_key
-from ._file import PackFile, check_floats, check_range
-from ._rows import BadRows, check_readable, is_tuple
+from divco._core.errors import format_names
+from divco._core.row_names import describe_row, find_batch_names, find_name_key
+from divco.packs._file import PackFile, check_floats, check_range
+from divco.packs._rows import BadRows, check_readable, is_tuple
 
 _TYPES = ("uint8", "int8", "uint16", "int16", "int32", "int64", "float16", "float32")
 _STORED_AS = {"bool": "uint8", "uint32": "int64", "float64": "float32"}

@@ -7,16 +7,16 @@
 Images are [rows, C, H, W] in [-1, 1]. A discriminator returns logits [rows, ...], or logits and features [rows, ...].
 """
 
-from .classes import Classes
-from .cycle import Cycle
-from .flow_matching import FlowMatching
-from .gan import Gan
-from .pairs import Pairs
-from .r3gan import R3GAN
-from .stylegan2 import StyleGAN2
-from .super_resolution import SuperResolution
-from .tokenizer import Tokenizer
-from .vocoder import Vocoder
+from divco.recipes.classes import Classes
+from divco.recipes.cycle import Cycle
+from divco.recipes.flow_matching import FlowMatching
+from divco.recipes.gan import Gan
+from divco.recipes.pairs import Pairs
+from divco.recipes.r3gan import R3GAN
+from divco.recipes.stylegan2 import StyleGAN2
+from divco.recipes.super_resolution import SuperResolution
+from divco.recipes.tokenizer import Tokenizer
+from divco.recipes.vocoder import Vocoder
 
 __all__ = [
     "Classes",

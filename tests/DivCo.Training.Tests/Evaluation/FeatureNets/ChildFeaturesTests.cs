@@ -19,15 +19,15 @@ public sealed class ChildFeaturesTests
             folder,
             $"""
             import json, pathlib, torch
-            from divco._child import features
-            photos = features.PhotoFeatures(pathlib.Path("{Path.Combine(AppContext.BaseDirectory, ResNet18.FileName)}"))
+            from divco._child.evaluation import image_features
+            photos = image_features.PhotoFeatures(pathlib.Path("{Path.Combine(AppContext.BaseDirectory, ResNet18.FileName)}"))
             shapes = (1, 28, 28), (3, 64, 64), (3, 20, 301), (3, 150, 97), (1, 1, 1), (5, 33, 7), (600, 3, 3)
             cases = []
             torch.manual_seed(1)
             torch.set_grad_enabled(False)
             for shape in shapes:
                 images = torch.randn(2, *shape).cumsum(3).sin()
-                nets = [features.FixedFilters(shape[0]), photos][: 2 if shape[0] in (1, 3) else 1]
+                nets = [image_features.FixedFilters(shape[0]), photos][: 2 if shape[0] in (1, 3) else 1]
                 for net in nets:
                     parts = [images, *net.describe(images)]
                     cases.append(dict(IsPhoto=net is photos, Shape=shape, Parts=[x.flatten().tolist() for x in parts]))
@@ -46,7 +46,7 @@ public sealed class ChildFeaturesTests
                 : new FixedFilters(shape[0], size, ComputeDevice.Cpu, regions: 1);
             var (features, layout) = net.Describe(TensorMemory.Float32(parts[0], 2, shape[0], shape[1], shape[2]));
 
-            AssertClose(ComputeDevice.Read<float>(features.contiguous()), parts[1]);
+            AssertClose(ComputeDevice.Read<float>(image_features.contiguous()), parts[1]);
             AssertClose(ComputeDevice.Read<float>(layout.contiguous()), parts[2]);
         }
     }

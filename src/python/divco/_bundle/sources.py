@@ -1,0 +1,116 @@
+"""Tells the user's own source files from those of libraries, and makes Python import them from a bundle."""
+
+from __future__ import annotations
+
+import functools
+import importlib.machinery
+import importlib.util
+import linecache
+import os
+import pathlib
+import sys
+import time
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from divco._core.errors import StepError
+
+_LIBRARY_FOLDERS = {"site-packages", "dist-packages", ".cache"}
+_CACHE_VARIABLES = ("HF_HOME", "HF_MODULES_CACHE", "TORCH_HOME", "TORCHINDUCTOR_CACHE_DIR", "XDG_CACHE_HOME")
+
+
+@functools.cache
+def is_own(path: str | os.PathLike[str] | None) -> bool:
+    """Returns True for the user's own source file, or a notebook's cell.
+
+    False for None, and for the files of Python, of divco, of installed libraries, and of their caches.
+    """
+    if not path or os.fspath(path).startswith("<frozen "):
+        return False
+    if os.fspath(path).startswith("<"):
+        return True
+    file = pathlib.Path(os.path.realpath(path))
+    if any(part in _LIBRARY_FOLDERS or part.startswith("torchinductor_") for part in file.parts):
+        return False
+    libraries = [os.path.dirname(os.__file__), os.path.dirname(os.path.dirname(__file__))]
+    libraries += [os.environ[name] for name in _CACHE_VARIABLES if os.environ.get(name)]
+    libraries += [entry for entry in sys.path if _has_installed_packages(entry)]
+    return not any(file.is_relative_to(_resolve(folder)) for folder in libraries)
+
+
+_resolve = functools.cache(os.path.realpath)
+
+
+@functools.cache
+def _has_installed_packages(folder: str) -> bool:
+    """Returns True for a folder of pip install --target. The working folder is the user's, whatever it contains."""
+    try:
+        return any(name.endswith(".dist-info") for name in os.listdir(folder)) and not os.path.samefile(folder, ".")
+    except OSError:
+        return False
+
+
+def replace_texts(read: Callable[[str], bytes | None]) -> None:
+    """Makes Python compile what `read` returns for the path of a source file. With None, Python reads the file itself.
+
+    This also covers code that imports a file by its path, which no finder would see.
+    """
+    loader = importlib.machinery.SourceFileLoader
+    get_code = loader.get_code
+
+    def get_replaced_code(self: Any, name: str) -> Any:
+        text = read(self.path)
+        if text is None:
+            return get_code(self, name)
+        remember_lines(self.path, importlib.util.decode_source(text))
+        return compile(text, self.path, "exec", dont_inherit=True)
+
+    loader.get_code = get_replaced_code
+
+
+def remember_lines(file: str, text: str) -> None:
+    """Makes tracebacks, inspect and torch.jit use a text, whatever the file contains now."""
+    linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # None: never compare with the disk
+
+
+class BundledSources:
+    """A finder of modules that serves a bundle's copies, and refuses other files of the user.
+
+    Args:
+        texts: The content of each source file, by its path.
+        modules: For each module's name, its "file", and for a package its "folders". A namespace package has no file.
+    """
+
+    def __init__(self, texts: Mapping[str, bytes], modules: Mapping[str, Mapping[str, Any]]):
+        self._texts = {os.path.realpath(path): text for path, text in texts.items()}
+        self._modules = modules
+        self._installed_at = time.time()
+
+    def install(self) -> None:
+        sys.meta_path.insert(0, self)
+        replace_texts(self._read)
+
+    def find_spec(self, name: str, path: Any = None, target: Any = None) -> importlib.machinery.ModuleSpec | None:
+        module = self._modules.get(name)
+        if module is None:
+            return None
+        if module["file"] is None:
+            spec = importlib.machinery.ModuleSpec(name, None, is_package=True)
+            spec.submodule_search_locations = list(module["folders"])
+            return spec
+        folders = module["folders"] and list(module["folders"])
+        return importlib.util.spec_from_file_location(name, module["file"], submodule_search_locations=folders)
+
+    def _read(self, path: str) -> bytes | None:
+        text = self._texts.get(os.path.realpath(path))
+        if text is None and is_own(path) and not self._is_generated(path):
+            raise StepError(
+                f"the step imports {path}, but divco didn't find this file when it packed the step, so an edit could "
+                "change the training unnoticed; import it with an import statement in one of the step's files, "
+                "and start the sweep again"
+            )
+        return text
+
+    def _is_generated(self, path: str) -> bool:
+        """Some libraries write a module into a temporary folder, and then import it."""
+        return os.path.exists(path) and os.path.getmtime(path) >= self._installed_at - 1  # file times are coarse

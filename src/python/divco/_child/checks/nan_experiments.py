@@ -1,0 +1,132 @@
+"""Finds out why an update was skipped, or which update has spoiled the state. The server chooses the experiments."""
+
+import contextlib
+import dataclasses
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from divco._child.checks.audit import Auditor
+from divco._child.checks.nan_tracing import HUGE, Origin, Tracer
+from divco._child.training import finite
+from divco._child.training.gradient_sums import as_real
+from divco._child.training.losses import Outcome
+from divco._child.training.optimizers import AVERAGE
+from divco._child.training.state import State
+from divco._child.training.step import CONSTANT
+from divco._child.training.updates import Training
+
+Fault = dict[str, Any]
+"""The way of a NaN through an update, with the fields of the server's ChildFinding."""
+
+
+def examine_shard(
+    training: Training,
+    state: State,
+    auditor: Auditor,
+    step: int,
+    update: str,
+    shard: int,
+    rows: Mapping[str, Any],
+    seconds: float | None,
+) -> Fault | None:
+    """Computes one shard of an update, and undoes it. Returns None if its gradient and its buffers are finite.
+
+    Args:
+        seconds: The time limit for finding the origin. None to leave that out, and to use the training's own kernels.
+    """
+    tracer = None if seconds is None else _create_tracer(training, state, rows, seconds)
+    buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}
+    before = finite.read_grades({name: buffer.tensor for name, buffer in buffers.items()})
+    spoiled: dict[str, Tensor] = {}
+    terms: list[str] = []
+    origins: list[Origin | None] = []
+
+    def observe(outcome: Outcome) -> None:
+        terms.extend(name for name, mean in outcome.means.items() if not mean.isfinite())
+        spoiled.update(_find_bad_gradient(training.step.list_weights(update), training.step.shards))
+        if tracer and spoiled and outcome.loss is not None and not outcome.loss.isfinite():
+            # Many backward formulas make a NaN of their own from the same input, but the forward pass came first.
+            origins.append(tracer.find_origin(outcome.loss))
+        values = {name: buffer.take() for name, buffer in buffers.items()}
+        worse = [name for name, grade in finite.read_grades(values).items() if grade > before.get(name, finite.FINITE)]
+        spoiled.update({f"the buffer {name}": values[name] for name in worse})
+        origins.extend(tracer.find_origin(tensor) for tensor in spoiled.values() if tracer)
+
+    with auditor.experiment(), _without_loss_scale(training, update), tracer or contextlib.nullcontext():
+        training.compute(step, update, [shard], lambda _: rows, observe)
+    return _describe(next(iter(spoiled)), terms, next(filter(None, origins), None)) if spoiled else None
+
+
+class StateWatch:
+    """Traces how updates are applied, until one of them spoils the state.
+
+    Attributes:
+        found: The fields of the server's WatchedState.
+    """
+
+    def __init__(self, training: Training, state: State):
+        self._training = training
+        self._state = state
+        self.found: dict[str, Any] = {"fault": None, "update": "", "is_after": False}
+
+    def run(self, update: str, apply: Callable[[], Any]) -> Any:
+        """Calls `apply`, and returns its result."""
+        if self.found["fault"]:
+            return apply()
+        with Tracer(self._training.step.module) as tracer:
+            result = apply()
+
+        averages = {name + AVERAGE: tensor for name, tensor in self._training.optimizers.averages.items()}
+        tensors = self._state.mutable | self._state.copies | self._state.capture().tensors | averages
+        if names := self._state.list_non_finite(tensors):
+            origin = tracer.find_origin(tensors[names[0]])
+            afters = self._training.step.afters[update]
+            is_after = origin is not None and any(method in origin.callers for method in afters)
+            self.found = {"fault": _describe(names[0], [], origin), "update": update, "is_after": is_after}
+        return result
+
+
+def _create_tracer(training: Training, state: State, rows: Mapping[str, Any], seconds: float) -> Tracer:
+    step = training.step
+    tracer = Tracer(step.module, seconds)
+    tracer.name_batch(rows)
+    tracer.name_state(step.tensors, masks=step.buffers.keys() - state.list_non_finite(step.tensors))
+    return tracer
+
+
+def _find_bad_gradient(weights: Mapping[str, Tensor], shards: int) -> dict[str, Tensor]:
+    """Returns the gradient that makes the update's norm a NaN or an infinity, by its description, if there is one."""
+    gradients = {name: weight.grad.to_dense() for name, weight in weights.items() if weight.grad is not None}
+    if names := list(finite.read_grades(gradients)):
+        return {f"the gradient of {names[0]}": gradients[names[0]]}
+
+    sizes = {name: as_real(one).abs().max().item() for name, one in gradients.items() if one.numel()}
+    huge = [as_real(gradients[name]).float() / shards for name, size in sizes.items() if size >= HUGE]
+    if not huge or sum(part.square().sum() for part in huge).isfinite():
+        return {}
+    largest = max(sizes, key=sizes.get)
+    return {f"the norm of the gradient of {largest}": gradients[largest]}
+
+
+@contextlib.contextmanager
+def _without_loss_scale(training: Training, update: str) -> Iterator[None]:
+    """An overflow that a smaller scale would cure doesn't count, so it must not look like the fault."""
+    scale = training.optimizers.scales.get(update)
+    if scale is None:
+        yield
+        return
+    value = scale.value
+    scale.value = torch.ones_like(value)
+    try:
+        yield
+    finally:
+        scale.value = value
+
+
+def _describe(target: str, terms: list[str], origin: Origin | None) -> Fault:
+    fields = ("kind", "event", "is_backward", "places")
+    described = origin and {name: value for name, value in dataclasses.asdict(origin).items() if name in fields}
+    return {"target": target, "terms": terms, "origin": described}

@@ -1,0 +1,208 @@
+"""Says which rules apply to a step, and warns where they differ from what its author may expect of DDP."""
+
+import contextlib
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from unittest import mock
+
+import torch
+import torch.distributed
+from torch import Tensor, nn
+from torch.optim.lr_scheduler import OneCycleLR
+
+from divco._child.training.losses import Outcome
+from divco._child.training.step import CONSTANT, MEAN, PER_SHARD, SUMMED, find_attribute
+from divco._child.training.updates import Training
+from divco._core.errors import format_names
+
+_TORCH = os.path.dirname(torch.__file__)
+_LIGHTNING_CLOCK = ("global_step", "current_epoch")
+_RULES = {
+    MEAN: "get the mean of the shards",
+    SUMMED: "add up the changes of all shards",
+    PER_SHARD: "have a copy for each shard",
+    CONSTANT: "are constants",
+}
+
+
+class Summary:
+    """Collects what the first call of each update shows."""
+
+    def __init__(self):
+        self.outcomes: dict[str, Outcome] = {}
+        self._reached: set[str] = set()
+        self._warnings: list[str] = []
+        self._group_users: list[str] = []
+
+    def observe(self, training: Training, update: str, outcome: Outcome) -> None:
+        """Call it while the weights have the update's gradients."""
+        weights = training.step.list_weights(update)
+        self._reached |= {name for name, weight in weights.items() if weight.grad is not None}
+        self._warnings += _check_terms(training, update, outcome)
+        self.outcomes[update] = Outcome({}, outcome.means, outcome.trained, [], outcome.loss)
+
+    @contextlib.contextmanager
+    def watch_process_group(self) -> Iterator[None]:
+        """Notes the lines outside PyTorch that ask for a process group during the block."""
+        c10d = getattr(torch.distributed, "distributed_c10d", None)
+        users = self._group_users
+
+        # Replacing is_initialized would miss code that has imported it by name, so watch what that function reads.
+        class Watched(getattr(c10d, "GroupMember", object)):
+            @property
+            def WORLD(self) -> None:
+                caller = sys._getframe(2)
+                if not caller.f_code.co_filename.startswith(_TORCH):
+                    users.append(f"{caller.f_code.co_filename}:{caller.f_lineno}")
+
+        with mock.patch.object(c10d, "GroupMember", Watched()) if c10d else contextlib.nullcontext():
+            yield
+
+    def describe(self, training: Training) -> list[str]:
+        """Returns lines about the updates, the user's optimizers, the frozen networks and the buffers."""
+        step = training.step
+        lines = [_describe_update(training, name, outcome) for name, outcome in self.outcomes.items()]
+        for entry in training.optimizers.entries:
+            if entry.network is None:
+                parts = [type(part).__name__ for part in (entry.optimizer, *entry.schedulers)]
+                lines.append(f"{entry.name} has its own optimizer: {', '.join(parts)}")
+
+        frozen: dict[str, int] = {}
+        for name, parameter in step.parameters.items():
+            if name not in step.trained:
+                frozen[find_attribute(name)] = frozen.get(find_attribute(name), 0) + parameter.numel()
+        if frozen:
+            lines.append(f"frozen: {', '.join(f'{count:,} weights of {name}' for name, count in frozen.items())}")
+        for rule, text in _RULES.items():
+            if names := [name for name, buffer in step.buffers.items() if buffer.rule == rule]:
+                lines.append(f"buffers that {text}: {format_names(names)}")
+        return lines
+
+    def list_warnings(self, training: Training, steps: int) -> list[str]:
+        warnings = [*self._warnings, *self._check_weights(training), *_check_lightning(training.step.module)]
+        warnings += _check_schedulers(training, steps)
+        if unused := training.losses.list_unused_weights():
+            warnings.append(
+                f"weights has {format_names(unused)}, but no update returns such a term in its first call; "
+                "unless one does later, correct the name"
+            )
+        if training.step.autocast_type == torch.bfloat16 and _lacks_bf16(training.step.device):
+            warnings.append(
+                f"the {torch.cuda.get_device_name()} has no hardware for bf16, so it may be slower than float32; "
+                "set precision: fp16"
+            )
+        if training.step.shards > 1:
+            warnings += self._check_shards(training)
+        return warnings
+
+    def _check_weights(self, training: Training) -> Iterator[str]:
+        optimized = {name for entry in training.optimizers.entries for name in entry.weights}
+        if unnamed := sorted(optimized & training.step.unnamed):
+            yield f"an optimizer has {format_names(unnamed)}, but no @divco.update names them, so they stay as they are"
+        for network, weights in training.step.networks.items():
+            idle = [name for name in weights if name not in self._reached]
+            if len(idle) == len(weights):
+                yield (
+                    f"{network} gets no gradient in the first call of its updates, and trains only when it gets one; "
+                    "return the loss without item() or detach()"
+                )
+            elif idle:
+                yield f"{format_names(idle)} get no gradient in the first call of their updates"
+            if left_out := [name for name in weights if name not in optimized]:
+                yield f"no optimizer of create_optimizers has {format_names(left_out)}, so they stay as they are"
+
+    def _check_shards(self, training: Training) -> Iterator[str]:
+        advice = "to use the whole batch, set shards.data: 1"
+        layers = training.step.module.named_modules()
+        if norms := [path for path, layer in layers if isinstance(layer, nn.SyncBatchNorm) and layer.training]:
+            yield f"the SyncBatchNorm {format_names(norms)} sees only the rows of its shard, like BatchNorm; {advice}"
+        if self._group_users:
+            yield (
+                f"{format_names(dict.fromkeys(self._group_users))} asks for a process group. There is none, so it sees "
+                f"only the rows of its shard; list sums over all shards in summed, or {advice}"
+            )
+
+
+def _lacks_bf16(device: str) -> bool:
+    return device == "cuda" and torch.cuda.get_device_capability() < (8, 0)
+
+
+def _describe_update(training: Training, name: str, outcome: Outcome) -> str:
+    update = training.step.updates[name]
+    losses = training.losses
+    every = f" every {update.every} steps" if update.every > 1 else ""
+    start = f" from step {update.start}" if update.start else ""
+    trained = [f"{losses.get_weight(name, term):g} * {term}" for term in outcome.trained]
+    otherwise = "no loss so far" if outcome.loss is None else "its own backward()"
+    line = f"{name} trains {', '.join(update.networks)}{every}{start} on {' + '.join(trained) or otherwise}"
+    reported = [term for term in outcome.means if term not in outcome.trained]
+    return f"{line}; only reported: {', '.join(reported)}" if reported else line
+
+
+def _list_ancestors(roots: list[Tensor]) -> set[object]:
+    """Returns the nodes of autograd's graph that some tensors are computed from, with their own."""
+    found: set[object] = set()
+    waiting = [root.grad_fn for root in roots]
+    while waiting:
+        node = waiting.pop()
+        if node is not None and node not in found:
+            found.add(node)
+            waiting += [parent for parent, _ in node.next_functions]
+    return found
+
+
+def _check_terms(training: Training, update: str, outcome: Outcome) -> Iterator[str]:
+    terms: Mapping[str, Tensor] = {
+        name: value for name, value in outcome.returned.items() if getattr(value, "grad_fn", None) is not None
+    }
+    if outcome.backpropagated:
+        trained = _list_ancestors(outcome.backpropagated)
+        if dropped := [name for name, value in terms.items() if value.grad_fn not in trained]:
+            yield (
+                f"{update} calls backward() itself, so the returned {format_names(dropped)} is only reported, "
+                "and isn't trained; call backward() on it too, or detach() it"
+            )
+        return
+
+    weighted = {name: value for name, value in terms.items() if training.losses.get_weight(update, name) != 0}
+    for name, value in weighted.items():
+        ancestors = _list_ancestors([value])
+        if parts := [other for other, part in weighted.items() if other != name and part.grad_fn in ancestors]:
+            yield (
+                f"the term {name} of {update} is computed from {format_names(parts)}, which is trained as a term too; "
+                "detach() what is only for the log"
+            )
+
+
+def _check_schedulers(training: Training, steps: int) -> Iterator[str]:
+    for entry in training.optimizers.entries:
+        needed = steps - entry.start
+        for scheduler in entry.schedulers:
+            if isinstance(scheduler, OneCycleLR) and scheduler.total_steps < needed:
+                yield (
+                    f"the OneCycleLR of {entry.name} has total_steps={scheduler.total_steps}, "
+                    f"and the trial will fail after these; give it total_steps={needed}, or lower steps"
+                )
+
+
+def _check_lightning(module: nn.Module) -> Iterator[str]:
+    for layer in module.modules():
+        kinds = type(layer).__mro__
+        base = next((kind for kind in kinds if kind.__name__ == "LightningModule"), None)
+        if base is None:
+            continue
+        own = {name for kind in kinds[: kinds.index(base)] for name in vars(kind)}
+        if stopped := [name for name in _LIGHTNING_CLOCK if name not in own]:
+            yield (
+                f"{type(layer).__name__} is a LightningModule without a Trainer, so {' and '.join(stopped)} stay 0; "
+                'use batch["step"]'
+            )
+        hooks = [name for name in sorted(own) if name.startswith(("on_", "configure_")) and hasattr(base, name)]
+        if hasattr(module, "create_optimizers") and "configure_optimizers" in hooks:
+            hooks.remove("configure_optimizers")
+        if hooks:
+            yield (
+                f"divco doesn't call Lightning's {format_names(hooks)} of {type(layer).__name__}; "
+                "call them from an update, from a method with @divco.after, or from create_optimizers"
+            )

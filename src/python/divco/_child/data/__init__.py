@@ -1,0 +1,1 @@
+"""The rows of a user's Dataset, and the processes that load them."""

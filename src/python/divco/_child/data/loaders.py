@@ -1,0 +1,236 @@
+"""Processes that read a Dataset ahead of the training. A killed one is replaced, and its batches are read again."""
+
+import collections
+import contextlib
+import dataclasses
+import io
+import os
+import pickle
+import signal
+import socket
+import struct
+import sys
+import warnings
+from collections.abc import Callable, Hashable, Iterable
+from typing import Any, NoReturn
+
+import torch
+from torch import Tensor
+
+from divco._child.process.device import Device
+from divco._core import tensors
+from divco._core.errors import RowError, StepError, format_traceback
+
+_NUMBER = struct.Struct("<Q")
+_MOST_CRASHES = 3
+
+
+class PackedBatch:
+    """A batch in a memory file. Each `unpack` gives new objects, so an update may change them.
+
+    The file has the position of a pickle, the bytes of the tensors, and then the pickle. Such files need no room in
+    /dev/shm, which containers limit.
+    """
+
+    def __init__(self, file: int):
+        self.file = file
+
+    def __del__(self, close=os.close):
+        close(self.file)
+
+    @staticmethod
+    def pack(batch: Any) -> "PackedBatch":
+        packed = PackedBatch(tensors.create_memory_file())
+        end = _NUMBER.size
+
+        class Pickler(pickle.Pickler):
+            def persistent_id(self, value):
+                nonlocal end
+                if not isinstance(value, Tensor) or value.layout != torch.strided or value.is_nested:
+                    return None
+                plain = value.as_subclass(Tensor)
+                strides = torch.empty_like(plain, device="meta").stride()
+                order = sorted(range(plain.dim()), key=lambda axis: -strides[axis])
+                start = end
+                tensors.write(packed.file, start, plain.permute(order))
+                end += plain.nbytes
+                return start, plain.dtype, tuple(plain.shape), strides, type(value), vars(value)
+
+        description = io.BytesIO()
+        Pickler(description).dump(batch)
+        os.pwrite(packed.file, _NUMBER.pack(end), 0)
+        with open(packed.file, "r+b", closefd=False) as file:
+            file.seek(end)
+            file.write(description.getbuffer())
+        return packed
+
+    def unpack(self, device: Device) -> Any:
+        """Returns the batch, with its tensors on the device."""
+        file = self.file
+
+        class Unpickler(pickle.Unpickler):
+            def persistent_load(self, description):
+                offset, dtype, shape, strides, kind, attributes = description
+                host = torch.empty_strided(shape, strides, dtype=dtype, pin_memory=device.is_gpu)
+                tensors.read_into(file, offset, host)
+                tensor = device.upload(host)
+                if kind is not Tensor:  # such as torchvision's Mask
+                    tensor = tensor.as_subclass(kind)
+                    vars(tensor).update(attributes)
+                return tensor
+
+        [start] = _NUMBER.unpack(os.pread(file, _NUMBER.size, 0))
+        return Unpickler(io.BytesIO(os.pread(file, os.fstat(file).st_size - start, start))).load()
+
+
+@dataclasses.dataclass
+class _Loader:
+    process: int
+    connection: socket.socket
+    requests: collections.deque[Hashable] = dataclasses.field(default_factory=collections.deque)
+
+
+@dataclasses.dataclass
+class Failure:
+    """Takes the place of a batch that couldn't be read. It's only an error once the training needs that batch."""
+
+    error: StepError
+
+
+class Loaders:
+    """A cache of batches that forked processes fill. So workers can change at any time, and a miss only costs time.
+
+    Args:
+        read: Returns the batch for a request. The result must depend on nothing else.
+        count: The number of processes. With 0, the caller reads each batch when it needs it.
+    """
+
+    def __init__(self, read: Callable[[Any], Any], count: int):
+        self._read = read
+        self._loaders: list[_Loader] = []
+        self._batches: dict[Hashable, PackedBatch | None] = {}
+        self._crashes: collections.Counter[Hashable] = collections.Counter()
+        for _ in range(count):
+            self._loaders.append(self._start())
+
+    def plan(self, requests: Iterable[Hashable]) -> None:
+        """Starts to read these batches in this order, and forgets all others."""
+        wanted = dict.fromkeys(requests)
+        self._batches = {request: batch for request, batch in self._batches.items() if request in wanted}
+        for request in wanted:
+            self.prefetch(request)
+
+    def prefetch(self, request: Hashable) -> None:
+        if request not in self._batches:
+            self._batches[request] = None
+            if self._loaders and self._find_loader(request) is None:
+                _send(min(self._loaders, key=lambda loader: len(loader.requests)), request)
+
+    def get(self, request: Hashable, device: Device) -> Any:
+        """Waits for a batch, and returns a copy on the device. Raises StepError if the user's code has failed."""
+        self.prefetch(request)
+        while self._batches[request] is None:
+            if self._loaders:
+                self._receive(self._find_loader(request))
+            else:
+                self._batches[request] = _read_safely(self._read, request)
+        batch = self._batches[request].unpack(device)
+        if isinstance(batch, Failure):
+            raise batch.error
+        return batch
+
+    def forget(self, request: Hashable) -> None:
+        self._batches.pop(request, None)
+
+    def close(self) -> None:
+        for loader in self._loaders:
+            _stop(loader)
+        self._loaders = []
+
+    def _find_loader(self, request: Hashable) -> _Loader | None:
+        return next((loader for loader in self._loaders if request in loader.requests), None)
+
+    def _receive(self, loader: _Loader) -> None:
+        try:
+            _, files, _, _ = socket.recv_fds(loader.connection, 1, 1)
+        except ConnectionError:
+            files = []
+        if not files:
+            self._replace(loader)
+            return
+        request = loader.requests.popleft()
+        batch = PackedBatch(files[0])
+        if request in self._batches:
+            self._batches[request] = batch
+
+    def _replace(self, loader: _Loader) -> None:
+        ending = _stop(loader)
+        request = loader.requests[0]
+        self._crashes[request] += 1
+        if self._crashes[request] >= _MOST_CRASHES:
+            raise RowError(
+                f"{_MOST_CRASHES} loader processes ended with {ending} while they read {request}; "
+                "check these rows, and the machine's memory"
+            )
+        print(f"a loader process ended with {ending}; a new one reads its rows again", file=sys.stderr)
+        self._loaders.remove(loader)
+        self._loaders.append(self._start())
+        for request in loader.requests:
+            _send(self._loaders[-1], request)
+
+    def _start(self) -> _Loader:
+        own, other = socket.socketpair()
+        process = fork()
+        if process == 0:
+            own.close()
+            _serve(other, self._read)
+        other.close()
+        return _Loader(process, own)
+
+
+def fork() -> int:
+    """Returns the id of a copy of this process, and 0 in that copy."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)  # about threads; PyTorch's loaders fork too
+        return os.fork()
+
+
+def kill(process: int) -> str:
+    """Ends a forked process, and returns its signal or its exit code."""
+    os.kill(process, signal.SIGKILL)
+    code = os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])
+    return signal.Signals(-code).name if code < 0 else f"exit code {code}"
+
+
+def _send(loader: _Loader, request: Hashable) -> None:
+    loader.requests.append(request)
+    data = pickle.dumps(request)
+    with contextlib.suppress(ConnectionError):  # whoever needs the batch replaces the loader
+        loader.connection.sendall(_NUMBER.pack(len(data)) + data, socket.MSG_NOSIGNAL)
+
+
+def _stop(loader: _Loader) -> str:
+    """Ends a loader, and returns its signal or its exit code."""
+    loader.connection.close()
+    return kill(loader.process)
+
+
+def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
+    try:
+        return PackedBatch.pack(read(request))
+    except StepError as error:
+        return PackedBatch.pack(Failure(error))
+    except (Exception, SystemExit) as error:
+        return PackedBatch.pack(Failure(RowError(f"reading {request} has failed:\n{format_traceback(error)}")))
+
+
+def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:
+    try:
+        requests = connection.makefile("rb")
+        while header := requests.read(_NUMBER.size):
+            request = pickle.loads(requests.read(*_NUMBER.unpack(header)))
+            batch = _read_safely(read, request)
+            socket.send_fds(connection, [b"."], [batch.file])
+            del batch
+    finally:
+        os._exit(0)

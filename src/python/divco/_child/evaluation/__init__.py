@@ -1,0 +1,1 @@
+"""Samples and metrics of checkpoints."""

@@ -1,0 +1,595 @@
+"""Calls a step's methods `sample` and `measure` with a checkpoint's weights, and leaves no trace in the training."""
+
+import contextlib
+import dataclasses
+import functools
+import inspect
+import pathlib
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch.utils import _pytree as pytree
+
+from divco._child.data.rows import Request, Rows
+from divco._child.evaluation import image_features
+from divco._child.evaluation.costs import CostWatch, counting_calls
+from divco._child.evaluation.measuring import PROBE, REDUCE, Measurer, Measures
+from divco._child.process.backend_flags import Switches
+from divco._child.process.device import Device
+from divco._child.training import object_graph, serialization
+from divco._child.training.optimizers import AVERAGE
+from divco._child.training.seeds import Generators
+from divco._child.training.state import StoredFile, read_tree
+from divco._child.training.step import CONSTANT, Step
+from divco._core import tensors
+from divco._core.batch import Batch, create_batch
+from divco._core.errors import ChangedError, StepError, format_names, summarize
+
+Json = dict[str, Any]
+
+_PROBED_ROWS = 2
+
+
+@dataclasses.dataclass
+class _Row:
+    """The tensors of one row, without the axis of the rows, and the results of `measure`."""
+
+    tensors: dict[str, Tensor]
+    measures: Measures = dataclasses.field(default_factory=Measures)
+
+
+@dataclasses.dataclass
+class Checkpoint:
+    """The tensors of a checkpoint.
+
+    Attributes:
+        frozen: The checksums of those that it leaves out.
+        first_buffers: The result of `copy_buffers` before any training. The training may have gone on since the
+            checkpoint, and changed a buffer for the first time.
+    """
+
+    weights: StoredFile
+    frozen: Mapping[str, str]
+    first_buffers: Mapping[str, Tensor]
+
+    def check(self, step: Step) -> None:
+        """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
+        live = step.tensors
+        frozen = {name: checksum for name, checksum in self.frozen.items() if name in live}
+        if changed := _list_changed(live | self.first_buffers, frozen):
+            raise ChangedError(
+                f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
+                "hold them; restore the files that the step loads them from, or the PyTorch that has created them"
+            )
+        stored = self.weights.entries
+        for name, tensor in live.items():
+            is_needed = name in stored or (name in step.trained and name not in frozen)
+            if is_needed and stored.get(name, {}).get("shape") != list(tensor.shape):
+                raise ChangedError(f"the step's tensor {name} is new, or has another shape than in the checkpoint")
+        if gone := [name for name in stored if name not in live and name.removesuffix(AVERAGE) not in live]:
+            raise ChangedError(f"the step no longer has the checkpoint's tensors {format_names(gone)}")
+
+    @torch.no_grad()
+    def load(self, step: Step) -> None:
+        """Gives the step the averages, or the weights that have none."""
+        for name, tensor in step.tensors.items():
+            if name in self.weights:
+                has_average = name + AVERAGE in self.weights
+                _overwrite(tensor, self.weights.read(name + AVERAGE if has_average else name))
+            elif name in self.first_buffers:
+                tensor.copy_(self.first_buffers[name])
+
+
+def copy_buffers(step: Step) -> dict[str, Tensor]:
+    """Returns a copy on the host of each buffer that an update may change."""
+    changing = [buffer for buffer in step.buffers.values() if buffer.rule != CONSTANT]
+    return {buffer.name: buffer.tensor.detach().to("cpu", copy=True) for buffer in changing}
+
+
+class Session:
+    """A step in eval() with a checkpoint's weights, until `close`.
+
+    The methods take a batch in one of two ways. For the step's own Dataset, "rows" has the indexes, and "is_held_out"
+    names the split. For the server's data, "tensors" has the name, type, shape and offset of each, in a file.
+    If the server has cut a row of the Dataset, "parts" names the tensors in the file that replace the row's own.
+
+    Args:
+        checkpoint: None for a check before the training, whose values nobody sees.
+        number: The step of these weights.
+
+    Raises ChangedError if the checkpoint belongs to other tensors than the step has.
+    """
+
+    def __init__(
+        self,
+        step: Step,
+        rows: Rows | None,
+        device: Device,
+        switches: Switches,
+        checkpoint: Checkpoint | None,
+        number: int,
+    ):
+        self._step = step
+        self._rows = rows
+        self._device = device
+        self._number = number
+        self._last_cut: tuple[Request, dict[str, Any]] | None = None
+        self._generators = Generators({"step": step.module}, device.name)
+        self._call = functools.partial(_call_method, step, switches)
+        self.measurer = Measurer(step, device, self._generators, self._call)
+        with contextlib.ExitStack() as undo:
+            if checkpoint is None:
+                undo.enter_context(_preserving(step, step.trained, frozen={}))
+                self._generators.seed("probe")
+                _replace_zeros(step)
+            else:
+                checkpoint.check(step)
+                undo.enter_context(_preserving(step, checkpoint.weights.entries, checkpoint.frozen))
+                checkpoint.load(step)
+
+            # Other shapes and modes would make torch.compile start again, and change its choices for the training.
+            undo.enter_context(torch.compiler.set_stance("force_eager"))
+            step.module.eval()
+            self._undo = undo.pop_all()
+
+    @property
+    def has_extra_state(self) -> bool:
+        kinds = map(type, self._step.module.modules())
+        return any(kind.get_extra_state is not nn.Module.get_extra_state for kind in kinds)
+
+    def load_extra_state(self, optimizer: StoredFile) -> None:
+        """Calls `set_extra_state` with what a checkpoint's other file has."""
+        for path, state in read_tree(optimizer)["extra_state"].items():
+            layer = self._step.module.get_submodule(path)
+            layer.set_extra_state(serialization.decode(state, optimizer.read, self._step.device))
+
+    def close(self) -> None:
+        """Gives the step its own state back. Raises StepError if that's impossible."""
+        self._undo.close()
+
+    def probe(self, file: int, batch: Json, count: int, measures: bool) -> Json:
+        """Calls `sample` on two copies of a batch's only row, and with `measures`, also `measure`.
+
+        Returns:
+            "batch", "outputs": The name, type and shape of each tensor of a row of the data, and of a sample.
+            "inputs": The names of the values that `sample` reads.
+            "sized": The names of the tensors of which it reads no more than the shape.
+            "is_random": True if it draws random numbers.
+            "measure": The fields of the server's MeasureProbe. None if `measure` wasn't called.
+            "rows": The most rows that a batch may have: `count`, or 1.
+            "passes": The most calls of one layer, such as 50 for 50 denoising steps. None if none was seen.
+            "sample_rate", "sample_rates": The step's attribute if it's a number, and if it's a dictionary.
+        """
+        single = self._read(file, batch)
+        data = _split(single, 1)[0]
+        if self._is_larger_than_training(batch, data):
+            count = 1
+        copies = min(count, _PROBED_ROWS)
+        watched = _WatchedBatch(create_batch(self._read(file, batch, copies), self._number), self._step)
+        self._generators.seed("probe")
+        before = object_graph.Snapshot({"generators": list(self._generators.by_path.values())})
+        with counting_calls(self._step.module) as calls:
+            results = self._call_sample(watched)
+        is_random = bool(before.list_changes())
+        if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
+            count = copies = 1
+        sample = self._split_samples(results, copies)[0]
+        return {
+            "batch": [tensors.describe(name, tensor) for name, tensor in data.items()],
+            "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
+            "inputs": [name for name in single if name in watched.inputs],
+            "sized": [name for name in single if name in watched.sized - watched.inputs],
+            "is_random": is_random,
+            "measure": self._probe_measure(single, sample) if measures else None,
+            "rows": count,
+            "passes": max(calls.values(), default=None) if results else 0,
+            **_read_sample_rate(self._step),
+        }
+
+    def sample(
+        self,
+        file: int,
+        results: int,
+        batch: Json,
+        count: int,
+        seed: int,
+        series: int,
+        first: int,
+        measured: int,
+        names: list[str] | None,
+    ) -> list[Json]:
+        """Returns the samples of the first `count` rows. The other rows only fill the batch.
+
+        Args:
+            seed, series, first: They select the random numbers. `first` is the position of the batch in its series.
+            measured: The number of rows for which to call `measure`.
+            names: The tensors to return. None for all.
+        """
+        rows: list[_Row] = []
+        for part, size in self._read_parts(file, batch, count):
+            start = len(rows)
+            unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
+            self._generators.seed(seed, "sample", series, first + start)
+            needed = None if unchanged else names  # measure may read any result
+            samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
+            rows += map(_Row, samples)
+            for position, single in enumerate(unchanged, start):
+                rows[position].measures = self._call_measure(single, rows[position].tensors, first + position)
+        return _write(results, rows[:count], names)
+
+    def test_sample(self, file: int, batch: Json) -> Json:
+        """Calls `sample` on a row whose size it may not take. Without that method, calls `measure`.
+
+        Returns:
+            "outputs": The name, type and shape of each tensor of the sample.
+            "failure": The first line of its exception, or None.
+            "largest", "attended": See `CostWatch`.
+        """
+        row = self._read(file, batch)
+        given = [value.numel() for value in row.values() if isinstance(value, Tensor)]
+        watch = CostWatch()
+        sample = {}
+        self._generators.seed("probe")
+        with self._catching() as failures, watch:
+            sample = self._split_samples(self._call_sample(create_batch(row, self._number)), 1)[0]
+            if not sample:
+                self._call_measure(row, sample, PROBE)
+        return {
+            "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
+            "failure": failures[0] if failures else None,
+            "largest": max([watch.largest, *given]),
+            "attended": sorted(watch.attended),
+        }
+
+    def measure(self, file: int, results: int, batch: Json, sample: list[Json], position: int, is_test: bool) -> Json:
+        """Returns the "measures" of a row and its sample. With `is_test`, an exception becomes the "failure"."""
+        row = self._read(file, batch)
+        outputs = {entry["name"]: tensors.read(results, entry)[0].to(self._device.name) for entry in sample}
+        measures = Measures()
+        with self._catching() if is_test else contextlib.nullcontext([]) as failures:
+            measures = self._call_measure(row, outputs, position)
+        return {"measures": measures.write(results, 0), "failure": failures[0] if failures else None}
+
+    @contextlib.contextmanager
+    def _catching(self) -> Iterator[list[str]]:
+        """Yields a list that gets the summary of an exception. Faults of the device say nothing about the step."""
+        failures = []
+        try:
+            yield failures
+        except Exception as error:
+            if self._device.explain(error):
+                raise
+            failures.append(summarize(error))
+
+    def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
+        if "tensors" in batch:
+            host = {entry["name"]: tensors.read(file, entry) for entry in batch["tensors"]}
+            return {name: torch.cat([tensor] * copies).to(self._device.name) for name, tensor in host.items()}
+
+        request = Request(tuple((index, 0) for index in batch["rows"] * copies), is_held_out=batch["is_held_out"])
+        return self._read_cut(file, request, batch["parts"]) if batch.get("parts") else self._load(request)
+
+    def _load(self, request: Request) -> dict[str, Any]:
+        try:
+            return self._rows.loaders.get(request, self._device)
+        finally:
+            self._rows.loaders.forget(request)
+
+    def _read_cut(self, file: int, request: Request, parts: list[Json]) -> dict[str, Any]:
+        """Returns a row of the Dataset with the server's parts of its tensors. All tiles of a row read it only once."""
+        if self._last_cut is None or self._last_cut[0] != request:
+            self._last_cut = (request, self._load(request))
+        row = dict(self._last_cut[1])
+        for entry in parts:
+            whole = row[entry["name"]]
+            part = tensors.read(file, entry)
+            if whole.is_complex():
+                part = torch.view_as_complex(part)
+            if part.shape != whole.shape:
+                row[entry["name"]] = part.to(whole)
+        return _take_row(row, 0, 1)
+
+    def _read_parts(self, file: int, batch: Json, count: int) -> list[tuple[dict[str, Any], int]]:
+        """Returns a batch and its number of rows. If its rows can't be collated, returns each of the first `count`."""
+        if "tensors" in batch:
+            return [(self._read(file, batch), batch["size"])]
+        if batch.get("parts"):
+            return [(self._read(file, batch), 1)]
+        for later in [batch["rows"], *batch["later"]]:
+            self._rows.loaders.prefetch(Request(tuple((row, 0) for row in later), is_held_out=batch["is_held_out"]))
+        with contextlib.suppress(StepError):  # any error but that of collating comes again below
+            return [(self._read(file, batch), len(batch["rows"]))]
+        return [(self._read(file, batch | {"rows": [index]}), 1) for index in batch["rows"][:count]]
+
+    def _is_larger_than_training(self, batch: Json, data: Mapping[str, Tensor]) -> bool:
+        """A training on small crops may be judged on whole images, of which a shard's rows wouldn't fit into memory."""
+        if not batch.get("is_held_out"):
+            return False
+        training = _split(self._read(-1, {"rows": [0], "is_held_out": False}), 1)[0]
+        return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
+
+    def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor]:
+        """`names` are the results that are needed, or None for all. Only a method with that parameter gets them."""
+        method = getattr(self._step.module, "sample", None)
+        takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
+        keywords = {"names": names} if names and takes_names else {}
+        results = self._call("sample", batch, **keywords)
+        return {name: self._to_tensor(name, value) for name, value in results.items()}
+
+    def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor], position: int | str) -> Measures:
+        return self.measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
+
+    def _probe_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> Json | None:
+        if not self.measurer.exists:
+            return None
+        self.measurer.watch()  # before the hooks that count, or a rewind would bring them back
+        with counting_calls(self._step.module) as calls:
+            measures = self._call_measure(row, sample, PROBE)
+        changes = self.measurer.list_changes()
+        return {
+            "names": None if self.measurer.reduces else list(measures.numbers),
+            "passes": max(calls.values(), default=0),
+            "keeps_state": bool(changes),
+            "accumulator": self.measurer.find_accumulator(changes),
+        }
+
+    def _to_tensor(self, name: str, value: Any) -> Tensor:
+        try:
+            return _convert(torch.as_tensor(value))
+        except (TypeError, ValueError, RuntimeError):
+            raise StepError(
+                f"{self._step.name}.sample returns {value!r:.60} for {name!r}; return a tensor, an array or a number"
+            ) from None
+
+    def _split_samples(self, results: Mapping[str, Tensor], count: int) -> list[dict[str, Tensor]]:
+        for name, tensor in results.items():
+            if tensor.shape[:1] != (count,):
+                raise StepError(
+                    f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
+                    f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]"
+                )
+        return _split(results, count)
+
+
+def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, **keywords: Any) -> Mapping[str, Any]:
+    """Returns a method's results by name. Empty if the step has no such method."""
+    function = getattr(step.module, method, None)
+    if not callable(function):
+        return {}
+    precision = contextlib.nullcontext() if method == REDUCE else step.autocast()
+    with torch.no_grad(), precision:
+        result = function(*arguments, **keywords)
+    switches.check(method)
+    named = result if isinstance(result, Mapping) else {method: result}
+    if not named or not all(isinstance(name, str) for name in named):
+        raise StepError(f"{step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys")
+    return named
+
+
+def read_rows(source: Rows, results: int, rows: list[int], is_held_out: bool, names: list[str] | None) -> list[Json]:
+    """Returns tensors of the step's own Dataset. Each row is read alone, so rows may differ in their shapes."""
+    requests = [Request(((index, 0),), is_held_out=is_held_out) for index in rows]
+    try:
+        for request in requests:
+            source.loaders.prefetch(request)
+        batches = (source.loaders.get(request, Device("cpu")) for request in requests)
+        return _write(results, (_Row(_split(batch, 1)[0]) for batch in batches), names)
+    finally:
+        for request in requests:
+            source.loaders.forget(request)
+
+
+@torch.no_grad()
+def describe_images(file: int, results: int, device: str, images: Json, weights_folder: str | None) -> list[Json]:
+    """Returns the features and the layout of each image in a file. A GPU computes them, because the training waits.
+
+    Args:
+        images: The type, the shape [rows, C, H, W] and the offset of the images.
+        weights_folder: The folder with ResNet18's weights. None for the fixed filters.
+    """
+    batch = tensors.read(file, images).to(device)
+    parts = [part.cpu() for part in _create_network(batch.shape[1], weights_folder, device).describe(batch)]
+    return _write(results, (_Row({"features": values, "layout": layout}) for values, layout in zip(*parts)))
+
+
+class _WatchedBatch(Batch):
+    """Notes what `sample` reads. `inputs` are names whose values it uses, and `sized` those whose shapes it uses."""
+
+    def __init__(self, batch: Batch, step: Step):
+        super().__init__(batch)
+        self._fetched: set[str] = set()
+        self._used: set[str] = set()
+        self.sized: set[str] = set()
+
+        # A scripted module uses a tensor without a call in Python.
+        if not any(isinstance(layer, torch.jit.ScriptModule) for layer in step.module.modules()):
+            for name, value in batch.items():
+                if type(value) is Tensor and name != "step":
+                    self[name] = _watch(value, functools.partial(self._note, name))
+
+    @property
+    def inputs(self) -> set[str]:
+        return self._used | (self._fetched - self.sized)
+
+    def __getitem__(self, name: str) -> Any:
+        self._fetched.add(name)
+        return super().__getitem__(name)
+
+    def __iter__(self) -> Iterator[str]:
+        # With this method, dict(batch) and **batch call __getitem__ instead of copying the table.
+        return super().__iter__()
+
+    def get(self, name: str, default: Any = None) -> Any:
+        self._fetched.add(name)
+        return super().get(name, default)
+
+    def pop(self, name: str, *default: Any) -> Any:
+        self._fetched.add(name)
+        return super().pop(name, *default)
+
+    def values(self) -> Any:
+        self._fetched.update(self)
+        return super().values()
+
+    def items(self) -> Any:
+        self._fetched.update(self)
+        return super().items()
+
+    def _note(self, name: str, uses_values: bool) -> None:
+        (self._used if uses_values else self.sized).add(name)
+
+
+class _WatchedTensor(Tensor):
+    """Calls `notify` for each use. Its results are plain tensors."""
+
+    _PROPERTIES = (Tensor.shape, Tensor.dtype, Tensor.device, Tensor.ndim, Tensor.is_cuda)
+    _METHODS = ("__len__", "size", "dim", "numel", "is_floating_point")
+
+    notify: Callable[[bool], None]
+
+    @classmethod
+    def __torch_function__(cls, function, types, args=(), kwargs=None):
+        name = getattr(function, "__name__", "")
+        is_property = any(getattr(function, "__self__", None) is one for one in cls._PROPERTIES)
+        copies_form = name.endswith("_like") or name.startswith("new_")
+        takes_form = is_property or copies_form or name in cls._METHODS
+        for position, value in enumerate([*args, *(kwargs or {}).values()]):
+            for part in value if isinstance(value, (list, tuple)) else [value]:
+                if isinstance(part, cls) and "notify" in vars(part):  # a copy has none
+                    part.notify(not takes_form or position > 0)
+        with torch._C.DisableTorchFunctionSubclass():
+            return function(*args, **kwargs or {})
+
+
+def _watch(tensor: Tensor, notify: Callable[[bool], None]) -> Tensor:
+    watched = tensor.as_subclass(_WatchedTensor)
+    watched.notify = notify
+    return watched
+
+
+@contextlib.contextmanager
+def _preserving(step: Step, written: Iterable[str], frozen: Mapping[str, str]) -> Iterator[None]:
+    """Restores the step's modes, Python objects, buffers and `written` tensors afterwards.
+
+    The other tensors can be huge, so it only compares them with their checksums in `frozen`.
+    """
+    live = step.tensors
+    changing = {*written, *(name for name, buffer in step.buffers.items() if buffer.rule != CONSTANT)}
+    memories = {name: tensor.data for name, tensor in live.items() if name in changing}
+    copies = {name: memory.to("cpu", copy=True) for name, memory in memories.items()}
+    modes = [(layer, layer.training) for layer in step.module.modules()]
+    snapshot = object_graph.Snapshot({"step": step.module}, ignored=live.values())
+    try:
+        yield
+    finally:
+        snapshot.restore()
+        for layer, mode in modes:
+            layer.training = mode
+        for name, memory in memories.items():
+            live[name].data = memory  # Module.to() replaces it
+            _overwrite(memory, copies[name])
+        step.prepare(None)
+
+    if changed := _list_changed(live, {name: frozen[name] for name in live if name in frozen and name not in memories}):
+        raise StepError(
+            f"sample, measure or eval() changes the frozen tensors {format_names(changed)}, so the training would "
+            "depend on its checkpoints; don't merge adapters into them or convert them there"
+        )
+
+
+@torch.no_grad()
+def _replace_zeros(step: Step) -> None:
+    """Gives small values to trained weights that start at zero. Equal results of all rows would hide a running mean."""
+    for name, tensor in step.tensors.items():
+        if name in step.trained and not tensor.any():
+            tensor.uniform_(0, 0.1)
+
+
+def _read_sample_rate(step: Step) -> Json:
+    declared = getattr(step.module, "sample_rate", None)
+    try:
+        if isinstance(declared, Mapping):
+            return {"sample_rate": None, "sample_rates": {str(name): float(rate) for name, rate in declared.items()}}
+        return {"sample_rate": None if declared is None else float(declared), "sample_rates": {}}
+    except (TypeError, ValueError, RuntimeError):
+        raise StepError(
+            f'{step.name}.sample_rate: expected a number of Hz, or one for each sound, as in {{"wave": 16000}}; '
+            f"found {declared!r:.60}. If the attribute isn't about sound, rename it"
+        ) from None
+
+
+def _list_changed(live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> list[str]:
+    now = tensors.checksum_each({name: tensor for name, tensor in live.items() if name in checksums})
+    return [name for name, checksum in checksums.items() if now.get(name) != checksum]
+
+
+def _overwrite(tensor: Tensor, values: Tensor) -> None:
+    """Copies values, except into a tensor that nothing can write to, and that therefore has them already."""
+    if not object_graph.is_expanded(tensor) and not tensor.is_inference():
+        tensor.copy_(values)
+
+
+def _convert(tensor: Tensor) -> Tensor:
+    """Returns a plain tensor in one of the server's two types."""
+    plain = tensor.as_subclass(Tensor).detach()
+    real = torch.view_as_real(plain.resolve_conj()) if plain.is_complex() else plain
+    return real.float() if real.is_floating_point() else real.long()
+
+
+def _split(batch: Mapping[str, Any], count: int) -> list[dict[str, Tensor]]:
+    """Returns the rows of each tensor that has `count` of them."""
+    whole = {
+        str(name): _convert(value)
+        for name, value in batch.items()
+        if isinstance(value, Tensor) and value.layout == torch.strided and value.shape[:1] == (count,)
+    }
+    return [{name: tensor[row] for name, tensor in whole.items()} for row in range(count)]
+
+
+def _take_row(value: Any, row: int, count: int) -> Any:
+    """Returns a copy of one row of a batch with `count` rows, as a batch of its own."""
+    if isinstance(value, Tensor):
+        return (value[row : row + 1] if value.shape[:1] == (count,) else value).clone()
+    if isinstance(value, Mapping):
+        return {name: _take_row(part, row, count) for name, part in value.items()}
+    if not isinstance(value, (list, tuple)):
+        return value
+
+    # PyTorch collates rows that are lists into a list of batches, but leaves texts in a list of rows.
+    has_batches = all(isinstance(part, Tensor) and part.shape[:1] == (count,) for part in value)
+    if len(value) == count and not has_batches:
+        return value[row : row + 1]
+    return [_take_row(part, row, count) for part in value]
+
+
+def _copy_arguments(row: Mapping[str, Any], sample: Mapping[str, Tensor], number: int) -> tuple[Batch, Json]:
+    """Returns the arguments of `measure`, which may change them."""
+    copies = {name: tensor[None].clone() for name, tensor in sample.items()}
+    return create_batch(pytree.tree_map_only(Tensor, Tensor.clone, dict(row)), number), copies
+
+
+def _write(file: int, rows: Iterable[_Row], names: list[str] | None = None) -> list[Json]:
+    """Writes the tensors with these names to a file, or all. Returns the "tensors" and the "measures" of each row."""
+    answers = []
+    end = 0
+    for row in rows:
+        entries = []
+        for name, tensor in row.tensors.items():
+            if names is None or name in names:
+                entries.append(tensors.describe(name, tensor) | {"offset": end})
+                tensors.write(file, end, tensor)
+                end += tensor.nbytes
+        answers.append({"tensors": entries, "measures": row.measures.write(file, end)})
+        end += len(row.measures.packed)
+    return answers
+
+
+@functools.cache
+def _create_network(
+    channels: int, folder: str | None, device: str
+) -> image_features.PhotoFeatures | image_features.FixedFilters:
+    if folder is None:
+        return image_features.FixedFilters(channels, device)
+    return image_features.PhotoFeatures(pathlib.Path(folder, "resnet18.weights"), device)

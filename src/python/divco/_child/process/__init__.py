@@ -1,0 +1,1 @@
+"""The child as a process: its start, its socket, its device, and PyTorch's global settings."""

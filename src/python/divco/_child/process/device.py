@@ -1,0 +1,182 @@
+"""The device of a child. Everything that differs between a GPU and a CPU thread is here."""
+
+import contextlib
+import re
+import sys
+
+import torch
+from torch import Tensor
+
+from divco._child.process import deterministic_operators
+from divco._core.errors import DeviceError, MissingError, ShortageError, StepError
+
+_ON_CPU = "to train without GPUs, use --devices cpu"
+_TEST_SIZE = 16
+
+# Code that allocates without PyTorch's allocators has its own messages.
+_SHORTAGE = re.compile(r"CUDA( \w+)? error: out of memory|_ALLOC(ATION)?_FAILED|std::bad_alloc|can't allocate memory")
+_GPU_FAULT = re.compile(r"(CUDA|cuDNN)[ \w]* error|CU(BLAS|DNN)_STATUS_")
+_WRONG_CALL = re.compile(r"_STATUS_(NOT_SUPPORTED|BAD_PARAM|INVALID_VALUE)|invalid configuration argument")
+_SIZES = re.compile(r"Tried to allocate ([0-9.]+ \w+)\..*?capacity of ([0-9.]+ \w+) of which ([0-9.]+ \w+) is free")
+
+
+class Device:
+    """A CPU thread, or the only GPU that this process sees. Creating it doesn't start CUDA.
+
+    Raises MissingError for a GPU if this PyTorch only supports CPUs.
+    """
+
+    def __init__(self, name: str):
+        self.name = name
+        self.is_gpu = name == "cuda"
+        self._has_started = False
+        self._counts_shortages = False
+        self._replacements: contextlib.ExitStack | None = None
+        if self.is_gpu and torch.version.cuda is None:
+            raise MissingError(
+                f"{_describe_pytorch()} only supports CPUs; install one for CUDA there, "
+                f"or set DIVCO_PYTHON to a python that has one; {_ON_CPU}"
+            )
+
+    def start(self, is_exact: bool) -> None:
+        """Tests and prepares the device, before the step moves to it."""
+        if not self.is_gpu:
+            return
+        _start_cuda()
+        self._has_started = True
+
+        # Autograd orders its work by a counter of each thread. With a second thread for the GPU, the order of sums
+        # in a second derivative would depend on how much the process has computed before.
+        torch.autograd.set_multithreading_enabled(False)
+        _test_gpu()
+        if is_exact:
+            _require_count_of_shortages()
+            self._counts_shortages = True
+            self._replacements = deterministic_operators.register()
+
+    def stop(self) -> None:
+        """Gives PyTorch its own operators back. Only a process that outlives its worker needs this."""
+        if self._replacements is not None:
+            self._replacements.close()
+            self._replacements = None
+
+    def upload(self, tensor: Tensor) -> Tensor:
+        """Returns a host tensor on the device, without waiting. For a GPU, the tensor should be pinned."""
+        return tensor.to(self.name, non_blocking=True)
+
+    def pin(self, shared: Tensor) -> None:
+        """Lets a GPU copy from and to shared memory directly, for the rest of the process."""
+        runtime = torch.cuda.cudart()
+        code = runtime.cudaHostRegister(shared.data_ptr(), shared.nbytes, 0)
+        if code != runtime.cudaError.success:
+            raise RuntimeError(
+                f"CUDA error: {runtime.cudaGetErrorString(code)}, "
+                f"while it pinned {shared.nbytes >> 20} MiB of the host's memory for the gradients"
+            )
+
+    def wait(self) -> None:
+        """Waits until the device has finished its work."""
+        if self.is_gpu:
+            torch.cuda.current_stream().synchronize()
+
+    def check(self) -> None:
+        """Raises ShortageError if the GPU has run short of memory, because cuDNN may then use other kernels.
+
+        It does that even if no error was visible, and for the rest of the process. The check doesn't wait for the GPU.
+        """
+        if self._counts_shortages and torch.cuda.memory_stats_as_nested_dict()["num_ooms"] > 0:
+            raise ShortageError(
+                "out of GPU memory: an allocation failed, so cuDNN may have switched to kernels that give other bits"
+            )
+
+    def explain(self, error: BaseException) -> StepError | None:
+        """Returns the error to report if an exception comes from the device. None if it's an ordinary one."""
+        reason = str(error).strip().partition("\n")[0]
+        if isinstance(error, (torch.OutOfMemoryError, MemoryError)) or _SHORTAGE.search(reason):
+            return ShortageError(_describe_shortage(reason))
+        if not self.is_gpu:
+            return None
+
+        # cuDNN and cuBLAS report a lost GPU like any other failure, so ask the GPU itself.
+        loss = self._find_loss()
+        reason = loss or reason
+        if "no kernel image" in reason:
+            return _refuse_architecture()
+        if "device-side assert" in reason:
+            return StepError(
+                f"{reason}: a kernel has found a wrong value, such as an index or a label out of range. "
+                "To see the line, run again with CUDA_LAUNCH_BLOCKING=1, or with --devices cpu"
+            )
+        if loss or (_GPU_FAULT.search(reason) and not _WRONG_CALL.search(reason)):
+            return DeviceError(reason)
+        try:
+            self.check()  # without memory for any kernel, cuDNN only says that it has none
+        except ShortageError as shortage:
+            return shortage
+        return None
+
+    def _find_loss(self) -> str | None:
+        """Returns the error with which every call to the GPU fails. None if it still computes."""
+        if not self._has_started:
+            return None
+
+        # CUDA may report an earlier error once more, so only the second attempt counts.
+        for _ in range(2):
+            try:
+                torch.cuda.synchronize()
+                return None
+            except RuntimeError as error:
+                loss = str(error).partition("\n")[0]
+        return loss
+
+
+def _describe_pytorch() -> str:
+    return f"PyTorch {torch.__version__} of {sys.executable}"
+
+
+def _describe_shortage(reason: str) -> str:
+    if sizes := _SIZES.search(reason):
+        needed, total, free = sizes.groups()
+        return f"out of GPU memory: needed {needed}, but only {free} of {total} is free"
+    return f"out of memory ({reason})" if reason else "out of memory"
+
+
+def _start_cuda() -> None:
+    try:
+        torch.cuda.init()
+    except RuntimeError as error:
+        reason = str(error).partition("\n")[0]
+        if _SHORTAGE.search(reason):
+            raise
+        if "too old" in reason or "insufficient" in reason:
+            raise StepError(
+                f"the NVIDIA driver is too old for {_describe_pytorch()}, which needs CUDA {torch.version.cuda}; "
+                f"update the driver, or install a PyTorch for an older CUDA; {_ON_CPU}"
+            ) from None
+        raise DeviceError(f"CUDA doesn't start: {reason}") from None
+
+
+def _test_gpu() -> None:
+    """Uploads, computes and downloads numbers whose result is exact in every precision."""
+    numbers = torch.arange(_TEST_SIZE**2, dtype=torch.float32, device="cpu").view(_TEST_SIZE, -1) % 3
+    uploaded = numbers.pin_memory().to("cuda", non_blocking=True)
+    if not torch.equal((uploaded.flip(0) @ uploaded).cpu(), numbers.flip(0) @ numbers):
+        raise DeviceError("the GPU computed a wrong product of two small matrices")
+
+
+def _refuse_architecture() -> StepError:
+    major, minor = torch.cuda.get_device_capability()
+    return StepError(
+        f"{_describe_pytorch()}, or an extension, has no kernels for {torch.cuda.get_device_name()} "
+        f"(sm_{major}{minor}); PyTorch has them for {', '.join(torch.cuda.get_arch_list())}. "
+        "Install a build for this GPU, or choose other GPUs with --devices"
+    )
+
+
+def _require_count_of_shortages() -> None:
+    backend = torch.cuda.get_allocator_backend()
+    if backend != "native":
+        raise StepError(
+            f"PyTorch's allocator {backend} doesn't count failed allocations, so a lack of memory could silently "
+            "change the weights; remove it from PYTORCH_ALLOC_CONF and PYTORCH_CUDA_ALLOC_CONF, or set exact: false"
+        )

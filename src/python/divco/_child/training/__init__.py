@@ -1,0 +1,1 @@
+"""A step's updates, its optimizers and its state."""

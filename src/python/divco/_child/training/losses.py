@@ -1,0 +1,133 @@
+"""Turns what an update returns into its loss and its curves."""
+
+import contextlib
+import dataclasses
+import numbers
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from divco._core.errors import StepError
+
+
+@dataclasses.dataclass
+class Outcome:
+    """The result of an update's method on one shard.
+
+    Attributes:
+        returned: The terms as the method returned them.
+        means: The mean of each term, without a gradient.
+        trained: The names of the terms that are part of the loss, even with the weight 0.
+        backpropagated: The tensors on which the method itself called backward().
+        loss: None if the shard had nothing to train.
+    """
+
+    returned: dict[str, Any]
+    means: dict[str, Tensor]
+    trained: list[str]
+    backpropagated: list[Tensor]
+    loss: Tensor | None
+
+
+class Losses:
+    """The weights and the names of a step's terms."""
+
+    def __init__(self, updates: list[str], weights: Mapping[str, float]):
+        self._weights = weights
+        self._known: dict[str, list[str]] = {update: [] for update in updates}
+
+    def learn_names(self, outcomes: Mapping[str, Outcome]) -> None:
+        """Takes the terms of the first call of each update. All children see the same ones, whenever they start."""
+        self._known = {update: list(outcome.means) for update, outcome in outcomes.items()}
+
+    def get_weight(self, update: str, term: str) -> float:
+        return self._weights.get(f"{update}_{term}", self._weights.get(term, 1.0))
+
+    def list_unused_weights(self) -> list[str]:
+        """Returns the names of the weights that belong to no term of the first calls."""
+        names = {name for update, terms in self._known.items() for term in terms for name in (term, f"{update}_{term}")}
+        return [name for name in self._weights if name not in names]
+
+    def name_term(self, update: str, term: str) -> str:
+        """Returns a term's name in curves. If that could be another term's, the update's name comes before it."""
+        others = {name: terms for name, terms in self._known.items() if name != update}
+        is_taken = term in self._known or any(term in terms for terms in others.values())
+        is_late = bool(others) and term not in self._known[update]
+        return f"{update}_{term}" if is_taken or is_late else term
+
+    def list_curves(self, update: str, outcome: Outcome) -> dict[str, Tensor]:
+        """Returns the values to report: the loss under the update's name, and the terms."""
+        if list(outcome.means) == [update] and outcome.loss is None:
+            return outcome.means
+        curves = {} if outcome.loss is None else {update: outcome.loss}
+        for term, mean in outcome.means.items():
+            if term != update or outcome.trained not in ([update], []):
+                curves[self.name_term(update, term)] = mean
+        return curves
+
+    def backpropagate(self, update: str, result: Any, backpropagated: list[Tensor], scale: Tensor | None) -> Outcome:
+        """Backpropagates the weighted sum of the terms' means, unless the method has called backward() itself."""
+        returned = _name_terms(update, result)
+        means = {term: _average(value) for term, value in returned.items()}
+        trained = [] if backpropagated else [term for term, mean in means.items() if mean.requires_grad]
+
+        # A term with the weight 0 needs no backward pass, and its gradient may not even be finite.
+        weights = {term: self.get_weight(update, term) for term in trained}
+        parts = [means[term] * weight for term, weight in weights.items() if weight != 0]
+        loss = None
+        if backpropagated:
+            loss = sum(_average(one.detach()) for one in backpropagated)
+        elif parts:
+            loss = sum(parts[1:], parts[0])
+            _scale(loss, scale).backward()
+        detached = {term: mean.detach() for term, mean in means.items()}
+        return Outcome(returned, detached, trained, backpropagated, None if loss is None else loss.detach())
+
+
+@contextlib.contextmanager
+def watch_backward(device: str, scale: Tensor | None) -> Iterator[list[Tensor]]:
+    """Lists the tensors on which the user's code calls backward(), and runs those passes scaled, without autocast."""
+    original = torch.autograd.backward
+    roots: list[Tensor] = []
+
+    def backward(tensors, *arguments, **keywords):
+        listed = [tensors] if isinstance(tensors, Tensor) else list(tensors)
+        roots.extend(listed)
+        with torch.enable_grad():
+            scaled = [_scale(root, scale) for root in listed]
+        torch.autograd.backward = original  # reentrant checkpoints call it again, with their activations
+        try:
+            with torch.autocast(device, enabled=False):
+                return original(scaled, *arguments, **keywords)
+        finally:
+            torch.autograd.backward = backward
+
+    torch.autograd.backward = backward
+    try:
+        yield roots
+    finally:
+        torch.autograd.backward = original
+
+
+def _scale(loss: Tensor, scale: Tensor | None) -> Tensor:
+    return loss if scale is None else loss * scale
+
+
+def _name_terms(update: str, result: Any) -> dict[str, Any]:
+    named = result if isinstance(result, Mapping) else {update: result}
+    terms = {name: value for name, value in named.items() if value is not None}
+    for name, value in terms.items():
+        if not isinstance(name, str) or not isinstance(value, (Tensor, numbers.Real)):
+            raise StepError(
+                f"{update} returns {type(value).__name__} for {name!r}; "
+                "return a tensor, or a dictionary with a tensor or a number for each name"
+            )
+    return terms
+
+
+def _average(value: Tensor | float) -> Tensor:
+    if not isinstance(value, Tensor):
+        return torch.tensor(float(value), device="cpu")
+    return value.mean() if value.dtype == torch.float64 else value.float().mean()

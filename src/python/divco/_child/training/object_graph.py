@@ -1,0 +1,424 @@
+"""A walk over the Python objects that a step can reach. It finds their generators, and can rewind their attributes."""
+
+import collections
+import dataclasses
+import functools
+import random
+import sys
+import types
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from divco._bundle.bundle import is_own
+from divco._core import tensors
+
+try:
+    import numpy
+except ImportError:
+    numpy = None
+
+GENERATORS: tuple[type, ...] = (random.Random, torch.Generator)
+_ARRAYS: tuple[type, ...] = (Tensor,)
+if numpy is not None:
+    GENERATORS += (numpy.random.Generator, numpy.random.RandomState)
+    _ARRAYS += (numpy.ndarray,)
+
+_ATOMS = frozenset({bool, int, float, complex, str, bytes, type(None)})
+_SEQUENCES = (list, collections.deque, set, bytearray)
+_MEMO = type(functools.cache(len))
+_ABSENT = object()
+
+_OPAQUE_PACKAGES = sys.stdlib_module_names - {"argparse", "collections", "types"} | {"IPython", "tqdm", "wandb"}
+_OPAQUE_MODULES = (
+    "divco._child",
+    "divco._core",
+    "divco._bundle",
+    "divco._client.replay",
+    "torch._",
+    "torch.fx",
+    "torch.jit",
+    "torch.utils.tensorboard",
+)
+
+_MOST_COPIED_BYTES = 256 << 20
+"""A snapshot copies loose tensors and arrays up to this size in all, the smallest first."""
+
+
+def walk(roots: Mapping[str, object]) -> Iterator[tuple[str, Any]]:
+    """Yields each reachable object once, with its shortest path, such as step.G.cache.
+
+    It enters the instances of libraries, but only the user's own functions, classes and modules.
+    """
+    seen: dict[int, object] = {}
+    waiting = collections.deque(roots.items())
+    while waiting:
+        path, value = waiting.popleft()
+        if type(value) not in _ATOMS and id(value) not in seen:
+            seen[id(value)] = value
+            yield path, value
+            waiting.extend(_list_parts(path, value))
+
+
+def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
+    kind = type(value)
+    if issubclass(kind, (*GENERATORS, *_ARRAYS)):
+        return []
+    if issubclass(kind, dict):
+        return _name_parts(path, dict.items(value))
+    if issubclass(kind, (list, tuple, collections.deque)):
+        return _name_parts(path, enumerate(value))
+    if issubclass(kind, types.ModuleType):
+        return [(value.__name__, vars(value))] if _is_own_file(vars(value).get("__file__")) else []
+    if issubclass(kind, type):
+        members = _name_parts(value.__name__, vars(value).items()) if _is_own_class(value) else []
+        return members + [(path, base) for base in value.__bases__]
+    if kind is types.FunctionType:
+        return _list_function_parts(path, value)
+    if kind is types.CellType:
+        return [(path, part) for part in _read_cell(value).values()]
+    if kind is types.MethodType:
+        return [(path, value.__self__), (path, value.__func__)]
+    if kind is functools.partial:
+        return [(path, value.func), (path, value.args), (path, value.keywords)]
+    if kind in (_MEMO, staticmethod, classmethod):
+        return [(path, value.__wrapped__)]
+    return _list_instance_parts(path, value)
+
+
+def _list_function_parts(path: str, function: types.FunctionType) -> list[tuple[str, object]]:
+    wrapped = [(path, vars(function).get("__wrapped__"))]
+    if not _is_own_file(function.__code__.co_filename):
+        return wrapped
+    name = function.__name__
+    cells = zip(function.__code__.co_freevars, function.__closure__ or ())
+    return [
+        *wrapped,
+        *cells,
+        (function.__module__ or name, function.__globals__),
+        (name, vars(function)),
+        (f"{name}.defaults", function.__defaults__),
+    ]
+
+
+def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
+    kind = type(value)
+    if issubclass(kind, nn.Module):
+        children = _name_parts(path, value._modules.items())
+        registered = [(path, value._modules), (path, value._parameters), (path, value._buffers)]
+        is_compiled = kind.__module__.startswith(_OPAQUE_MODULES)
+        return children if is_compiled else [*children, *registered, (path, vars(value)), (path, kind)]
+    if _is_opaque(kind):
+        return []
+    slots = _name_parts(path, _read_slots(value).items())
+    return [*slots, (path, _get_attributes(value)), (path, kind)]
+
+
+def _name_parts(path: str, parts: Iterable[tuple[object, object]]) -> list[tuple[str, object]]:
+    return [
+        (f"{path}.{_name_key(key)}", part)
+        for key, part in list(parts)
+        if type(part) not in _ATOMS and not _is_special(key)
+    ]
+
+
+def _name_key(key: object) -> str:
+    """Returns a name that's the same in all processes, so it never has an address."""
+    return str(key) if type(key) in _ATOMS else type(key).__name__
+
+
+def _is_special(key: object) -> bool:
+    """Python and torch.compile keep their own data under names with two underscores."""
+    return type(key) is str and key.startswith("__") and key != "__call__"
+
+
+def _is_opaque(kind: type) -> bool:
+    module = str(kind.__module__)
+    return module.partition(".")[0] in _OPAQUE_PACKAGES or module.startswith(_OPAQUE_MODULES)
+
+
+@functools.cache
+def _is_own_file(file: object) -> bool:
+    return isinstance(file, str) and is_own(file)
+
+
+def _is_own_class(kind: type) -> bool:
+    files = [part.__code__.co_filename for part in vars(kind).values() if type(part) is types.FunctionType]
+    return kind.__module__ == "__main__" or any(map(_is_own_file, files))
+
+
+def _get_attributes(value: object) -> object:
+    try:
+        return object.__getattribute__(value, "__dict__")
+    except AttributeError:
+        return None
+
+
+@functools.cache
+def _list_slots(kind: type) -> dict[str, Any]:
+    owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner)]
+    members = [member for owner in owners for member in vars(owner).items()]
+    return {name: member for name, member in members if type(member) is types.MemberDescriptorType}
+
+
+def _read_slots(value: object) -> dict[str, object]:
+    found = {}
+    for name, slot in _list_slots(type(value)).items():
+        try:
+            found[name] = slot.__get__(value)
+        except AttributeError:
+            continue
+    return found
+
+
+def _read_cell(cell: types.CellType) -> dict[str, object]:
+    try:
+        return {"": cell.cell_contents}
+    except ValueError:
+        return {}
+
+
+@dataclasses.dataclass(frozen=True)
+class Change:
+    """A value that differs from a snapshot. `undo` writes the old one back."""
+
+    name: str
+    holder: object
+    undo: Callable[[], None]
+
+
+class Snapshot:
+    """A shallow copy of all containers that some roots reach, and a copy of their loose tensors.
+
+    Args:
+        ignored: Tensors whose memory the snapshot leaves alone, even through a view such as spectral_norm keeps.
+        seeded: Generators that get a new seed before each use, so that their state doesn't matter.
+    """
+
+    def __init__(self, roots: Mapping[str, object], ignored: Iterable[Tensor] = (), seeded: Collection[object] = ()):
+        taken = list_storages(ignored)
+        skipped = set(map(id, seeded))
+        self._copies: list[_Copy] = []
+        arrays = []
+        for path, value in walk(roots):
+            if issubclass(type(value), _ARRAYS):
+                arrays += [(path, value)] if _can_rewind(value, taken) else []
+            elif id(value) not in skipped and (copy := _find_copy(value)):
+                self._copies.append(copy(path, value))
+
+        room = _MOST_COPIED_BYTES
+        for path, array in sorted(arrays, key=lambda named: named[1].nbytes):
+            room -= array.nbytes
+            if room >= 0:
+                self._copies.append(_ArrayCopy(path, array))
+
+    def list_changes(self) -> list[Change]:
+        return [change for copy in self._copies for change in copy.compare()]
+
+    def restore(self) -> None:
+        """Undoes all changes. It writes to nothing else, so frozen dictionaries and the like stay unharmed."""
+        for change in self.list_changes():
+            change.undo()
+
+
+def list_storages(owners: Iterable[Tensor]) -> set[int]:
+    """Returns the addresses of the tensors' memory, which their views share."""
+    return {tensor.untyped_storage().data_ptr() for tensor in owners if _is_plain(tensor)}
+
+
+def _is_plain(tensor: Tensor) -> bool:
+    is_dense = tensor.layout == torch.strided and not tensor.is_nested and not tensor.is_quantized
+    return is_dense and not tensor.is_meta and not hasattr(tensor, "__tensor_flatten__")
+
+
+def _can_rewind(array: Any, taken: set[int]) -> bool:
+    if not isinstance(array, Tensor):
+        return type(array) is numpy.ndarray and array.flags.writeable and not array.dtype.hasobject
+    if isinstance(array, nn.Parameter) or not _is_plain(array) or array.is_inference():
+        return False
+    return array.grad_fn is None and not is_expanded(array) and array.untyped_storage().data_ptr() not in taken
+
+
+def is_expanded(tensor: Tensor) -> bool:
+    """Returns True if several elements share their memory, so that nothing can write to the tensor."""
+    return any(stride == 0 and size > 1 for size, stride in zip(tensor.shape, tensor.stride()))
+
+
+def _find_copy(value: Any) -> "type[_Copy] | None":
+    kind = type(value)
+    if issubclass(kind, dict):
+        return _DictionaryCopy
+    if issubclass(kind, _SEQUENCES):
+        return _SequenceCopy
+    if issubclass(kind, GENERATORS):
+        return None if issubclass(kind, random.SystemRandom) else _GeneratorCopy
+    if issubclass(kind, type):
+        return _ClassCopy if _is_own_class(value) else None
+    if kind is types.CellType:
+        return _CellCopy
+    if kind is _MEMO:
+        code = getattr(value.__wrapped__, "__code__", None)
+        return _MemoCopy if code and _is_own_file(code.co_filename) else None
+    return _SlotsCopy if not _is_opaque(kind) and _list_slots(kind) else None
+
+
+def _is_same(old: object, new: object) -> bool:
+    return old is new or (type(old) is type(new) and type(old) in _ATOMS and old == new)
+
+
+class _Copy:
+    """The values of one object by their keys. An object with a single value has the key ""."""
+
+    def __init__(self, path: str, holder: Any):
+        self.path = path
+        self.holder = holder
+        self.old = self.read()
+
+    def read(self) -> dict[Any, Any]:
+        raise NotImplementedError
+
+    def write(self, key: Any, value: Any) -> None:
+        raise NotImplementedError
+
+    def is_same(self, old: Any, new: Any) -> bool:
+        return _is_same(old, new)
+
+    def compare(self) -> Iterator[Change]:
+        now = self.read()
+        for key in {**self.old, **now}:
+            old = self.old.get(key, _ABSENT)
+            new = now.get(key, _ABSENT)
+
+            # An import can't be undone, so a package must keep the submodules that it has got since.
+            if not self.is_same(old, new) and not _is_special(key) and type(new) is not types.ModuleType:
+                name = f"{self.path}.{_name_key(key)}".rstrip(".")
+                yield Change(name, self.holder, functools.partial(self.write, key, old))
+
+
+class _DictionaryCopy(_Copy):
+    def read(self):
+        return dict(dict.items(self.holder))
+
+    def write(self, key, value):
+        base = collections.OrderedDict if isinstance(self.holder, collections.OrderedDict) else dict
+        if value is _ABSENT:
+            base.__delitem__(self.holder, key)
+        else:
+            base.__setitem__(self.holder, key, value)
+
+
+class _ClassCopy(_Copy):
+    def __init__(self, path, holder):
+        super().__init__(holder.__name__, holder)
+
+    def read(self):
+        return dict(vars(self.holder))
+
+    def write(self, key, value):
+        if value is _ABSENT:
+            delattr(self.holder, key)
+        else:
+            setattr(self.holder, key, value)
+
+
+class _SlotsCopy(_Copy):
+    def read(self):
+        return _read_slots(self.holder)
+
+    def write(self, key, value):
+        slot = _list_slots(type(self.holder))[key]
+        if value is _ABSENT:
+            slot.__delete__(self.holder)
+        else:
+            slot.__set__(self.holder, value)
+
+
+class _CellCopy(_Copy):
+    def read(self):
+        return _read_cell(self.holder)
+
+    def write(self, key, value):
+        if value is _ABSENT:
+            del self.holder.cell_contents
+        else:
+            self.holder.cell_contents = value
+
+
+class _SequenceCopy(_Copy):
+    def read(self):
+        return {"": list(self.holder)}
+
+    def is_same(self, old, new):
+        return len(old) == len(new) and all(map(_is_same, old, new))
+
+    def write(self, key, value):
+        self.holder.clear()
+        if isinstance(self.holder, set):
+            self.holder.update(value)
+        else:
+            self.holder.extend(value)
+
+
+class _MemoCopy(_Copy):
+    """A function with functools.cache. Its results can't be read, so it can only be rewound to an empty cache."""
+
+    def read(self):
+        return {"": self.holder.cache_info().currsize > 0}
+
+    def write(self, key, value):
+        self.holder.cache_clear()
+
+
+def is_memo(holder: object) -> bool:
+    return type(holder) is _MEMO
+
+
+class _ArrayCopy(_Copy):
+    def __init__(self, path, holder):
+        self.path = path
+        self.holder = holder
+        self.old = {"": holder.detach().clone() if isinstance(holder, Tensor) else holder.copy()}
+
+    def read(self):
+        return {"": self.holder}
+
+    def is_same(self, old, new):
+        if isinstance(old, Tensor):
+            return tensors.checksum(old) == tensors.checksum(new)
+        return old.tobytes() == new.tobytes()
+
+    def write(self, key, value):
+        if not isinstance(self.holder, Tensor):
+            self.holder[...] = value
+        elif self.holder.shape == value.shape:
+            self.holder.detach().copy_(value)
+        else:
+            self.holder.data = value.clone()
+
+
+class _GeneratorCopy(_Copy):
+    def read(self):
+        generator = self.holder
+        if isinstance(generator, random.Random):
+            return {"": generator.getstate()}
+        if isinstance(generator, torch.Generator):
+            return {"": generator.get_state().tolist()}
+        if isinstance(generator, numpy.random.RandomState):
+            return {"": generator.get_state()}
+        return {"": generator.bit_generator.state}
+
+    def is_same(self, old, new):
+        return repr(old) == repr(new)
+
+    def write(self, key, value):
+        generator = self.holder
+        if isinstance(generator, random.Random):
+            generator.setstate(value)
+        elif isinstance(generator, torch.Generator):
+            generator.set_state(torch.tensor(value, dtype=torch.uint8))
+        elif isinstance(generator, numpy.random.RandomState):
+            generator.set_state(value)
+        else:
+            generator.bit_generator.state = value

@@ -1,0 +1,419 @@
+"""The optimizers of a step, their schedulers, and the averages of its weights."""
+
+import contextlib
+import dataclasses
+import functools
+import inspect
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.optim import Optimizer
+from torch.optim.lr_scheduler import ReduceLROnPlateau
+
+from divco._child.training.gradient_sums import as_real
+from divco._child.training.loss_scaling import LossScale
+from divco._child.training.step import Step
+from divco._core.errors import StepError, format_names
+
+AVERAGE = ".average"
+"""The ending of an average's name in checkpoints."""
+
+_FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
+_WIDENED_BYTES = 32 << 20
+_LIGHTNING_OPTIONS = {"interval": "step", "frequency": 1}
+"""The options that configure_optimizers may give a scheduler, with the values that mean what divco does."""
+
+
+@dataclasses.dataclass
+class Entry:
+    """An optimizer with its schedulers.
+
+    Attributes:
+        name: The networks whose weights it has, such as G, or encoder+decoder.
+        weights: The names of its parameters, in the order of its groups.
+        network: The network whose settings it follows. None for the user's own optimizer.
+        start: The step of its first update.
+        schedule: The step from which its schedulers count, and the sum of their factors so far. By these, a later
+            stage sees whether it has the same schedule.
+    """
+
+    name: str
+    optimizer: Optimizer
+    weights: list[str]
+    network: str | None
+    start: int
+    schedulers: list[Any] = dataclasses.field(default_factory=list)
+
+    def __post_init__(self):
+        self.first_groups = [dict(group) for group in self.optimizer.param_groups]
+        self.schedule = torch.tensor([self.start, 0], dtype=torch.float64, device="cpu")
+
+    @property
+    def is_schedule_free(self) -> bool:
+        """True if the optimizer has other weights for evaluation than for training."""
+        return all(callable(getattr(self.optimizer, name, None)) for name in ("train", "eval"))
+
+    @property
+    def is_plain(self) -> bool:
+        """True if the optimizer's step runs only PyTorch's own code."""
+        optimizer = self.optimizer
+        if not type(optimizer).__module__.startswith("torch.optim."):
+            return False
+        return not optimizer._optimizer_step_pre_hooks and not optimizer._optimizer_step_post_hooks
+
+    @property
+    def can_skip_on_device(self) -> bool:
+        """True for a fused Adam, which reads from the device whether to skip, unless a scheduler needs the loss."""
+        is_adam = self.is_plain and isinstance(self.optimizer, torch.optim.Adam)
+        needs_loss = any(isinstance(scheduler, ReduceLROnPlateau) for scheduler in self.schedulers)
+        return is_adam and not needs_loss and all(group["fused"] for group in self.optimizer.param_groups)
+
+    @property
+    def factor(self) -> float:
+        """The sum of the factors by which the schedulers now multiply the first rate of each group."""
+        return sum(float(one.get("lr") or 0) / float(one.get("initial_lr") or 1) for one in self.optimizer.param_groups)
+
+    def advance(self) -> None:
+        """Moves the schedulers to the next step. ReduceLROnPlateau follows the losses of the updates instead."""
+        if self.schedulers:
+            self.schedule[1] += self.factor
+        for scheduler in self.schedulers:
+            if not isinstance(scheduler, ReduceLROnPlateau):
+                scheduler.step()
+
+
+class Optimizers:
+    """Creates the user's own optimizers. `configure` adds one for each remaining network."""
+
+    def __init__(self, step: Step):
+        self._step = step
+        self._names = {id(parameter): name for name, parameter in step.parameters.items()}
+        self._clips: dict[str, float] = {}
+        self.entries: list[Entry] = []
+        self.averages: dict[str, Tensor] = {}
+        """The average of each weight that has one, by the weight's name."""
+        self._holds: dict[str, Tensor] = {}
+        """For each network with an average, 1 if one of its updates was skipped in this step, and otherwise 0."""
+        self._by_rate: dict[str, dict[str, list[str]]] = {}
+        self._by_decay: dict[str, dict[str, list[str]]] = {}
+        self.set_starts({})
+
+        is_fp16 = step.autocast_type == torch.float16
+        self.scales = {update: LossScale(step.device) for update in step.updates if is_fp16}
+
+        create = getattr(step.module, "create_optimizers", None)
+        if create is not None:
+            self._add_own(list(_flatten(create())))
+        owned = {name for entry in self.entries for name in entry.weights}
+        self.own_networks = [network for network, weights in step.networks.items() if owned & weights.keys()]
+
+    def configure(self, settings: Mapping[str, Mapping[str, Any]]) -> None:
+        """Takes the server's settings for each network."""
+        for network, weights in self._step.networks.items():
+            own = settings[network]
+            if network not in self.own_networks:
+                self._add_adam(network, own)
+            if own["clip"] is not None:
+                self._clips[network] = own["clip"]
+            if own["has_average"]:
+                self.averages |= {name: _widen(weight) for name, weight in weights.items()}
+                self._holds[network] = torch.zeros((), dtype=torch.float32, device=self._step.device)
+
+    def set_starts(self, starts: Mapping[str, int]) -> None:
+        """Takes the steps at which weights and averages were new. Their rates and decays have names such as G@3000."""
+
+        def split(network: str, suffix: str) -> dict[str, list[str]]:
+            groups: dict[str, list[str]] = {}
+            for name in self._step.networks[network]:
+                start = starts.get(name + suffix)
+                groups.setdefault(f"{network}@{start}" if start else network, []).append(name)
+            return groups
+
+        self._by_rate = {network: split(network, "") for network in self._step.networks}
+        self._by_decay = {network: split(network, AVERAGE) for network in self._step.networks}
+
+    @property
+    def controls(self) -> dict[str, Tensor]:
+        """The numbers that belong to the state, but to no optimizer."""
+        controls = {f"holds_average.{network}": hold for network, hold in self._holds.items()}
+        controls |= {f"schedule.{entry.name}": entry.schedule for entry in self.entries if entry.schedulers}
+        for update, scale in self.scales.items():
+            controls |= {f"loss_scale.{update}.value": scale.value, f"loss_scale.{update}.age": scale.age}
+        return controls
+
+    def can_skip_on_device(self, update: str) -> bool:
+        """Returns True if no optimizer of an update needs to know on the host whether it's skipped."""
+        return all(entry.can_skip_on_device for entry in self._list_entries(update))
+
+    def may_keep_gradients(self, update: str) -> bool:
+        """Returns True if an optimizer of an update may refer to a gradient after its step."""
+        return not all(entry.is_plain for entry in self._list_entries(update))
+
+    def read_rates(self, update: str, rates: Mapping[str, float]) -> dict[str, float | Tensor]:
+        """Returns `rates`, but for a network with the user's optimizer the rate of the first group that trains it."""
+        found: dict[str, float | Tensor] = {}
+        for network in self._step.updates[update].networks:
+            if network not in self.own_networks:
+                found[network] = rates[network]
+            elif (rate := self._find_own_rate(network)) is not None:
+                found[network] = rate.clone() if isinstance(rate, Tensor) else float(rate)
+        return found
+
+    def hold_averages(self, update: str, is_skipped: Tensor) -> None:
+        """Keeps the averages of an update's networks from moving in this step, if the update is skipped."""
+        for network in self._holds.keys() & self._step.updates[update].networks:
+            self._holds[network].masked_fill_(is_skipped, 1)
+
+    @torch.no_grad()
+    def clip(self, update: str, norms: Mapping[str, Tensor]) -> None:
+        """Scales the gradients in place: first all of an update together, then those of each network.
+
+        Args:
+            norms: The norm of each network's gradient before any clipping.
+        """
+        mark = self._step.updates[update]
+        limits = [] if mark.clip is None else [(mark.networks, mark.clip)]
+        limits += [([network], self._clips[network]) for network in mark.networks if network in self._clips]
+        scaled: set[str] = set()
+        for networks, limit in limits:
+            names = [name for network in networks for name in self._step.networks[network]]
+            weights = [self._step.parameters[name] for name in dict.fromkeys(names)]
+            if len(weights) == len(names) and scaled.isdisjoint(names):
+                norm = functools.reduce(torch.hypot, [norms[network] for network in networks])
+                torch.nn.utils.clip_grads_with_norm_(weights, limit, norm)
+            else:  # the known norms count a shared weight twice, or are out of date
+                torch.nn.utils.clip_grad_norm_(weights, limit)
+            scaled.update(names)
+
+    @torch.no_grad()
+    def step(self, rates: Mapping[str, float], loss: Tensor, is_skipped: Tensor | None) -> None:
+        """Applies the gradients that the weights have.
+
+        Args:
+            rates: The learning rate of each network.
+            is_skipped: If this is True on the device, nothing changes. Needs `can_skip_on_device`.
+        """
+        for entry in self.entries:
+            if any(self._step.parameters[name].grad is not None for name in entry.weights):
+                with _skipping(entry.optimizer, is_skipped):
+                    if entry.network is None:
+                        entry.optimizer.step()
+                    else:
+                        self._step_adam(entry, rates)
+                for scheduler in entry.schedulers:
+                    if isinstance(scheduler, ReduceLROnPlateau):
+                        scheduler.step(loss.item())
+
+    @torch.no_grad()
+    def end_step(self, step: int, decays: Mapping[str, float]) -> None:
+        """Advances the schedulers, and moves the average of each network in `decays`."""
+        for entry in self.entries:
+            if step >= entry.start:
+                entry.advance()
+        for network, hold in self._holds.items():
+            for group, names in self._by_decay[network].items():
+                if group in decays:
+                    averages = [self.averages[name] for name in names]
+                    weights = [self._step.parameters[name] for name in names]
+                    _move_averages(averages, weights, 1 - decays[group], hold)
+            hold.zero_()
+
+    def read_evaluation_weights(self) -> dict[str, Tensor]:
+        """Returns the weights for samples and exports where they differ: averages, and those of `optimizer.eval()`."""
+        found = {}
+        for entry in self.entries:
+            if entry.is_schedule_free:
+                with _evaluating(entry, self._step.parameters):
+                    trained = [name for name in entry.weights if name in self._step.trained]
+                    found |= {name: self._step.parameters[name].detach().to("cpu", copy=True) for name in trained}
+        return found | self.averages
+
+    def _list_entries(self, update: str) -> list[Entry]:
+        weights = self._step.list_weights(update).keys()
+        return [entry for entry in self.entries if not weights.isdisjoint(entry.weights)]
+
+    def _step_adam(self, entry: Entry, rates: Mapping[str, float]) -> None:
+        """Calls Adam once for the weights of each rate. It keeps a count for each weight."""
+        [group] = entry.optimizer.param_groups
+        weights = group["params"]
+        try:
+            for rate, names in self._by_rate[entry.network].items():
+                group["lr"] = rates[rate]
+                group["params"] = [self._step.parameters[name] for name in names]
+                entry.optimizer.step()
+        finally:
+            group["params"] = weights
+
+    def _find_own_rate(self, network: str) -> float | Tensor | None:
+        weights = self._step.networks[network]
+        for entry in self.entries:
+            for group in entry.optimizer.param_groups:
+                if any(self._names.get(id(parameter)) in weights for parameter in group["params"]):
+                    return group.get("lr")
+        return None
+
+    def _add_own(self, objects: list[Any]) -> None:
+        schedulers = [one for one in objects if not _is_optimizer(one)]
+        optimizers = [one if _is_optimizer(one) else one.optimizer for one in objects]
+        for optimizer in {id(one): one for one in optimizers}.values():
+            _check(optimizer)
+            entry = self._add(optimizer, network=None)
+            entry.schedulers = list({id(one): one for one in schedulers if one.optimizer is optimizer}.values())
+            if entry.is_schedule_free:
+                optimizer.train()
+
+    def _add_adam(self, network: str, settings: Mapping[str, Any]) -> None:
+        weights = self._step.networks[network]
+        for entry in self.entries:
+            if shared := [name for name in entry.weights if name in weights]:
+                raise StepError(
+                    f"{network} and {entry.name} share the weight {shared[0]}, but it can only have one optimizer; "
+                    "make the shared layers a network of their own, and name it in both updates"
+                )
+        create = torch.optim.AdamW if settings["decouples_decay"] else torch.optim.Adam
+        optimizer = create(
+            weights.values(),
+            betas=(float(settings["beta1"]), float(settings["beta2"])),
+            eps=float(settings["epsilon"]),
+            weight_decay=float(settings["weight_decay"]),
+            fused=all(weight.dtype in _FUSED_TYPES for weight in weights.values()) or None,
+        )
+        self._add(optimizer, network)
+
+    def _add(self, optimizer: Optimizer, network: str | None) -> Entry:
+        parameters = [parameter for group in optimizer.param_groups for parameter in group["params"]]
+        if strangers := [list(one.shape) for one in parameters if id(one) not in self._names]:
+            raise StepError(
+                f"create_optimizers: {type(optimizer).__name__} has a tensor {strangers[0]} that is no parameter of "
+                f"{self._step.name}; make it an nn.Parameter of a network"
+            )
+        weights = [self._names[id(parameter)] for parameter in parameters]
+        networks = [name for name, own in self._step.networks.items() if own.keys() & set(weights)]
+        if not networks:
+            raise StepError(
+                f"create_optimizers: no update trains the weights of {type(optimizer).__name__}, "
+                f"{format_names(weights)}; name their network in @divco.update, or remove the optimizer"
+            )
+
+        name = network or "+".join(networks)
+        while any(entry.name == name for entry in self.entries):
+            name += "'"
+        start = min(update.start for update in self._step.updates.values() if set(update.networks) & set(networks))
+        self.entries.append(Entry(name, optimizer, weights, network, start))
+        return self.entries[-1]
+
+
+def _is_optimizer(value: object) -> bool:
+    return hasattr(value, "param_groups")
+
+
+def _flatten(result: Any) -> Iterator[Any]:
+    if isinstance(result, Mapping) and result.get("lr_scheduler") is not None:
+        given = result["lr_scheduler"]
+        options = given if isinstance(given, Mapping) else {"scheduler": given}
+        others = [part for key, part in result.items() if key not in ("lr_scheduler", "monitor")]
+        yield from _flatten([*others, {"interval": "epoch", **options}])  # Lightning's default
+    elif isinstance(result, Mapping) and result.keys() & _LIGHTNING_OPTIONS.keys() and "scheduler" in result:
+        _check_lightning_options(result)
+        yield from _flatten([result["scheduler"], result.get("optimizer")])
+    elif isinstance(result, (list, tuple, Mapping)):
+        for part in result.values() if isinstance(result, Mapping) else result:
+            yield from _flatten(part)
+    elif _is_optimizer(result) or _is_optimizer(getattr(result, "optimizer", None)):
+        yield result
+    elif result is not None:
+        raise StepError(
+            f"create_optimizers returns {result!r:.60}; expected optimizers and schedulers, in lists or dictionaries"
+        )
+
+
+def _check_lightning_options(options: Mapping[str, Any]) -> None:
+    for name, allowed in _LIGHTNING_OPTIONS.items():
+        if options.get(name, allowed) != allowed:
+            raise StepError(
+                f"create_optimizers: a scheduler's {name} is {options[name]!r}, but divco moves schedulers once in "
+                f"each step; count its schedule in steps, and give it as {{'scheduler': ..., {name!r}: {allowed!r}}}"
+            )
+
+
+def _check(optimizer: Optimizer) -> None:
+    name = type(optimizer).__name__
+    closure = inspect.signature(optimizer.step).parameters.get("closure")
+    if closure is not None and closure.default is inspect.Parameter.empty:
+        raise StepError(
+            f"create_optimizers: {name} needs a closure, but shards compute each gradient once; use another"
+        )
+    if isinstance(optimizer, torch.optim.SparseAdam):
+        raise StepError(f"create_optimizers: {name} needs sparse gradients, but their sums are dense; use Adam")
+
+
+@contextlib.contextmanager
+def _skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]:
+    """Lets a fused optimizer skip its step on the device, as torch.amp.GradScaler does."""
+    if is_skipped is None:
+        yield
+        return
+    optimizer.found_inf = is_skipped.float()
+    try:
+        yield
+    finally:
+        del optimizer.found_inf
+
+
+def _move_averages(averages: list[Tensor], weights: list[Tensor], share: float, hold: Tensor) -> None:
+    """Like `_interpolate`, but the weights may have 16 bits. It widens only a few of those at a time."""
+    targets = []
+    widened_bytes = 0
+    for end, (average, weight) in enumerate(zip(averages, weights), 1):
+        targets.append(weight.to(average.dtype))
+        widened_bytes += 0 if weight.dtype == average.dtype else average.nbytes
+        if widened_bytes >= _WIDENED_BYTES or end == len(averages):
+            _interpolate(averages[end - len(targets) : end], targets, share, hold)
+            targets = []
+            widened_bytes = 0
+
+
+def _interpolate(averages: list[Tensor], targets: list[Tensor], share: float, hold: Tensor) -> None:
+    """Moves the averages by a share of their distance to the targets, unless `hold` is 1."""
+    if not hold.is_cuda:
+        if not hold:
+            torch._foreach_lerp_(averages, targets, share)
+        return
+
+    # Only fused optimizers can skip without a wait. SGD computes p - lr * (g + weight_decay * p).
+    pairs = [(as_real(average), as_real(target)) for average, target in zip(averages, targets)]
+    for dtype in dict.fromkeys(average.dtype for average, _ in pairs):
+        torch._fused_sgd_(
+            [average for average, _ in pairs if average.dtype == dtype],
+            [target for _, target in pairs if target.dtype == dtype],
+            [],
+            weight_decay=-1.0,
+            momentum=0.0,
+            lr=-share,
+            dampening=0.0,
+            nesterov=False,
+            maximize=False,
+            is_first_step=False,
+            found_inf=hold,
+        )
+
+
+def _widen(weight: Tensor) -> Tensor:
+    """Returns a copy with at least 32 bits. In bf16, an average wouldn't move."""
+    return weight.detach().to(torch.promote_types(weight.dtype, torch.float32), copy=True)
+
+
+@contextlib.contextmanager
+def _evaluating(entry: Entry, parameters: Mapping[str, Tensor]) -> Iterator[None]:
+    """Calls `eval()` and then `train()`. Those round, so it puts the weights' bits back afterwards."""
+    weights = [parameters[name] for name in entry.weights if parameters[name].requires_grad]
+    copies = [weight.detach().to("cpu", copy=True) for weight in weights]
+    entry.optimizer.eval()
+    try:
+        yield
+    finally:
+        entry.optimizer.train()
+        for weight, copy in zip(weights, copies):
+            weight.detach().copy_(copy)

@@ -1,0 +1,67 @@
+"""Random numbers that depend on where they are used, and never on what a process has drawn before."""
+
+import hashlib
+import random
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from divco._child.training import object_graph
+from divco._child.training.object_graph import numpy
+
+_UNSEEDED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy"}
+
+
+class Generators:
+    """The global generators, those at the top of imported modules, and those that some roots reach.
+
+    Each one's path selects its stream, so two generators never draw the same numbers.
+    """
+
+    def __init__(self, roots: Mapping[str, object] | None = None, device: str = "cpu"):
+        found = [("random", random._inst), ("torch", torch.default_generator)]
+        if numpy is not None:
+            found.append(("numpy", numpy.random.mtrand._rand))
+        if device == "cuda":
+            torch.cuda.init()
+            found.append(("cuda", torch.cuda.default_generators[0]))
+        if roots is not None:
+            found += [(path, value) for path, value in object_graph.walk(roots) if _is_generator(value)]
+            found += _search_modules()
+
+        self.by_path: dict[str, Any] = {}
+        for path, generator in found:
+            if not any(generator is known for known in self.by_path.values()):
+                is_taken = path in self.by_path
+                self.by_path[f"{path} {len(self.by_path)}" if is_taken else path] = generator
+
+    def seed(self, *address: object) -> None:
+        """Seeds all generators. The address consists of numbers and texts, such as a seed, a step and a shard."""
+        for path, generator in self.by_path.items():
+            digest = hashlib.blake2b(repr((path, address)).encode(), digest_size=8).digest()
+            _seed(generator, int.from_bytes(digest, "little"))
+
+
+def _is_generator(value: object) -> bool:
+    return issubclass(type(value), object_graph.GENERATORS) and type(value) is not random.SystemRandom
+
+
+def _search_modules() -> list[tuple[str, object]]:
+    found = []
+    for name, module in sorted(sys.modules.items()):
+        if name.partition(".")[0] not in _UNSEEDED_PACKAGES and type(module) is type(sys):
+            found += [(f"{name}.{key}", value) for key, value in list(vars(module).items()) if _is_generator(value)]
+    return found
+
+
+def _seed(generator: Any, seed: int) -> None:
+    if isinstance(generator, torch.Generator):
+        generator.manual_seed(seed)
+    elif isinstance(generator, random.Random):
+        generator.seed(seed)
+    elif isinstance(generator, numpy.random.RandomState):
+        generator.seed(seed % 2**32)
+    else:
+        generator.bit_generator.state = type(generator.bit_generator)(seed).state

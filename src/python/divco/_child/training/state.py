@@ -1,0 +1,491 @@
+"""The state of a training, as the tensors of a checkpoint's two files.
+
+The weights' file has the module's tensors by their names, except for frozen ones. The optimizer's file has all the
+rest, and a JSON text that says what its tensors are.
+"""
+
+import dataclasses
+import json
+import math
+import warnings
+from collections.abc import Callable, Collection, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from divco._child.training import finite, object_graph, serialization
+from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
+from divco._child.training.step import CONSTANT, Step, find_attribute
+from divco._core import tensors
+from divco._core.errors import ChangedError, format_names
+
+_TREE = "state.json"
+
+
+@dataclasses.dataclass
+class Captured:
+    """The state outside the module's tensors. It refers to the live tensors, and doesn't copy them."""
+
+    tree: dict[str, Any]
+    tensors: dict[str, Tensor]
+
+    def checksum(self) -> str:
+        return tensors.combine([json.dumps(self.tree), *tensors.checksum_each(self.tensors).values()])
+
+
+@dataclasses.dataclass
+class Source:
+    """The server's decisions about another trial's checkpoint, from which this trial starts.
+
+    Attributes:
+        step: The checkpoint's step.
+        taken: None for each tensor to take as a whole. For a tensor with a row for each class, the "axis", and the
+            "rows" to take, each with its "new" and its "old" position.
+        new: The weights whose optimizer starts anew, even if they are taken.
+        is_fork: True if both trials end at the same step.
+    """
+
+    step: int
+    taken: Mapping[str, Any]
+    new: list[str]
+    is_fork: bool
+
+
+class StoredFile:
+    """A safetensors file whose header the server has checked. Each entry has a name, type, shape and offset."""
+
+    def __init__(self, file: int, entries: list[dict[str, Any]]):
+        self._file = file
+        self.entries = {entry["name"]: entry for entry in entries}
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.entries
+
+    def read(self, name: str) -> Tensor:
+        """Returns a new tensor on the host."""
+        return tensors.read(self._file, self.entries[name])
+
+
+class State:
+    """Saves and loads everything that the rest of a training depends on.
+
+    Attributes:
+        initial: The checksum of each of the module's untrained tensors, as the step was created.
+        mutable: The tensors that the training may change. All others are only checked, because they can be huge.
+    """
+
+    def __init__(self, step: Step, optimizers: Optimizers, is_exact: bool):
+        self._step = step
+        self._optimizers = optimizers
+        untrained = {name: tensor for name, tensor in step.tensors.items() if name not in step.trained}
+        self.initial = tensors.checksum_each(untrained)
+
+        watched = {name: buffer.tensor for name, buffer in step.buffers.items() if buffer.rule != CONSTANT}
+        may_change_all = any(step.afters.values()) or not is_exact
+        self.mutable = step.tensors if may_change_all else step.trained | watched
+        self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
+        self._always_stored = _choose_stored(step)
+        self._layers_with_extra_state = {
+            path: layer
+            for path, layer in step.module.named_modules()
+            if type(layer).get_extra_state is not nn.Module.get_extra_state
+        }
+        self._first_grades = finite.read_grades(self.mutable | self.copies | self.capture().tensors)
+
+    @property
+    def copies(self) -> dict[str, Tensor]:
+        """The buffers of shards 1, 2 and so on."""
+        buffers = self._step.buffers.values()
+        return {f"shard{i}.{one.name}": copy for one in buffers for i, copy in enumerate(one.others, 1)}
+
+    def list_changed_constants(self) -> list[str]:
+        """Returns the tensors that the training has changed, although they aren't mutable."""
+        live = self._step.tensors
+        now = tensors.checksum_each({name: live[name] for name in self._fixed})
+        return [name for name in now if now[name] != self._fixed[name]]
+
+    def list_unchanged(self, names: Collection[str]) -> list[str]:
+        """Returns those of some untrained tensors that still have their initial values."""
+        now = self._fixed | tensors.checksum_each({name: self.mutable[name] for name in names if name in self.mutable})
+        return [name for name in names if now[name] == self.initial[name]]
+
+    def list_non_finite(self, stored: Mapping[str, Tensor]) -> list[str]:
+        """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one."""
+        changing = {name: tensor for name, tensor in stored.items() if name not in self._fixed}
+        grades = finite.read_grades(changing).items()
+        return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
+
+    def list_frozen(self) -> dict[str, str]:
+        """Returns the checksums of the tensors that a checkpoint leaves out, because the step's code creates them."""
+        candidates = [name for name in self.initial if name not in self._always_stored]
+        return {name: self.initial[name] for name in self.list_unchanged(candidates)}
+
+    def list_keys(self) -> dict[str, list[str]]:
+        """Returns the keys that each tensor has in the module's state_dict, unless its only key is its name."""
+        names = {id(tensor): name for name, tensor in self._step.tensors.items()}
+        keys: dict[str, list[str]] = {name: [] for name in names.values()}
+        for key, value in self._step.module.state_dict(keep_vars=True).items():
+            if id(value) in names:
+                keys[names[id(value)]].append(key)
+        # A hook may put copies of parameters into the state_dict. Only a buffer can be left out of it.
+        return {name: own for name, own in keys.items() if own != [name] and (own or name in self._step.buffers)}
+
+    def capture_extra_state(self) -> Captured:
+        encoder = serialization.Encoder(self._step.device)
+        layers = self._layers_with_extra_state.items()
+        tree = {path: encoder.encode(layer.get_extra_state(), f"extra_state.{path}") for path, layer in layers}
+        return Captured(tree, encoder.tensors)
+
+    def capture(self) -> Captured:
+        """Returns the state of the optimizers and schedulers, and the extra state of the modules."""
+        extra = self.capture_extra_state()
+        encoder = serialization.Encoder(self._step.device)
+        optimizers = {entry.name: _encode_optimizer(entry, encoder) for entry in self._optimizers.entries}
+        controls = self._optimizers.controls
+        tree = {"optimizers": optimizers, "extra_state": extra.tree, "controls": list(controls)}
+        return Captured(tree, extra.tensors | encoder.tensors | controls)
+
+    def install(self, tree: Mapping[str, Any], read: Any) -> None:
+        """Reverses `capture`. `read` returns a tensor by its name."""
+
+        def decode(value: Any) -> Any:
+            return serialization.decode(value, read, self._step.device)
+
+        for entry in self._optimizers.entries:
+            stored = tree["optimizers"][entry.name]
+            states = {name: decode(state) for name, state in stored["state"].items()}
+            _load_optimizer(entry, self._step, decode(stored["rest"]), states)
+            for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"])):
+                scheduler.load_state_dict(state)
+        for path, layer in self._layers_with_extra_state.items():
+            layer.set_extra_state(decode(tree["extra_state"][path]))
+        self._take_controls(tree, read)
+
+    def list_files(self) -> tuple[dict[str, Tensor], dict[str, Tensor], dict[str, str]]:
+        """Returns the tensors of the weights' file, those of the optimizer's file, and `list_frozen`."""
+        frozen = self.list_frozen()
+        weights = {name: tensor for name, tensor in self._step.tensors.items() if name not in frozen}
+        weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
+        captured = self.capture()
+        text = json.dumps(
+            captured.tree | {"frozen": frozen, "trained": list(self._step.trained)}, separators=(",", ":")
+        )
+        tree = torch.frombuffer(bytearray(text.encode()), dtype=torch.uint8)
+        return weights, captured.tensors | self.copies | {_TREE: tree}, frozen
+
+    @torch.no_grad()
+    def load(self, weights: StoredFile, optimizer: StoredFile) -> None:
+        """Replaces the state. Raises ChangedError, before it changes anything, if the files belong to another step."""
+        tree = read_tree(optimizer)
+        self._check(weights, tree)
+        for name, tensor in self._step.tensors.items():
+            if name in weights:
+                self._overwrite(name, tensor, weights.read(name))
+        for name, average in self._optimizers.averages.items():
+            average.copy_(weights.read(name + AVERAGE))
+        for name, copy in self.copies.items():
+            copy.copy_(optimizer.read(name))
+        self.install(tree, optimizer.read)
+
+    def compare(self, optimizer: StoredFile) -> list[dict[str, Any]]:
+        """Describes each tensor for a start from another trial's checkpoint, as the server's TensorShape."""
+        step = self._step
+        tree = _read_source_tree(optimizer)
+        was_trained = set(tree["trained"])
+        frozen = self.list_frozen().keys() | (step.parameters.keys() - step.trained.keys())
+        networks = {name: network for network, weights in step.networks.items() for name in weights}
+        checksums = tensors.checksum_each({name: one for name, one in step.tensors.items() if name in tree["frozen"]})
+        return [
+            {
+                "name": name,
+                "shape": list(tensor.shape),
+                "network": networks.get(name),
+                "is_frozen": name in frozen,
+                "has_average": name in self._optimizers.averages,
+                "was_trained": name in was_trained,
+                "matches_checksum": checksums[name] == tree["frozen"][name] if name in checksums else None,
+            }
+            for name, tensor in step.tensors.items()
+        ]
+
+    @torch.no_grad()
+    def start_from(self, weights: StoredFile, optimizer: StoredFile, source: Source) -> list[str]:
+        """Takes parts of another trial's checkpoint into a new state. Rates and schedulers stay this trial's.
+
+        Returns the networks whose own schedulers start again.
+        """
+        live = self._step.tensors
+        taken = source.taken
+        for name, rows in taken.items():
+            # The source's samples came from its averages, so a network that is frozen now keeps those.
+            is_frozen_average = name not in self._step.trained and name + AVERAGE in weights
+            stored = weights.read(name + AVERAGE if is_frozen_average else name)
+            self._overwrite(name, live[name], _merge(live[name], stored, rows))
+        for name, average in self._optimizers.averages.items():
+            average.copy_(live[name])
+            if name in taken and name + AVERAGE in weights:
+                average.copy_(_merge(average, weights.read(name + AVERAGE), taken[name]))
+        for buffer in self._step.buffers.values():
+            for shard, copy in enumerate(buffer.others, 1):
+                name = f"shard{shard}.{buffer.name}"
+                is_stored = name in optimizer and taken.get(buffer.name, False) is None
+                copy.copy_(optimizer.read(name) if is_stored else buffer.tensor)
+
+        tree = _read_source_tree(optimizer)
+
+        def decode(value: Any) -> Any:
+            return serialization.decode(value, optimizer.read, self._step.device)
+
+        self._take_controls(tree, optimizer.read)
+        restarted = []
+        for entry in self._optimizers.entries:
+            before = [dict(group) for group in entry.optimizer.param_groups]
+            if entry.schedulers and not _continue_schedulers(entry, self._step, tree["optimizers"], source):
+                restarted += entry.name.rstrip("'").split("+")
+            _continue_optimizer(entry, self._step, tree["optimizers"], decode, source, before)
+        for path in self._layers_with_extra_state.keys() & tree["extra_state"].keys():
+            self._layers_with_extra_state[path].set_extra_state(decode(tree["extra_state"][path]))
+        return restarted
+
+    def _take_controls(self, tree: Mapping[str, Any], read: Any) -> None:
+        for name, control in self._optimizers.controls.items():
+            if name in tree.get("controls", ()):
+                control.copy_(read(name))
+
+    def _overwrite(self, name: str, tensor: Tensor, value: Tensor) -> None:
+        if name not in self.initial or tensors.checksum(tensor) != tensors.checksum(value):
+            tensor.copy_(value)
+        if name in self._fixed:
+            self._fixed[name] = tensors.checksum(tensor)
+
+    def _check(self, weights: StoredFile, tree: Mapping[str, Any]) -> None:
+        live = self._step.tensors
+        frozen = tree["frozen"]
+        if changed := [name for name in frozen if name in live and self.initial.get(name) != frozen[name]]:
+            raise ChangedError(f"the frozen tensors {format_names(changed)} have other values")
+        for name, tensor in live.items():
+            # Frozen networks that only measure may come and go. The proof shows whether an update uses them.
+            is_stored = name in self._step.trained or name in weights
+            own = tensors.describe(name, tensor) if is_stored else None
+            if own and {key: weights.entries.get(name, {}).get(key) for key in own} != own:
+                raise ChangedError(f"the tensor {name} is new, or has another shape or type")
+        if gone := [name for name in weights.entries if name.removesuffix(AVERAGE) not in live]:
+            raise ChangedError(f"the step no longer has the tensors {format_names(gone)}")
+        kinds = {entry.name: type(entry.optimizer).__name__ for entry in self._optimizers.entries}
+        if kinds != {name: stored["kind"] for name, stored in tree["optimizers"].items()}:
+            raise ChangedError("the step has other optimizers")
+
+
+def _choose_stored(step: Step) -> set[str]:
+    """Returns the untrained tensors that checkpoints hold even if they never change.
+
+    They complete a trained network, such as a table of random frequencies. The base of a LoRA is larger than its
+    adapter, and stays out.
+    """
+    trained: dict[str, int] = {}
+    untrained: dict[str, dict[str, int]] = {}
+    for name, tensor in step.tensors.items():
+        attribute = find_attribute(name) if "." in name else ""
+        if name in step.trained:
+            trained[attribute] = trained.get(attribute, 0) + tensor.numel()
+        else:
+            untrained.setdefault(attribute, {})[name] = tensor.numel()
+
+    trained[""] = sum(trained.values())  # the step's own tensors belong to all its networks
+    stored = set()
+    for attribute, sizes in untrained.items():
+        buffers = {name: size for name, size in sizes.items() if name in step.buffers}
+        for choice in (sizes, buffers):
+            if sum(choice.values()) <= trained.get(attribute, -1):
+                stored |= choice.keys()
+    return stored
+
+
+def read_tree(optimizer: StoredFile) -> dict[str, Any]:
+    """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen" and "trained"."""
+    text = optimizer.read(_TREE)
+    return json.loads(bytes(tensors.view_memory(text)))
+
+
+def _read_source_tree(optimizer: StoredFile) -> dict[str, Any]:
+    """Like `read_tree`, but the checkpoint may be that of a built-in task."""
+    empty = {"optimizers": {}, "extra_state": {}, "frozen": {}, "trained": []}
+    return empty | read_tree(optimizer) if _TREE in optimizer else empty
+
+
+def _sort(mapping: Mapping[Any, Any]) -> dict[Any, Any]:
+    """An optimizer's order of keys is that of their first use, which loading changes."""
+    return dict(sorted(mapping.items(), key=lambda item: str(item[0])))
+
+
+def _encode_optimizer(entry: Entry, encoder: serialization.Encoder) -> dict[str, Any]:
+    saved = dict(entry.optimizer.state_dict())
+    states = dict(saved.pop("state", {}))
+    by_weight = {}
+    for position, name in enumerate(entry.weights):
+        state = states.pop(position, None)
+        if state:
+            by_weight[name] = encoder.encode(_sort(state), name)
+
+    groups = [_sort(group) for group in saved.pop("param_groups", [])]
+    if entry.network is not None:
+        groups = [group | {"lr": 0.0} for group in groups]  # the server gives each update its rate
+    rest = _sort(saved) | {"state": _sort(states), "param_groups": groups}
+    schedulers = [_drop_functions(scheduler.state_dict()) for scheduler in entry.schedulers]
+    learned = [
+        [key for key, value in group.items() if key not in ("params", "lr") and not _is_equal(value, first.get(key))]
+        for group, first in zip(groups, entry.first_groups)
+    ]
+    return {
+        "kind": type(entry.optimizer).__name__,
+        "state": by_weight,
+        "rest": encoder.encode(rest, f"optimizer.{entry.name}"),
+        "schedulers": encoder.encode(schedulers, f"scheduler.{entry.name}"),
+        "scheduler_kinds": _list_kinds(entry.schedulers),
+        "learned": learned,
+    }
+
+
+def _list_kinds(schedulers: list[Any]) -> list[str]:
+    return [type(scheduler).__name__ for scheduler in schedulers]
+
+
+def _is_equal(one: Any, other: Any) -> bool:
+    return not isinstance(one, Tensor) and not isinstance(other, Tensor) and repr(one) == repr(other)
+
+
+def _drop_functions(state: Mapping[str, Any]) -> dict[str, Any]:
+    """A new scheduler has the same functions, and pickle alone could store them."""
+    return {key: value for key, value in _sort(state).items() if not callable(value)}
+
+
+def _load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:
+    by_position = {position: states[name] for position, name in enumerate(entry.weights) if name in states}
+    entry.optimizer.load_state_dict(rest | {"state": rest["state"] | by_position})
+
+    # load_state_dict has cast all to the types of the weights, which rounds the float32 state of bf16 weights.
+    for name, state in states.items():
+        entry.optimizer.state[step.parameters[name]].update({key: one for key, one in state.items() if key != "step"})
+
+
+def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], source: Source) -> bool:
+    """Moves new schedulers to the checkpoint's step if they continue the source's. Otherwise returns False.
+
+    They continue if their optimizer has no new weight, they would have given the same factors so far, and their decay
+    hasn't ended. In a fork, they only need the same classes. `entry.schedule` must have the source's values.
+    """
+    old_start, old_sum = entry.schedule.tolist()
+    entry.schedule.copy_(torch.tensor([max(entry.start, source.step), 0], dtype=torch.float64))
+    is_alike = stored.get(entry.name, {}).get("scheduler_kinds") == _list_kinds(entry.schedulers)
+    start = max(entry.start, int(old_start))
+    if start >= source.step or not is_alike or not set(source.new).isdisjoint(entry.weights):
+        return entry.start > source.step
+
+    restore = _save_schedulers(entry, step)
+    factors = [entry.factor, *_advance(entry, source.step - start)]
+    if len(factors) <= source.step - start:
+        counts_on = False
+    elif source.is_fork:
+        counts_on = True
+    else:
+        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, factors)
+
+    if counts_on:
+        entry.schedule[0] = start
+    else:
+        restore()
+    return counts_on
+
+
+def _has_decayed(entry: Entry, step: Step, factors: list[float]) -> bool:
+    """Returns True if the rate has fallen, and wouldn't fall further in as many steps again. A cosine would rise.
+
+    `factors` are those from the schedulers' first step to their present one.
+    """
+    present = factors[-1]
+    if present >= max(factors):
+        return False
+    restore = _save_schedulers(entry, step)
+    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, len(factors)))
+    restore()
+    return not falls
+
+
+def _advance(entry: Entry, steps: int) -> Iterator[float]:
+    """Moves the schedulers without training, and yields each new factor. Stops early if they have a last step."""
+    for _ in range(steps):
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
+                entry.advance()
+        except (ArithmeticError, LookupError, ValueError):
+            return
+        yield entry.factor
+
+
+def _save_schedulers(entry: Entry, step: Step) -> Callable[[], None]:
+    """Returns a function that undoes later calls of `advance`."""
+    snapshot = object_graph.Snapshot(
+        {"schedulers": entry.schedulers, "optimizer": entry.optimizer}, step.tensors.values()
+    )
+    schedule = entry.schedule.clone()
+
+    def restore() -> None:
+        snapshot.restore()
+        entry.schedule.copy_(schedule)
+
+    return restore
+
+
+def _continue_optimizer(
+    entry: Entry, step: Step, stored: Mapping[str, Any], decode: Any, source: Source, before: list[dict]
+) -> None:
+    """Gives a new optimizer the state of the taken weights. `before` has its groups before any scheduler has moved."""
+    family = type(entry.optimizer).__name__.removesuffix("W")  # Adam and AdamW have the same moments
+    related = {name: one for name, one in stored.items() if one["kind"].removesuffix("W") == family}
+    same = related.get(entry.name)
+    new = set(source.new) & set(entry.weights)
+    if new and same and any(same["learned"]):
+        return  # it may count its steps for a whole group, so old and new weights can't differ
+
+    known = {name: state for one in related.values() for name, state in one["state"].items()}
+    states = {}
+    for name in entry.weights:
+        if name in source.taken and name in known and name not in new:
+            weight = step.parameters[name]
+            states[name] = {key: _fit(one, weight, source.taken[name]) for key, one in decode(known[name]).items()}
+
+    rest = dict(entry.optimizer.state_dict())
+    if same and states and len(same["learned"]) == len(before):
+        _take_learned(rest["param_groups"], before, decode(same["rest"])["param_groups"], same["learned"])
+    if states:
+        _load_optimizer(entry, step, rest, states)
+
+
+def _take_learned(groups: list[dict], before: list[dict], old_groups: list[dict], learned: list[list[str]]) -> None:
+    """Takes what the old optimizer itself has changed in its groups, such as Prodigy's estimate of the step size."""
+    for group, first, old, keys in zip(groups, before, old_groups, learned):
+        for key in keys:
+            is_scheduled = not _is_equal(group.get(key), first.get(key))
+            if not is_scheduled:
+                group[key] = old[key]
+
+
+def _fit(value: Any, weight: Tensor, rows: Mapping[str, Any] | None) -> Any:
+    """Returns a part of a weight's optimizer state for the new weight, which may have other classes."""
+    if not isinstance(value, Tensor) or value.dim() != weight.dim() or value.dim() == 0:
+        return value
+    if rows is None and value.shape != weight.shape:
+        return value
+    return _merge(torch.zeros_like(weight, dtype=value.dtype), value, rows)
+
+
+def _merge(new: Tensor, old: Tensor, rows: Mapping[str, Any] | None) -> Tensor:
+    """Returns a copy of `new` with all values of `old`, or with some of its rows."""
+    merged = new.detach().clone()
+    if rows is None:
+        return merged.copy_(old)
+    for row in rows["rows"]:
+        merged.select(rows["axis"], row["new"]).copy_(old.select(rows["axis"], row["old"]))
+    return merged

@@ -1,0 +1,235 @@
+"""The parts of a user's step: its updates, its networks, and the rule for each of its tensors."""
+
+import contextlib
+import dataclasses
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from divco._child.training import object_graph
+from divco._core.errors import StepError, format_names
+from divco.steps import After, Update
+
+MEAN = "mean"
+SUMMED = "summed"
+PER_SHARD = "per_shard"
+CONSTANT = "constant"
+
+_LARGEST_WATCHED = 1 << 16
+"""Larger buffers of layers in eval(), and larger quantized ones, are constants unless the step lists them."""
+
+
+@dataclasses.dataclass
+class Buffer:
+    """A buffer that belongs to the state. `tensor` stays the same object, even if the user's code assigns another.
+
+    Attributes:
+        places: Each layer that has the buffer, with its name there.
+        others: The copies of shards 1, 2 and so on, if each shard has its own.
+    """
+
+    name: str
+    tensor: Tensor
+    rule: str
+    places: list[tuple[nn.Module, str]]
+    others: list[Tensor]
+
+    def take(self) -> Tensor:
+        """Returns the value that the user's code has left, and puts `tensor` back in its places."""
+        value = self.tensor
+        for layer, key in self.places:
+            assigned = layer._buffers[key]
+            if assigned is not self.tensor:
+                layer._buffers[key] = self.tensor
+                value = self._convert(assigned)
+        if self.tensor.grad_fn is not None:
+            self.tensor.detach_()
+        return value
+
+    def _convert(self, assigned: Tensor | None) -> Tensor:
+        shape = None if assigned is None else list(assigned.shape)
+        if shape != list(self.tensor.shape):
+            raise StepError(
+                f"the buffer {self.name} changes its shape from {list(self.tensor.shape)} to {shape}; "
+                "register it with its final shape, or with persistent=False if it's only a cache"
+            )
+        if assigned.is_floating_point() and not (self.tensor.is_floating_point() or self.tensor.is_complex()):
+            raise StepError(
+                f"the buffer {self.name} changes its type from {self.tensor.dtype} to {assigned.dtype}; "
+                "register it with its final type"
+            )
+        return assigned.detach().to(self.tensor)
+
+
+class Step:
+    """A user's module on its device.
+
+    Attributes:
+        updates: The updates by the names of their methods, in the order in which they run.
+        afters: The names of the methods that follow each update.
+        parameters, buffers: By their names in checkpoints. A tensor with several names has the one in a network.
+        networks: The trained weights of each network that an update names.
+        unnamed: The weights that the user hasn't frozen, but that no update names.
+    """
+
+    def __init__(self, module: nn.Module, device: str, shards: int, precision: str):
+        self.module = module
+        self.name = type(module).__name__
+        self.device = device
+        self.shards = shards
+        self.autocast_type = {"bf16": torch.bfloat16, "fp16": torch.float16}.get(precision)
+        self.updates, self.afters = self._list_methods()
+        self._refuse_lazy_tensors()
+        module.to(device)
+
+        trained = list(dict.fromkeys(network for update in self.updates.values() for network in update.networks))
+        self.parameters = _name(module.named_parameters(remove_duplicate=False), trained)
+        self.networks = {network: self._list_weights(network) for network in trained}
+        self.trained = {name: weight for weights in self.networks.values() for name, weight in weights.items()}
+        self.unnamed = {name for name, weight in self.parameters.items() if weight.requires_grad} - self.trained.keys()
+        self.buffers = self._list_buffers(trained)
+        self._flags = {None: self._choose_flags(self.trained)}
+        self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}
+        self.prepare(None)
+
+    @property
+    def tensors(self) -> dict[str, Tensor]:
+        """All parameters, and the buffers that belong to the state."""
+        return self.parameters | {name: buffer.tensor for name, buffer in self.buffers.items()}
+
+    def list_weights(self, update: str) -> dict[str, Tensor]:
+        """Returns the weights that an update trains."""
+        networks = self.updates[update].networks
+        return {name: weight for network in networks for name, weight in self.networks[network].items()}
+
+    def prepare(self, update: str | None) -> None:
+        """Lets only the weights of an update require gradients, or those of all updates. Removes all gradients."""
+        for parameter, is_trained in self._flags[update]:
+            parameter.grad = None
+            if parameter.requires_grad != is_trained:
+                parameter.requires_grad_(is_trained)
+
+    def autocast(self) -> contextlib.AbstractContextManager[Any]:
+        """Returns the context for the trial's precision."""
+        if self.autocast_type is None:
+            return contextlib.nullcontext()
+
+        # The cache would keep a weight that was cast under no_grad, and so cut its gradient.
+        return torch.autocast(self.device, self.autocast_type, cache_enabled=False)
+
+    def check_parameters(self, method: str) -> None:
+        """Raises StepError if a method has added or replaced a parameter."""
+        known = set(map(id, self.parameters.values()))
+        if new := [name for name, parameter in self.module.named_parameters() if id(parameter) not in known]:
+            raise StepError(
+                f"{method} creates the parameter {new[0]}, which nothing would train; create it in __init__"
+            )
+
+    def _choose_flags(self, trained: Mapping[str, Tensor]) -> list[tuple[Tensor, bool]]:
+        return [(parameter, name in trained) for name, parameter in self.parameters.items()]
+
+    def _list_methods(self) -> tuple[dict[str, Update], dict[str, list[str]]]:
+        marks = {}
+        for owner in [*reversed(type(self.module).__mro__), self.module]:
+            for name, value in vars(owner).items():
+                if isinstance(mark := getattr(value, "divco_method", None), (Update, After)):
+                    marks[name] = mark
+
+        declared = [name for name, mark in marks.items() if isinstance(mark, Update)]
+        present = {name: mark for name, mark in marks.items() if getattr(self.module, name) is not None}
+        updates = {name: present[name] for name in declared if name in present}
+        afters = {name: mark.update for name, mark in present.items() if isinstance(mark, After)}
+        if not updates:
+            raise StepError(f'{self.name} has no update; mark a method with @divco.update("G"), to train self.G')
+        for name, update in afters.items():
+            if update not in declared:
+                raise StepError(f"{self.name}.{name}: {update!r} is no update; use one of {', '.join(updates)}")
+        return updates, {update: [name for name in afters if afters[name] == update] for update in updates}
+
+    def _refuse_lazy_tensors(self) -> None:
+        for name, tensor in [*self.module.named_parameters(), *self.module.named_buffers()]:
+            if nn.parameter.is_lazy(tensor):
+                raise StepError(f"{name} of {self.name} has no shape yet; call its network once in __init__")
+            if tensor.is_meta:
+                raise StepError(f"{name} of {self.name} is on the device meta; give it values in __init__")
+
+    def _list_weights(self, network: str) -> dict[str, Tensor]:
+        named = self.module.named_parameters(remove_duplicate=False)
+        own = {id(weight) for name, weight in named if is_inside(name, network) and weight.requires_grad}
+        if not own:
+            names = (find_attribute(name) for name, weight in self.module.named_parameters() if weight.requires_grad)
+            raise StepError(
+                f"{self.name} has no attribute {network!r} with weights that require gradients; "
+                f"those with such weights are: {', '.join(dict.fromkeys(names)) or 'none'}"
+            )
+        return {name: weight for name, weight in self.parameters.items() if id(weight) in own}
+
+    def _list_buffers(self, networks: list[str]) -> dict[str, Buffer]:
+        places: dict[int, list[tuple[nn.Module, str]]] = {}
+        for layer in self.module.modules():
+            for key, tensor in layer._buffers.items():
+                places.setdefault(id(tensor), []).append((layer, key))
+
+        listed = self._read_listed_rules()
+        buffers = {}
+        for name, tensor in _name(self.module.named_buffers(remove_duplicate=False), networks).items():
+            rule = listed.get(id(tensor)) or _choose_rule(tensor, places[id(tensor)])
+            if rule is not None:
+                others = [tensor.clone() for _ in range(1, self.shards)] if rule == PER_SHARD else []
+                buffers[name] = Buffer(name, tensor, rule, places[id(tensor)], others)
+        return buffers
+
+    def _read_listed_rules(self) -> dict[int, str]:
+        """Returns the rules that modules give their buffers in the attributes summed and per_shard."""
+        rules: dict[int, str] = {}
+        for layer in self.module.modules():
+            for rule in (SUMMED, PER_SHARD):
+                for name, tensor in _list_named_buffers(layer, rule):
+                    if rules.setdefault(id(tensor), rule) != rule:
+                        raise StepError(f"{name} is listed in both summed and per_shard; remove it from one of them")
+        return rules
+
+
+def find_attribute(name: str) -> str:
+    """Returns the attribute of the step that a tensor belongs to."""
+    return name.partition(".")[0]
+
+
+def is_inside(name: str, network: str) -> bool:
+    return name == network or name.startswith(f"{network}.")
+
+
+def _name(named: Iterator[tuple[str, Tensor]], networks: list[str]) -> dict[str, Tensor]:
+    names: dict[Tensor, list[str]] = {}
+    for name, tensor in named:
+        names.setdefault(tensor, []).append(name)
+
+    def is_outside(name: str) -> bool:
+        return not any(is_inside(name, network) for network in networks)
+
+    return {min(aliases, key=is_outside): tensor for tensor, aliases in names.items()}
+
+
+def _list_named_buffers(layer: nn.Module, attribute: str) -> Iterator[tuple[str, Tensor]]:
+    listed = getattr(layer, attribute, ())
+    names = [listed] if isinstance(listed, str) else listed
+    if not isinstance(names, (list, tuple, set)) or not names:
+        return
+    buffers = dict(layer.named_buffers(remove_duplicate=False))
+    for name in names:
+        if name not in buffers:
+            known = format_names(buffers) or "none; call register_buffer"
+            raise StepError(f"{type(layer).__name__}.{attribute}: {name!r} is no buffer; it has {known}")
+        yield name, buffers[name]
+
+
+def _choose_rule(tensor: Tensor, places: list[tuple[nn.Module, str]]) -> str | None:
+    """Returns the rule for a buffer that no module lists. None for a cache, which isn't part of the state."""
+    if all(key in getattr(layer, "_non_persistent_buffers_set", ()) for layer, key in places):
+        return None
+    if tensor.layout != torch.strided or object_graph.is_expanded(tensor) or tensor.is_inference():
+        return CONSTANT
+    is_frozen = tensor.element_size() == 1 or not any(layer.training for layer, _ in places)
+    return CONSTANT if is_frozen and tensor.numel() > _LARGEST_WATCHED else MEAN

@@ -1,0 +1,216 @@
+"""Computes the shards of an update, and applies their sum."""
+
+import dataclasses
+import math
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from divco._child.process.backend_flags import Switches
+from divco._child.training.buffers import BufferChanges
+from divco._child.training.gradient_sums import Layout, Slots, as_real, measure_norm
+from divco._child.training.losses import Losses, Outcome, watch_backward
+from divco._child.training.optimizers import Optimizers
+from divco._child.training.seeds import Generators
+from divco._child.training.step import Step
+from divco._core.batch import create_batch, create_number
+from divco._core.errors import StepError
+from divco._core.tensors import read_numbers
+
+Pairs = int | list["Pairs"]
+"""A shard, or two parts of the tree whose sums are added, such as [[0, 1], [2, 3]]."""
+
+Record = dict[str, Any]
+"""The numbers of an applied or skipped update, with the fields of the server's ChildRecord."""
+
+
+class Places:
+    """The places of an update in a vector: its loss, then its gradients, then the changes of the buffers."""
+
+    def __init__(self, step: Step, update: str, buffers: BufferChanges):
+        weights = step.list_weights(update)
+        self.layout = Layout()
+        self.loss = self.layout.add(torch.empty(()))
+        self.start = self.layout.length
+        self.weights = list(weights.values())
+        self.names = list(weights)
+        self.gradients = [self.layout.add(as_real(weight.detach())) for weight in self.weights]
+        self.end = self.layout.length
+        by_name = dict(zip(self.names, self.gradients))
+        self.networks = {
+            network: self.layout.find_ranges(by_name[name] for name in step.networks[network])
+            for network in step.updates[update].networks
+        }
+        self.buffers = buffers.reserve(self.layout)
+
+
+@dataclasses.dataclass
+class Computed:
+    """An update whose sums wait in the slots.
+
+    Attributes:
+        unreached: The positions of the weights for which none of this worker's shards had a gradient.
+        curves: The values to report, for each of those shards.
+    """
+
+    step: int
+    update: str
+    unreached: set[int]
+    curves: list[dict[str, Tensor]] = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass
+class Training:
+    """A step with all that it needs to train. Only `apply` changes the state."""
+
+    step: Step
+    seed: int
+    is_exact: bool
+    optimizers: Optimizers
+    losses: Losses
+    buffers: BufferChanges
+    places: dict[str, Places]
+    slots: Slots
+    generators: Generators
+    switches: Switches
+
+    def compute(
+        self,
+        step: int,
+        update: str,
+        nodes: Sequence[Pairs],
+        read_rows: Callable[[int], Mapping[str, Any]],
+        observe: Callable[[Outcome], None] = lambda _: None,
+    ) -> Computed:
+        """Leaves the sum of each node in the slot of its position. `read_rows` returns new tensors for a shard."""
+        places = self.places[update]
+        computed = Computed(step, update, set(range(len(places.weights))))
+
+        def add_shard(shard: int, slot: int, combine: Callable[[Tensor, dict[int, Tensor]], None]) -> None:
+            outcome = self._run_shard(step, update, shard, read_rows(shard))
+            observe(outcome)
+            gradients = {i: weight.grad for i, weight in enumerate(places.weights) if weight.grad is not None}
+            with torch.no_grad():
+                parts = {places.gradients[i]: as_real(gradient.to_dense()) for i, gradient in gradients.items()}
+                parts |= self.buffers.describe(shard, places.buffers)
+                parts |= {} if outcome.loss is None else {places.loss: outcome.loss}
+                combine(self.slots[slot], parts)
+            self.buffers.end_shard()
+            computed.unreached -= gradients.keys()
+            computed.curves.append(self.losses.list_curves(update, outcome))
+
+        def add_up(pairs: Pairs, slot: int) -> None:
+            if isinstance(pairs, int):
+                add_shard(pairs, slot, places.layout.fill)
+                return
+            left, right = pairs
+            add_up(left, slot)
+            if isinstance(right, int):
+                add_shard(right, slot, places.layout.add_to)
+            else:
+                add_up(right, slot + 1)
+                self.slots[slot][: places.layout.length].add_(self.slots[slot + 1][: places.layout.length])
+
+        self.buffers.begin_update()
+        try:
+            for slot, pairs in enumerate(nodes):
+                add_up(pairs, slot)
+        except BaseException:
+            # After a lack of memory, a new child takes this one's state.
+            self.step.prepare(None)
+            self.buffers.discard_shard()
+            raise
+        self.step.prepare(None)
+        return computed
+
+    def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> Record:
+        """Applies the sum over so many shards, which is in slot 0. Skips it as a whole if it isn't finite.
+
+        A GPU skips without a wait, unless the user's optimizer or a method with @divco.after needs the decision.
+
+        Args:
+            unreached: The positions of the weights that no shard has reached. They keep None, as in PyTorch.
+            rates: The learning rate of each network without an optimizer of the user's.
+
+        Returns:
+            The update's numbers, as tensors if they are still on a GPU. See `read_numbers`.
+        """
+        update = computed.update
+        places = self.places[update]
+        views = places.layout.split(self.slots[0])
+        if shards > 1:
+            self.slots[0][: places.end].div_(shards)
+        buffers = self.buffers.combine(views, places.buffers, shards)
+        record = self._examine(update, views[places.loss], buffers)
+        record |= {"losses": computed.curves, "rates": self.optimizers.read_rates(update, rates)}
+
+        norms = record["norms"]
+        is_skipped = record["has_bad_gradient"] | record["has_bad_buffers"]
+        self.optimizers.hold_averages(update, is_skipped)
+        if not is_skipped.is_cuda or self.step.afters[update] or not self.optimizers.can_skip_on_device(update):
+            record = read_numbers(record)
+            if record["has_bad_gradient"] or record["has_bad_buffers"]:
+                return record
+            is_skipped = None
+
+        # The user's optimizer may keep a gradient, but the next update overwrites the slot.
+        must_copy = self.optimizers.may_keep_gradients(update)
+        for position, (weight, place) in enumerate(zip(places.weights, places.gradients)):
+            if position not in unreached:
+                gradient = torch.view_as_complex(views[place]) if weight.is_complex() else views[place]
+                weight.grad = gradient.to(weight.dtype, copy=must_copy)
+
+        self.buffers.assign(buffers, is_skipped)
+        self.generators.seed(self.seed, computed.step, update, "apply")
+        self.optimizers.clip(update, norms)
+        self.optimizers.step(rates, views[places.loss], is_skipped)
+        self.step.prepare(None)
+        for method in self.step.afters[update]:
+            self.buffers.call_after(method, create_number(computed.step))
+            self.switches.check(method)
+        return record
+
+    def _examine(self, update: str, loss: Tensor, buffers: list[Tensor]) -> Record:
+        """Unscales the gradient in slot 0, measures it, and adapts the loss scale."""
+        places = self.places[update]
+        total = self.slots[0]
+        scale = self.optimizers.scales.get(update)
+        if scale:
+            total[places.start : places.end].div_(scale.value)
+
+        norms = {name: measure_norm([total[part] for part in parts]) for name, parts in places.networks.items()}
+        has_bad_gradient = ~(sum(norms.values()) < math.inf)  # cheaper than isfinite
+        has_bad_buffers = self.buffers.are_spoiled(buffers)
+        return {
+            "norms": norms,
+            "has_bad_gradient": has_bad_gradient,
+            "has_bad_buffers": has_bad_buffers,
+            "loss_scale": scale and scale.value.clone(),
+            "has_overflowed": scale.adapt(has_bad_gradient & loss.isfinite() & ~has_bad_buffers) if scale else False,
+        }
+
+    def _run_shard(self, step: int, update: str, shard: int, rows: Mapping[str, Any]) -> Outcome:
+        self.step.prepare(update)
+        self.buffers.begin_shard(shard)
+        versions = [weight._version for weight in self.step.trained.values()]
+        self.generators.seed(self.seed, step, update, shard)
+        scale = self.optimizers.scales[update].value if self.optimizers.scales else None
+        with torch.enable_grad():
+            with watch_backward(self.step.device, scale) as backpropagated, self.step.autocast():
+                result = getattr(self.step.module, update)(create_batch(rows, step))
+            outcome = self.losses.backpropagate(update, result, backpropagated, scale)
+
+        self.switches.check(update)
+        for (name, weight), version in zip(self.step.trained.items(), versions):
+            if self.is_exact and weight._version != version:
+                raise refuse_write(update, name)
+        return outcome
+
+
+def refuse_write(update: str, tensor: str) -> StepError:
+    return StepError(
+        f"{update} writes to {tensor}, so the weights would depend on the number of workers. Leave optimizer.step() to "
+        f'divco, move other changes into __init__ or a method with @divco.after("{update}"), or set exact: false'
+    )

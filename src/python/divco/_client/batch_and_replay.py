@@ -1,0 +1,80 @@
+"""The results of `Trial.batch` and `Trial.replay`."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import TYPE_CHECKING, Any
+
+from divco._program import Json
+
+if TYPE_CHECKING:
+    from torch.nn import Module
+
+
+@dataclasses.dataclass(frozen=True)
+class Batch:
+    """The rows of one step, on the CPU. `batch["image"]` has the values of all shards, in the order of `names`.
+
+    Attributes:
+        step: The step's number, counted from 1.
+        names: Each row's file, its number in the data, or both. The rows of two domains are joined by " + ".
+        shards: The values that each shard got, by their names. A built-in task has one entry with all its rows.
+        approximation: Why these may not be the step's rows. None if nothing is known to have changed.
+    """
+
+    step: int
+    names: list[str]
+    shards: list[dict[str, Any]] = dataclasses.field(repr=False)
+    approximation: str | None = None
+
+    def keys(self) -> list[str]:
+        """Returns the names of the values, such as image and label."""
+        return list(self.shards[0])
+
+    def __getitem__(self, name: str) -> Any:
+        """Joins the shards' tensors or lists. Raises ValueError for other values, and for tensors of unequal shapes."""
+        import torch
+
+        parts = [shard[name] for shard in self.shards]
+        if len(parts) == 1:
+            return parts[0]
+        if all(isinstance(part, (list, tuple)) for part in parts):
+            return [value for part in parts for value in part]
+        if all(isinstance(part, torch.Tensor) and part.dim() and part.shape == parts[0].shape for part in parts):
+            return torch.cat(parts)
+        raise ValueError(f"the shards' values of {name} can't be joined; read batch.shards[0][{name!r}] and so on")
+
+
+@dataclasses.dataclass(frozen=True)
+class Replay:
+    """A step that has run again in this process.
+
+    Attributes:
+        step: The step's number, counted from 1.
+        module: Your step, with the weights after it.
+        losses: For each update that ran, the means over the shards: its loss under its own name, and its terms.
+        skipped: The updates that were skipped, because they weren't finite.
+        is_exact: True if the state after the step has the bits that the trial had.
+        difference: Why it doesn't, or why nobody can tell. None if `is_exact`.
+    """
+
+    step: int
+    module: Module = dataclasses.field(repr=False)
+    losses: dict[str, dict[str, float]]
+    skipped: list[str]
+    is_exact: bool
+    difference: str | None
+
+
+def read_batch(step: int, written: Json) -> Batch:
+    """Reads the result of `divco batch`."""
+    import torch
+
+    from divco._core import tensors
+
+    with open(written["file"], "rb") as file:
+        if written["shards"] is None:
+            shards = torch.load(file, weights_only=False)  # the user's own Dataset has made these objects
+        else:
+            shards = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in written["shards"]]
+    return Batch(step, written["names"], shards, written["approximation"])

@@ -1,0 +1,102 @@
+"""The errors that a child reports to its server. Any other exception is the user's, and gets its traceback."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import traceback
+
+PRIVATE_FILES = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_")
+"""The start of the paths of all private modules. Their frames tell a user nothing, unlike those of a recipe."""
+
+_MOST_NAMED = 5
+
+
+class StepError(Exception):
+    """A step that can't be trained as it's written. The message says why, and what to do."""
+
+    kind = "refused"
+
+
+class MissingError(StepError):
+    """A package or a file that this machine lacks. Another machine may have it."""
+
+
+class RowError(StepError):
+    """Rows that the step's Dataset can't give. The trial can go on once their files are mended."""
+
+
+class MissingRowError(RowError, MissingError):
+    """A row whose file or package this machine lacks."""
+
+
+class ChangedError(StepError):
+    """A checkpoint that belongs to other weights than the step has now."""
+
+    kind = "changed"
+
+
+class ShortageError(StepError):
+    """A lack of memory. A new child may succeed."""
+
+    kind = "shortage"
+
+
+class LostStateError(StepError):
+    """A failure in the middle of a change of the state. A new child may succeed, but must not take this one's state."""
+
+    kind = "crash"
+
+
+class DeviceError(StepError):
+    """A fault of the GPU, which says nothing about the step."""
+
+    kind = "device"
+
+
+def explain_lack(error: BaseException) -> MissingError | None:
+    """Returns the error for a missing module or file, also if a library has wrapped it. None for other errors."""
+    seen = set()
+    cause = error
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
+        if isinstance(cause, ImportError):
+            advice = f"install it for {sys.executable}"
+        elif isinstance(cause, (FileNotFoundError, NotADirectoryError, PermissionError)):
+            advice = "put it at the same path on all workers, where the user who runs steps can read it"
+        else:
+            cause = cause.__cause__
+            continue
+        return MissingError(f"{summarize(cause)}; {advice}\n{format_traceback(error)}")
+    return None
+
+
+def suggest_fix(error: BaseException) -> str | None:
+    """Returns advice for an error that a habit from training loops has caused. None for other errors."""
+    frames = traceback.extract_tb(error.__traceback__)
+    if "values to unpack" in str(error) and frames and re.search(r"=\s*batch\s*(#|$)", frames[-1].line or ""):
+        return 'a batch is a dictionary, so read its values by name, as in batch["image"]'
+    if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
+        return 'in a step, take the device from a weight or from the data, as in batch["image"].device'
+    return None
+
+
+def summarize(error: BaseException) -> str:
+    """Returns the type of an exception, and the first line of its message."""
+    return f"{type(error).__name__}: {error}".splitlines()[0]
+
+
+def format_traceback(error: BaseException) -> str:
+    """Returns the traceback of a user's exception, without the child's own frames at its start."""
+    first = error.__traceback__
+    while first is not None and first.tb_frame.f_code.co_filename.startswith(PRIVATE_FILES):
+        first = first.tb_next
+    return "".join(traceback.format_exception(type(error), error, first or error.__traceback__)).rstrip()
+
+
+def format_names(names) -> str:
+    """Returns a list for a message, such as "a, b, c, d, e and 7 more"."""
+    names = list(names)
+    others = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
+    return ", ".join(names[:_MOST_NAMED]) + others

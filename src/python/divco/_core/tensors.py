@@ -1,0 +1,188 @@
+"""Tensors as bytes: in files that the child shares with other processes, and in checksums."""
+
+import ctypes
+import hashlib
+import itertools
+import os
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from divco._core.errors import StepError
+
+TYPES = {
+    "BOOL": torch.bool,
+    "U8": torch.uint8,
+    "I8": torch.int8,
+    "F8_E4M3": torch.float8_e4m3fn,
+    "F8_E5M2": torch.float8_e5m2,
+    "I16": torch.int16,
+    "U16": torch.uint16,
+    "F16": torch.float16,
+    "BF16": torch.bfloat16,
+    "I32": torch.int32,
+    "U32": torch.uint32,
+    "F32": torch.float32,
+    "I64": torch.int64,
+    "U64": torch.uint64,
+    "F64": torch.float64,
+    "C64": torch.complex64,
+}
+"""The types of a safetensors file, by their names there."""
+
+_TYPE_NAMES = {dtype: name for name, dtype in TYPES.items()}
+_CLOSE_ON_EXEC = 1
+_DIGITS = 16
+_COLUMNS = 512  # of the 64-bit words that a checksum adds up
+
+
+def create_memory_file() -> int:
+    """Returns a new file that exists only in memory. conda's Python lacks os.memfd_create."""
+    file = ctypes.CDLL(None, use_errno=True).memfd_create(b"divco", _CLOSE_ON_EXEC)
+    if file < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return file
+
+
+def describe(name: str, tensor: Tensor) -> dict[str, Any]:
+    """Returns a tensor's name, type and shape, as messages have them. Raises StepError if a file can't hold it."""
+    if tensor.dtype not in _TYPE_NAMES or tensor.layout != torch.strided:
+        raise StepError(
+            f"{name} has the type {tensor.dtype} and the layout {tensor.layout}, which safetensors can't store; "
+            f"use a dense tensor of {', '.join(str(dtype).removeprefix('torch.') for dtype in _TYPE_NAMES)}"
+        )
+    return {"name": name, "dtype": _TYPE_NAMES[tensor.dtype], "shape": list(tensor.shape)}
+
+
+def write(file: int, offset: int, tensor: Tensor) -> None:
+    """Writes the values of a tensor on any device, in row-major order."""
+    dense = _flatten(tensor).cpu()
+    rest = view_memory(dense)
+    while rest:
+        written = os.pwrite(file, rest, offset)
+        rest = rest[written:]
+        offset += written
+
+
+def to_bytes(tensor: Tensor) -> bytes:
+    """Returns the values of a tensor on any device, in row-major order."""
+    dense = _flatten(tensor).cpu()
+    return bytes(view_memory(dense))
+
+
+def read(file: int, entry: Mapping[str, Any], pinned: bool = False) -> Tensor:
+    """Returns a new tensor on the host. `entry` is a result of `describe`, with the "offset" in the file."""
+    tensor = torch.empty(entry["shape"], dtype=TYPES[entry["dtype"]], pin_memory=pinned)
+    read_into(file, entry["offset"], tensor)
+    return tensor
+
+
+def read_into(file: int, offset: int, tensor: Tensor) -> None:
+    """Fills the memory of a host tensor without gaps."""
+    rest = view_memory(tensor)
+    while rest:
+        count = os.preadv(file, [rest], offset)
+        if count == 0:
+            raise EOFError(f"a shared file ends at byte {offset}, inside a tensor")
+        rest = rest[count:]
+        offset += count
+
+
+def view_memory(tensor: Tensor) -> memoryview:
+    """Returns the memory of a host tensor without gaps. It's valid as long as the tensor is."""
+    if tensor.nbytes == 0:
+        return memoryview(b"")
+    return memoryview((ctypes.c_ubyte * tensor.nbytes).from_address(tensor.data_ptr())).cast("B")
+
+
+def checksum(tensor: Tensor) -> str:
+    """Returns 16 hexadecimal digits that stand for a tensor's type, shape and bits, on any device.
+
+    The device reads the tensor at the speed of its memory. The checksum finds changes by accident, not by intent.
+    """
+    return checksum_each({"": tensor})[""]
+
+
+def checksum_each(tensors: Mapping[str, Tensor]) -> dict[str, str]:
+    """Returns the `checksum` of each tensor. A GPU waits only once."""
+    condensed = {name: _condense(tensor) for name, tensor in tensors.items()}
+    if on_gpu := {name: data for name, data in condensed.items() if data.is_cuda}:
+        joined = torch.cat(list(on_gpu.values())).cpu()
+        condensed.update(zip(on_gpu, joined.split([len(data) for data in on_gpu.values()])))
+
+    found = {}
+    for name, tensor in tensors.items():
+        data = condensed[name].cpu()
+        digest = hashlib.sha256(f"{tensor.dtype} {list(tensor.shape)}".encode())
+        digest.update(view_memory(data))
+        found[name] = digest.hexdigest()[:_DIGITS]
+    return found
+
+
+def combine(texts: Iterable[str]) -> str:
+    """Returns one checksum for many."""
+    return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:_DIGITS]
+
+
+def _flatten(tensor: Tensor) -> Tensor:
+    """Returns the bytes of a tensor in row-major order, on its device."""
+    plain = tensor.detach().resolve_conj().resolve_neg()
+    if plain.layout != torch.strided:
+        plain = plain.to_dense()
+    if plain.numel() == 0:
+        return plain.new_empty(0, dtype=torch.uint8)
+    dense = plain.contiguous()
+    return dense.as_strided([dense.numel()], [1]).view(torch.uint8)
+
+
+def _condense(tensor: Tensor) -> Tensor:
+    """Arranges a tensor's words in a table, and returns the sums of its rows and columns with the remaining bytes."""
+    if hasattr(tensor, "__tensor_flatten__"):  # a quantized weight that wraps plain tensors
+        return torch.cat([_condense(getattr(tensor, name)) for name in tensor.__tensor_flatten__()[0]])
+    data = _flatten(tensor.dequantize() if tensor.is_quantized else tensor)
+    whole = len(data) - len(data) % (8 * _COLUMNS)
+    if whole <= 16 * _COLUMNS:
+        return data
+    aligned = data if data.storage_offset() % 8 == 0 else data.clone()
+    table = aligned[:whole].view(torch.int64).view(-1, _COLUMNS)
+    sums = torch.cat([table.sum(0), table.sum(1)])
+    return torch.cat([sums.view(torch.uint8), data[whole:]])
+
+
+def call_by_type(operator: Callable[..., None], targets: list[Tensor], sources: list[Tensor]) -> None:
+    """Calls a foreach operator for each type of the sources. Mixed types would cost a kernel for each tensor."""
+    types = [source.dtype for source in sources]
+    for dtype in dict.fromkeys(types):
+        chosen = [one is dtype for one in types]
+        operator(list(itertools.compress(targets, chosen)), list(itertools.compress(sources, chosen)))
+
+
+def read_numbers(tree: Any) -> Any:
+    """Returns nested lists and dictionaries with a Python number for each tensor. A GPU waits only once."""
+    on_gpu: dict[torch.dtype, list[Tensor]] = {}
+
+    def read_from_host(tensor: Tensor) -> Any:
+        if not tensor.is_cuda:
+            return tensor.item()
+        on_gpu.setdefault(tensor.dtype, []).append(tensor)
+        return tensor
+
+    tree = _map_tensors(read_from_host, tree)
+    if not on_gpu:
+        return tree
+
+    stacks = [torch.stack([tensor.view(()) for tensor in group]).double() for group in on_gpu.values()]
+    order = [id(tensor) for group in on_gpu.values() for tensor in group]
+    values = dict(zip(order, torch.cat(stacks).tolist()))
+    return _map_tensors(lambda one: bool(values[id(one)]) if one.dtype == torch.bool else values[id(one)], tree)
+
+
+def _map_tensors(function: Callable[[Tensor], Any], tree: Any) -> Any:
+    """Like PyTorch's tree_map, which is too slow to run for each update."""
+    if isinstance(tree, dict):
+        return {key: _map_tensors(function, value) for key, value in tree.items()}
+    if isinstance(tree, list):
+        return [_map_tensors(function, value) for value in tree]
+    return function(tree) if isinstance(tree, Tensor) else tree
