@@ -1,6 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Board;

@@ -5,6 +5,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 var output = new LossyWriter(Console.Out);

@@ -1,5 +1,5 @@
 using System.Security.Cryptography;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using DivCo.Training.Tests;
 using DivCo.Training.Torch;
 

@@ -4,9 +4,8 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using Google.Protobuf;
 

@@ -7,9 +7,9 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
 
 namespace DivCo.Bench;
 

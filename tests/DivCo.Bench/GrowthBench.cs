@@ -7,7 +7,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Bench;
 

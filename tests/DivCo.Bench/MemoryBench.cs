@@ -5,9 +5,9 @@ using DivCo.Cli.Output;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
 using DivCo.Training.Torch;
 using SkiaSharp;
 

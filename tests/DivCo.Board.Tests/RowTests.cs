@@ -2,9 +2,9 @@ using System.Net;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 using Microsoft.AspNetCore.Builder;
 
 namespace DivCo.Board.Tests;

@@ -2,7 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Tests.Spec;
 using DivCo.Protocol.V1;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
 using Google.Protobuf;
 using SkiaSharp;
 

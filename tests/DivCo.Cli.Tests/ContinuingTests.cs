@@ -3,7 +3,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Cli.Tests;

@@ -3,7 +3,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
 using Google.Protobuf.WellKnownTypes;
 using SkiaSharp;
 

@@ -11,11 +11,13 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 

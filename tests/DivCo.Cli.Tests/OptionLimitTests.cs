@@ -13,8 +13,8 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 
@@ -169,7 +169,7 @@ public sealed class OptionLimitTests : IDisposable
     private static void PlanEvaluation(int samples)
     {
         var modes = Training.Data.Modes.Create(32, 1, Training.Data.Split.Test);
-        var test = new Comparison(Training.Export.SampleProbe.ForBuiltIn(modes, isRandom: true, rows: 1), new(modes));
+        var test = new Comparison(Training.Sampling.SampleProbe.ForBuiltIn(modes, isRandom: true, rows: 1), new(modes));
         Assert.Equal(samples, EvaluationPlan.Create(test, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows));
         Assert.InRange((long)samples * FeatureNet.MostFeatures * sizeof(float), 1, int.MaxValue);
     }

@@ -2,11 +2,11 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 

@@ -7,8 +7,9 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 

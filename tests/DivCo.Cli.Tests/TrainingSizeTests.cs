@@ -1,7 +1,7 @@
 using DivCo.Cli.Commands;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 

@@ -2,11 +2,10 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
-using DivCo.Training.Tasks;
+using DivCo.Training.Gan;
+using DivCo.Training.Pictures;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Tests;

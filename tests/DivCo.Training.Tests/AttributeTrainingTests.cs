@@ -1,7 +1,8 @@
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Evaluation;
 using DivCo.Training.Torch;

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
 
 namespace DivCo.Training.Tests;
 

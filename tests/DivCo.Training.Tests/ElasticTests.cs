@@ -1,8 +1,8 @@
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Tasks.Paired;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
+using DivCo.Training.Tests.Gan.Unpaired;
 
 namespace DivCo.Training.Tests;
 

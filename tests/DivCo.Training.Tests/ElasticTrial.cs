@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests;
 

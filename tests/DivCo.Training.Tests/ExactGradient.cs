@@ -1,5 +1,4 @@
-using DivCo.Training.Steps;
-using DivCo.Training.Tasks;
+using DivCo.Training.Gan;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,7 +1,6 @@
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
-using DivCo.Training.Rules;
-using DivCo.Training.Steps;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests;
 

@@ -2,15 +2,15 @@ using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Rules;
-using DivCo.Training.Tasks.Paired;
+using DivCo.Training.Gan.Paired;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Torch;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
@@ -272,7 +272,7 @@ public sealed class FieldLimitTests
         Train(spec);
 
         // Batches and updates are numbered with an int, which is also a counter of the random numbers.
-        Assert.InRange((long)spec.Trial.Steps * Rules.Tasks.UpdatesPerStep(spec.Trial), 1, int.MaxValue);
+        Assert.InRange((long)spec.Trial.Steps * Tasks.UpdatesPerStep(spec.Trial), 1, int.MaxValue);
     }
 
     /// <summary>Each network is either refused, or the length of its buffer is right. Nothing is allocated.</summary>
@@ -281,13 +281,13 @@ public sealed class FieldLimitTests
         var model = Parse(spec).Model;
         Func<TensorLayout>[] networks =
         [
-            () => new Training.Tasks.Alternating.DcganGenerator(model, 1000).Parameters,
-            () => new Training.Tasks.Alternating.DcganDiscriminator(model, 1000).Parameters,
+            () => new Training.Gan.Alternating.DcganGenerator(model, 1000).Parameters,
+            () => new Training.Gan.Alternating.DcganDiscriminator(model, 1000).Parameters,
             () => new UNet(model).Parameters,
             () => new ResNetEncoder(model).Parameters,
-            () => new Training.Tasks.Unpaired.Generator(model).Parameters,
-            () => new Training.Tasks.Unpaired.ContentEncoder(model).Parameters,
-            () => new Training.Tasks.Unpaired.AttributeEncoder(model).Parameters,
+            () => new Training.Gan.Unpaired.Generator(model).Parameters,
+            () => new Training.Gan.Unpaired.ContentEncoder(model).Parameters,
+            () => new Training.Gan.Unpaired.AttributeEncoder(model).Parameters,
         ];
         Assert.All(networks, create =>
         {

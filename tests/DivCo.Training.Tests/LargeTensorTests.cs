@@ -1,4 +1,6 @@
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Hardware;
+using DivCo.Training.RandomNumbers;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using DivCo.Training.Loop;
 
 namespace DivCo.Training.Tests;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Config;
 using DivCo.Training.Data;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests;
 

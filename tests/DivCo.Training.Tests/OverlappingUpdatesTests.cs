@@ -1,7 +1,8 @@
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
-using DivCo.Training.Rules;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan;
 
 namespace DivCo.Training.Tests;
 

@@ -1,4 +1,5 @@
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Gan;
 
 namespace DivCo.Training.Tests;
 

@@ -16,7 +16,7 @@ internal sealed class PythonServer : IDisposable
         Address = new Uri($"http://127.0.0.1:{FreePorts.Take()}");
         _process = Process.Start(
             new ProcessStartInfo(
-                Python.Program,
+                TestPython.Program,
                 ["-m", .. arguments, "--host", Address.Host, "--port", $"{Address.Port}"]
             )
             {
@@ -41,13 +41,13 @@ internal sealed class PythonServer : IDisposable
     /// <summary>Starts MLflow with its default web server and stores, which it creates in the folder.</summary>
     public static Task<PythonServer> StartMlflow(string folder)
     {
-        Python.Require("mlflow");
+        TestPython.Require("mlflow");
         return Start(folder, ["mlflow", "server", "--workers", "1"]);
     }
 
     public static Task<PythonServer> StartTensorBoard(string folder)
     {
-        Python.Require("tensorboard");
+        TestPython.Require("tensorboard");
         return Start(folder, ["tensorboard.main", "--logdir", "."]);
     }
 

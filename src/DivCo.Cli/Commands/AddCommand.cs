@@ -7,7 +7,7 @@ using DivCo.Cli.Spec;
 using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Commands;

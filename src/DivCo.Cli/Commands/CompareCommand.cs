@@ -3,7 +3,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
 
 namespace DivCo.Cli.Commands;
 

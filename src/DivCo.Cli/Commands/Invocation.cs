@@ -3,12 +3,13 @@ using System.CommandLine.Parsing;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using Grpc.Core;
 

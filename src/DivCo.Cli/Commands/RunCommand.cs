@@ -7,10 +7,10 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

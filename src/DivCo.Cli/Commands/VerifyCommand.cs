@@ -5,8 +5,8 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cli.Verification;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -2,7 +2,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Connection;
 

@@ -2,6 +2,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.LocalCluster;

@@ -6,8 +6,8 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Torch;
+using DivCo.Training.Children;
+using DivCo.Training.Hardware;
 
 namespace DivCo.Cli.LocalCluster;
 

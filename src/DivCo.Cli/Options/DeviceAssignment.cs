@@ -1,6 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Options;
 

@@ -7,9 +7,9 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Children;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using Google.Protobuf;
 
 namespace DivCo.Cli.Spec;

@@ -1,7 +1,7 @@
 using DivCo.Cli.Connection;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Spec;
 

@@ -1,6 +1,6 @@
 using System.Collections;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;

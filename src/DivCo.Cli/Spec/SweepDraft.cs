@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Spec;
 

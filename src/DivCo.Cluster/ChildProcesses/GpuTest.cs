@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using DivCo.Cluster.Hardware;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Children;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.ChildProcesses;

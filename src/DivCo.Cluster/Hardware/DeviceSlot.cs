@@ -1,5 +1,6 @@
 using System.Globalization;
 using DivCo.Protocol;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Hardware;

@@ -1,3 +1,4 @@
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Hardware;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using DivCo.Protocol;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Children;
 
 namespace DivCo.Cluster.Options;
 

@@ -3,9 +3,8 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
+using DivCo.Training.Children;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Options;
 

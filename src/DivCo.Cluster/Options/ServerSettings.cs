@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
-using DivCo.Training;
+using DivCo.Training.Loop;
 
 namespace DivCo.Cluster.Options;
 

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using DivCo.Protocol;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using static DivCo.Cluster.Results.TensorBoardSummary.Types;

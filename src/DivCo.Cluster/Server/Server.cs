@@ -7,7 +7,8 @@ using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Children;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 using Microsoft.AspNetCore.Connections;
 

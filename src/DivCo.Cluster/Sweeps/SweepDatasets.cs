@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Devices;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

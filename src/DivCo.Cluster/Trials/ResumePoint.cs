@@ -1,7 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

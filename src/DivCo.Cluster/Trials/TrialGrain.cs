@@ -1,8 +1,8 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
 using TrialEvent = DivCo.Protocol.V1.TrialEvent;
 using TrialSkip = DivCo.Protocol.V1.TrialSkip;
 

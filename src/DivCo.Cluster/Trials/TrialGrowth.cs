@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

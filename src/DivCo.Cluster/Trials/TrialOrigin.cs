@@ -1,4 +1,4 @@
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,5 +1,5 @@
 using DivCo.Training.Data;
-using DivCo.Training.History;
+using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Checkpoints;
 

@@ -3,9 +3,9 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.History;
+using DivCo.Training.Diagnosis;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Checkpoints;
 

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
 
 namespace DivCo.Training.Checkpoints;
 

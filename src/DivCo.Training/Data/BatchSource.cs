@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Config;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

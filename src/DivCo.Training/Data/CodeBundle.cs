@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.IO.Compression;
 using System.Text.Json;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

@@ -1,6 +1,6 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

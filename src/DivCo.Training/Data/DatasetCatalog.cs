@@ -1,10 +1,9 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

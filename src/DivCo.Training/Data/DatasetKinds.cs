@@ -1,6 +1,4 @@
-using DivCo.Training.Config;
-using DivCo.Training.Rules;
-using TaskNames = DivCo.Training.Rules.Tasks;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 
@@ -13,9 +11,9 @@ public static class DatasetKinds
     public static DatasetKind NeededBy(string task) =>
         task switch
         {
-            TaskNames.Paired => DatasetKind.ImagePairs,
-            TaskNames.Unpaired => DatasetKind.ImageDomains,
-            TaskNames.Tensors => DatasetKind.Tensors,
+            Tasks.Paired => DatasetKind.ImagePairs,
+            Tasks.Unpaired => DatasetKind.ImageDomains,
+            Tasks.Tensors => DatasetKind.Tensors,
             _ => DatasetKind.LabelledImages,
         };
 
@@ -23,10 +21,10 @@ public static class DatasetKinds
     public static string TaskOf(DatasetKind kind) =>
         kind switch
         {
-            DatasetKind.ImagePairs => TaskNames.Paired,
-            DatasetKind.ImageDomains => TaskNames.Unpaired,
-            DatasetKind.Tensors => TaskNames.Tensors,
-            _ => TaskNames.ClassConditional,
+            DatasetKind.ImagePairs => Tasks.Paired,
+            DatasetKind.ImageDomains => Tasks.Unpaired,
+            DatasetKind.Tensors => Tasks.Tensors,
+            _ => Tasks.ClassConditional,
         };
 
     internal static TrainingConfigException Mismatch(Dataset dataset, string task) =>

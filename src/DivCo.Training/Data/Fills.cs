@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Protocol;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Data;
 

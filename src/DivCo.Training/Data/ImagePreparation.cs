@@ -1,4 +1,4 @@
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

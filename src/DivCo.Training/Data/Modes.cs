@@ -2,8 +2,8 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

@@ -3,7 +3,7 @@ using System.Numerics;
 using System.Numerics.Tensors;
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

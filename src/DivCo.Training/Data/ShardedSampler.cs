@@ -1,5 +1,5 @@
-using DivCo.Training.Config;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 

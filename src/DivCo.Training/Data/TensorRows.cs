@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Data;
 

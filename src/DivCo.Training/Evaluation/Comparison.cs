@@ -1,8 +1,9 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Export;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Evaluation;
 

@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
+using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Evaluation;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
+using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Evaluation;
 

@@ -1,9 +1,9 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Export;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

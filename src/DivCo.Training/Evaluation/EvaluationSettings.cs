@@ -1,8 +1,7 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

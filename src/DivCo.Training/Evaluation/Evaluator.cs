@@ -1,7 +1,8 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Export;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;

@@ -1,7 +1,7 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Evaluation;
 

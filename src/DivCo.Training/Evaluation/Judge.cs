@@ -1,8 +1,11 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 
@@ -112,7 +115,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         var shown = _rows.ChooseShown();
 
         // The images of two domains have unrelated sizes, so one row can't have both as a whole.
-        var showsWhole = probe.Outputs.Count > 0 && config.Task != Rules.Tasks.Unpaired;
+        var showsWhole = probe.Outputs.Count > 0 && config.Task != Tasks.Unpaired;
         var whole = showsWhole && Whole.Plan(sampler).Plan is { } plan ? Whole.CreatePicture(plan, config) : null;
         if (whole is not null && comparison is null)
         {

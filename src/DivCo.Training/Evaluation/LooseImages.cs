@@ -1,10 +1,10 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

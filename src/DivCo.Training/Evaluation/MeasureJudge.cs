@@ -1,7 +1,6 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

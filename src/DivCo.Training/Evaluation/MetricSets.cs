@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
 
 namespace DivCo.Training.Evaluation;
 

@@ -1,7 +1,6 @@
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Evaluation;

@@ -1,7 +1,8 @@
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 
@@ -113,7 +114,7 @@ public static class ModuleTest
     {
         var model = config.Model;
         var image = model.ImageSize.Shape(model.Channels);
-        var isUnpaired = config.Task == Rules.Tasks.Unpaired;
+        var isUnpaired = config.Task == Tasks.Unpaired;
         var condition = isUnpaired ? image : getConditionShape();
         List<MetricInput> inputs = [Create("generated", image), Create("condition", condition)];
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Config;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Children;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

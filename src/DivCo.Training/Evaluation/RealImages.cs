@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Evaluation;
 

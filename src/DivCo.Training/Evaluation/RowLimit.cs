@@ -1,5 +1,5 @@
-using DivCo.Training.Config;
-using DivCo.Training.Export;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

@@ -1,7 +1,7 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

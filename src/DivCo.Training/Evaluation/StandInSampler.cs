@@ -1,7 +1,6 @@
+using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Export;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Sampling;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;

@@ -1,7 +1,8 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 

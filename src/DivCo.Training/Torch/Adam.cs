@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Config;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 

@@ -1,3 +1,4 @@
+using DivCo.Training.RandomNumbers;
 using TorchSharp;
 using static TorchSharp.torch;
 

@@ -1,3 +1,4 @@
+using DivCo.Training.Hardware;
 using TorchSharp;
 using static TorchSharp.torch;
 using TensorPrimitives = System.Numerics.Tensors.TensorPrimitives;

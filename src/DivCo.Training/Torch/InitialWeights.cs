@@ -1,3 +1,5 @@
+using DivCo.Training.Hardware;
+using DivCo.Training.RandomNumbers;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using DivCo.Training.Config;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;

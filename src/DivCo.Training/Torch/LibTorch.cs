@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Training.Hardware;
 using TorchSharp;
 using static TorchSharp.torch;
 

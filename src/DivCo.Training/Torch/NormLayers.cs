@@ -1,4 +1,4 @@
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 

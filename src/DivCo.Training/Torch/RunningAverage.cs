@@ -1,4 +1,4 @@
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 

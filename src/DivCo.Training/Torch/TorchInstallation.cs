@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
+using DivCo.Training.Hardware;
 
 namespace DivCo.Training.Torch;
 

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
 using DivCo.Protocol;
+using DivCo.Training.Hardware;
 using TorchSharp;
 
 namespace DivCo.Training.Torch;

@@ -1,6 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests.Output;
 

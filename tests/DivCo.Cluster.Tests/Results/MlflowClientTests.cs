@@ -39,7 +39,7 @@ public sealed class MlflowClientTests
             Assert.True(warning == "", warning);
         }
 
-        Python.Run(
+        TestPython.Run(
             folder.Path,
             $$"""
             import mlflow

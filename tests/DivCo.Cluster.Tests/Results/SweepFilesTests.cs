@@ -2,7 +2,7 @@ using System.Text.Json;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -73,7 +73,7 @@ internal static class PaperSweep
         var steps = SweepPlan.GetLastStep(state.Spec!, chosen);
         var first = Math.Max(
             chosen.Step,
-            Training.Rules.StartFields.GetFirstStep(SweepPlan.Resolve(state.Spec!, chosen))
+            Training.Settings.StartFields.GetFirstStep(SweepPlan.Resolve(state.Spec!, chosen))
         );
         var step = chosen.Stop ? first : Math.Min(chosen.PauseStep ?? steps, first + (20 * checkpoints));
         var phase =

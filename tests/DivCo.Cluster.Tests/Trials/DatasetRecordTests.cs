@@ -2,10 +2,9 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;

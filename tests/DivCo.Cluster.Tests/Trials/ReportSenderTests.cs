@@ -2,8 +2,8 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Loop;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 

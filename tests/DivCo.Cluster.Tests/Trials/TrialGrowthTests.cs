@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Trials;
-using DivCo.Training;
+using DivCo.Training.Loop;
 using TrialSpec = DivCo.Protocol.V1.TrialSpec;
 
 namespace DivCo.Cluster.Tests.Trials;

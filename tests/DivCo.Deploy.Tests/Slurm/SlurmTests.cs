@@ -163,7 +163,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
     [Fact]
     public async Task A_step_in_Python_trains_on_two_nodes_survives_a_killed_child_and_saves_at_a_signal()
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         Write(
             "train.py",
             """
@@ -181,7 +181,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
             """
         );
 
-        _python = $"/mnt/python/bin/{Path.GetFileName(Python.Program)}";
+        _python = $"/mnt/python/bin/{Path.GetFileName(TestPython.Program)}";
         WriteSweep(Never);
 
         using var job = _slurm.StartAsUser(

@@ -98,8 +98,8 @@ public sealed class DirectRouteTests : IAsyncDisposable
 
     private Task<Server> Serve(string name, int devices, NetworkNode? node = null, params string[] options)
     {
-        Python.Require("torch");
-        _scenario.Environment["DIVCO_PYTHON"] = Python.Program;
+        TestPython.Require("torch");
+        _scenario.Environment["DIVCO_PYTHON"] = TestPython.Program;
         return _scenario.Server(name, devices, node, options: ["--allow-code", "--steps-only", .. options]);
     }
 

@@ -63,15 +63,15 @@ public sealed class ForkServerTests
     [Fact]
     public async Task A_fork_server_refuses_strangers_and_gives_no_child_old_packages()
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_forks.py", "Forks");
     }
 
     private static Scenario CreateScenario(int trials)
     {
-        Python.Require("torch");
-        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+        TestPython.Require("torch");
+        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
         scenario.Write("train.py", Step);
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4, trials: trials));

@@ -35,8 +35,8 @@ public sealed class GrowthTests(ITestOutputHelper output)
         await using var scenario = new Scenario();
         if (hasStep)
         {
-            Python.Require("torch");
-            SmallStep.Install(scenario, Python.Program);
+            TestPython.Require("torch");
+            SmallStep.Install(scenario, TestPython.Program);
         }
 
         string[] options = ["--allow-code", "--devices", "cpu:1"];

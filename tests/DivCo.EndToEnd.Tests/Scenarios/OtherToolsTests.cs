@@ -15,7 +15,7 @@ public sealed class OtherToolsTests
         using var mlflow = await PythonServer.StartMlflow(scenario.Folder);
         scenario.Environment["MLFLOW_TRACKING_URI"] = $"{mlflow.Address}";
         Assert.Empty(Warnings(await Run(scenario)));
-        Python.Run(
+        TestPython.Run(
             scenario.Folder,
             $$"""
             import json, pathlib, mlflow

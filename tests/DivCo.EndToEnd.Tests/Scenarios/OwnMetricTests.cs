@@ -62,7 +62,7 @@ public sealed class OwnMetricTests
     public async Task Only_the_users_code_needs_the_permission_and_a_submission_repairs_damaged_weights()
     {
         await using var scenario = CreateScenario();
-        Python.Run(
+        TestPython.Run(
             scenario.Folder,
             $"""
             import sys
@@ -157,8 +157,8 @@ public sealed class OwnMetricTests
 
     private static Scenario CreateScenario()
     {
-        Python.Require("torch");
-        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+        TestPython.Require("torch");
+        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
         scenario.Write("mine.py", Code);
         return scenario;
     }

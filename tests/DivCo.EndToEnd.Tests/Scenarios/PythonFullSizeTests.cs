@@ -17,7 +17,7 @@ public sealed class PythonFullSizeTests
     [Trait("speed", "long")]
     public Task The_export_of_a_step_is_converted_to_ONNX()
     {
-        Python.Require("onnx", "onnxscript", "onnxruntime");
+        TestPython.Require("onnx", "onnxscript", "onnxruntime");
         return Run("Onnx");
     }
 

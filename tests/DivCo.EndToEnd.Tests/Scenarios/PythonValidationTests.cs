@@ -10,7 +10,7 @@ public sealed class PythonValidationTests
     [InlineData("Losses")]
     public async Task A_step_is_ranked_by_values_that_do_not_depend_on_its_workers(string tests)
     {
-        Python.Require("pandas", "torchmetrics");
+        TestPython.Require("pandas", "torchmetrics");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_validation.py", tests);
     }

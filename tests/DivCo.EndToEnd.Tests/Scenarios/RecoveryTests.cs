@@ -38,7 +38,7 @@ public sealed class RecoveryTests
     [InlineData("Clock")]
     public async Task Results_of_Python_steps_depend_on_neither_the_workers_nor_the_clock(string tests)
     {
-        Python.Require("pandas");
+        TestPython.Require("pandas");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_checkpoints.py", tests);
     }

@@ -91,9 +91,9 @@ public sealed class StepCommandTests
 
     private static Scenario CreateScenario()
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         var scenario = new Scenario();
-        SmallStep.Install(scenario, Python.Program);
+        SmallStep.Install(scenario, TestPython.Program);
         return scenario;
     }
 }

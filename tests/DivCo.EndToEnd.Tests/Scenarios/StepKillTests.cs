@@ -64,8 +64,8 @@ public sealed class StepKillTests
 
     private static Scenario CreateScenario()
     {
-        Python.Require("torch");
-        return new() { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+        TestPython.Require("torch");
+        return new() { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
     }
 
     private static Task<SweepDriver> Submit(Scenario scenario, string step, string resources, bool kills) =>

@@ -116,8 +116,8 @@ public sealed class StepServerTests
 
     private static Scenario CreateScenario()
     {
-        Python.Require("torch");
-        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = Python.Program } };
+        TestPython.Require("torch");
+        var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
         scenario.Write("rows.txt", "1");
         return scenario;
     }
@@ -128,11 +128,11 @@ public sealed class StepServerTests
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "a process of another user needs root");
         var scenario = CreateScenario();
         Assert.Equal(0, await scenario.Start("chmod", "chmod", ["755", scenario.Folder]).WaitForExit());
-        string[] check = ["--reuid=nobody", "test", "-x", Installation.Divco, "-a", "-x", Python.Program];
+        string[] check = ["--reuid=nobody", "test", "-x", Installation.Divco, "-a", "-x", TestPython.Program];
         if (await scenario.Start("setpriv", "setpriv", check).WaitForExit() != 0)
         {
             await scenario.DisposeAsync();
-            Assert.Skip($"other users can't run {Installation.Divco} or {Python.Program}");
+            Assert.Skip($"other users can't run {Installation.Divco} or {TestPython.Program}");
         }
 
         return scenario;

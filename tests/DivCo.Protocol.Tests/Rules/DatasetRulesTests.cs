@@ -1,5 +1,5 @@
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Protocol.Tests.Rules;

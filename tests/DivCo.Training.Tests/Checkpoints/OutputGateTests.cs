@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Checkpoints;
 

@@ -1,9 +1,9 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Tests.Gan.Paired;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data;

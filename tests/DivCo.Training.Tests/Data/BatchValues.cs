@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Tests.Gan.Paired;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -1,6 +1,7 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation;

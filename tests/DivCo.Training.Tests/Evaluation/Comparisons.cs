@@ -1,6 +1,6 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
+using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Tests.Evaluation;
 

@@ -1,10 +1,11 @@
 using System.Security.Cryptography;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation;

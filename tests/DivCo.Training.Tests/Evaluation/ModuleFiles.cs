@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Evaluation;
 
@@ -13,13 +13,13 @@ internal static class ModuleFiles
 
     [ModuleInitializer]
     public static void ChoosePython() =>
-        Environment.SetEnvironmentVariable(ChildEnvironment.PythonVariable, Python.Program);
+        Environment.SetEnvironmentVariable(ChildEnvironment.PythonVariable, TestPython.Program);
 
     /// <summary>Writes the weights of a classifier that isn't trained.</summary>
     public static ModuleFile SaveClassifier(TemporaryFolder folder)
     {
-        Python.Require("torch");
-        Python.Run(
+        TestPython.Require("torch");
+        TestPython.Run(
             folder,
             """
             import torch
@@ -34,9 +34,9 @@ internal static class ModuleFiles
     /// <summary>Packs each class of a source file, and returns the bundles by the classes' names.</summary>
     public static Dictionary<string, ModuleFile> Pack(TemporaryFolder folder, string source)
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         File.WriteAllText(folder.File("mine.py"), $"import os, torch\nfrom torch import nn\n{source}");
-        Python.Run(
+        TestPython.Run(
             folder,
             """
             import os, pathlib, mine

@@ -1,6 +1,7 @@
-using DivCo.Training.Config;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Unpaired;
 
 namespace DivCo.Training.Tests.Evaluation;
 
@@ -86,8 +87,8 @@ public sealed class OwnMetricsTests : IDisposable
     [Fact]
     public void PSNR_and_SSIM_are_the_published_metrics()
     {
-        Python.Require("torch");
-        Python.Run(
+        TestPython.Require("torch");
+        TestPython.Run(
             _folder,
             """
             import math, torch
@@ -120,7 +121,7 @@ public sealed class OwnMetricsTests : IDisposable
     [Fact]
     public void A_checkpoint_has_the_metric()
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         using var folder = new TrainingFolder();
         folder.Run(TestTrials.Config(1, 1) with { Steps = 1, Metrics = Name("psnr", _psnr) }, workers: 1);
         Assert.InRange(folder.Written[^1].Metrics["psnr"], 1, 30);
@@ -130,7 +131,7 @@ public sealed class OwnMetricsTests : IDisposable
     [Fact]
     public void A_metric_of_unpaired_images_gets_no_real_ones()
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         var error = ModuleTest.FindError("metrics.psnr", _psnr, UnpairedTrials.Config(1), dataRoot: null, Cancel);
         Assert.Mentions(error, "real", "generated, condition, latents");
     }

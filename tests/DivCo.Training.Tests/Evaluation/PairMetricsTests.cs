@@ -1,11 +1,13 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
-using DivCo.Training.Tasks;
-using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.RandomNumbers;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation;

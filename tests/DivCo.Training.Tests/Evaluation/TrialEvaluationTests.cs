@@ -2,7 +2,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Evaluation;
 

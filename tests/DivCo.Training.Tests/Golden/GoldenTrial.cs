@@ -1,8 +1,7 @@
 using System.Text.Json;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 using YamlDotNet.Serialization;
 

@@ -1,6 +1,6 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
-using DivCo.Training.Tasks;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Golden;

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,5 +1,7 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Tests.Diagnosis;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

@@ -1,3 +1,4 @@
+using DivCo.Training.Gan;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;

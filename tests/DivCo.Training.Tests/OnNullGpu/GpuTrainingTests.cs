@@ -2,10 +2,10 @@ using System.Numerics.Tensors;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Tests.Tasks.Paired;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
+using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Tests.Torch;
 using DivCo.Training.Torch;
 

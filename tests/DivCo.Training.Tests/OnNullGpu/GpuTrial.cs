@@ -2,11 +2,12 @@ using System.Collections.Concurrent;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Steps;
-using DivCo.Training.Tests.Tasks.Paired;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
+using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;

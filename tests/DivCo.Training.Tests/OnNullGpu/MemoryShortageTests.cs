@@ -1,6 +1,9 @@
 using System.Runtime.InteropServices;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;

@@ -1,5 +1,5 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

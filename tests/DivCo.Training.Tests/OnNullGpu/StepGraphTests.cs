@@ -1,7 +1,8 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Steps;
-using DivCo.Training.Tasks;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;

@@ -1,4 +1,4 @@
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

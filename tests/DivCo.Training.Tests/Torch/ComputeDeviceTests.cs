@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Steps;
-using DivCo.Training.Tasks;
-using DivCo.Training.Tests.Tasks.Paired;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
+using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

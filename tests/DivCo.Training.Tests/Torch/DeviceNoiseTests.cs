@@ -1,4 +1,5 @@
-using DivCo.Training.Tasks;
+using DivCo.Training.Gan;
+using DivCo.Training.RandomNumbers;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,4 +1,5 @@
-using DivCo.Training.Config;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Torch;
 

@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Torch;

@@ -8,12 +8,14 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
+using DivCo.Training.Gan;
+using DivCo.Training.Loop;
+using DivCo.Training.Offline;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

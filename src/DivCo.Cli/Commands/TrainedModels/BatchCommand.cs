@@ -4,9 +4,9 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Offline;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -6,12 +6,12 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using DivCo.Cli.Output;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Python;
 
 namespace DivCo.Cli.Commands;
 

@@ -2,10 +2,12 @@ using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
-using DivCo.Training.Torch;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

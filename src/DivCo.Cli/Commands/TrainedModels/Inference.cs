@@ -7,8 +7,9 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
-using DivCo.Training.Export;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;

@@ -8,10 +8,9 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;

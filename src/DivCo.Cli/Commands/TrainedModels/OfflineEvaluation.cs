@@ -1,10 +1,10 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Export;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

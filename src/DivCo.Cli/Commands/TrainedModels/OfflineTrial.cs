@@ -6,12 +6,12 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Offline;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

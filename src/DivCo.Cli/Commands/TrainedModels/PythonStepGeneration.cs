@@ -2,10 +2,12 @@ using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
-using DivCo.Training.Rules;
+using DivCo.Training.Gan;
+using DivCo.Training.Pictures;
+using DivCo.Training.Python;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 using static DivCo.Cli.Commands.GenerateCommand;
 
 namespace DivCo.Cli.Commands;

@@ -4,11 +4,12 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Python;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

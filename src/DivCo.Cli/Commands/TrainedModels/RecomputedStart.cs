@@ -5,7 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -3,7 +3,8 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Children;
+using DivCo.Training.Offline;
 
 namespace DivCo.Cli.Commands;
 
@@ -55,7 +56,7 @@ internal static class ReplayCommand
             $"recorded step {step} of {id}; to run it, call Trial.replay in Python"
         );
 
-        bool Record(Training.Recomputation recomputation)
+        bool Record(Recomputation recomputation)
         {
             recomputation.Load(before);
             recomputation.Record(recording);

@@ -1,7 +1,7 @@
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Server;
 

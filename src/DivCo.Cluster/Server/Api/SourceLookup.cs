@@ -3,9 +3,9 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Rules;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

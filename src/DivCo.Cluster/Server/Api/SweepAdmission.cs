@@ -6,7 +6,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

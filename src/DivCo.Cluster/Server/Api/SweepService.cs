@@ -3,7 +3,7 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using DivCo.Protocol;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,8 +1,7 @@
 using DivCo.Cluster.Options;
 using DivCo.Protocol.V1;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

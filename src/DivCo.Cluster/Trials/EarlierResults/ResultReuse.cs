@@ -1,9 +1,8 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
 namespace DivCo.Cluster.Trials;

@@ -4,8 +4,8 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Devices;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 using TrialSpec = DivCo.Protocol.V1.TrialSpec;
 
 namespace DivCo.Cluster.Trials;

@@ -1,5 +1,5 @@
 using DivCo.Protocol.V1;
-using DivCo.Training;
+using DivCo.Training.Loop;
 
 namespace DivCo.Cluster.Trials;
 

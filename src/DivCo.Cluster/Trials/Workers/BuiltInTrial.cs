@@ -3,10 +3,11 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
 using DivCo.Protocol;
-using DivCo.Training;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
-using DivCo.Training.Steps;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;

@@ -3,15 +3,13 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
-using DivCo.Training.Steps;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

@@ -3,7 +3,8 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;

@@ -2,12 +2,12 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Protocol;
-using DivCo.Training;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.PythonSteps;
-using DivCo.Training.Rules;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

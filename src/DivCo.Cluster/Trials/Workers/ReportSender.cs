@@ -1,8 +1,8 @@
 using System.Threading.Channels;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol.V1;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Loop;
 
 namespace DivCo.Cluster.Trials;
 

@@ -4,9 +4,9 @@ using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
-using DivCo.Training;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Rules;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Cluster.Devices;
-using DivCo.Training;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
 
 namespace DivCo.Cluster.Trials;
 

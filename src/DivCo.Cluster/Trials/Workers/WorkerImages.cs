@@ -1,9 +1,8 @@
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Rules;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 

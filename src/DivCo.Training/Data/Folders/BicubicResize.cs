@@ -4,7 +4,7 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 

@@ -1,6 +1,5 @@
-using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
-using TaskNames = DivCo.Training.Rules.Tasks;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 
@@ -40,16 +39,16 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 
         var root = FolderTree.Open(Path.TrimEndingDirectorySeparator(path));
         var request = CreateRequest(path);
-        if (task == TaskNames.Unpaired)
+        if (task == Tasks.Unpaired)
         {
             return Create(root, request with { Kind = DatasetKind.ImageDomains });
         }
 
-        var areClasses = task == TaskNames.ClassConditional;
+        var areClasses = task == Tasks.ClassConditional;
         var domains = areClasses ? null : Read(root, request with { Kind = DatasetKind.ImageDomains }, _ => true);
         var asPairs = request with { Kind = DatasetKind.ImagePairs };
         var hasResolutions = !areClasses && new LayoutReader(root, asPairs).HasResolutions();
-        if (task == TaskNames.Paired || hasResolutions)
+        if (task == Tasks.Paired || hasResolutions)
         {
             return Create(root, asPairs) with { AreHalves = domains is null && !hasResolutions };
         }

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Numerics;
 using System.Runtime.InteropServices;
 using System.Text;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using Sdcb.SimdCodecs.Png;
 using SkiaSharp;
 

@@ -1,7 +1,7 @@
 using System.Drawing;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 

@@ -3,8 +3,8 @@ using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 

@@ -1,5 +1,5 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 using Sylvan.Data.Csv;
 
 namespace DivCo.Training.Data.Folders;

@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 

@@ -1,7 +1,7 @@
 using System.Numerics.Tensors;
 using System.Text.Json.Serialization;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 

@@ -1,6 +1,6 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Packs;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using DivCo.Protocol;
-using DivCo.Training.Config;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Packs;
 

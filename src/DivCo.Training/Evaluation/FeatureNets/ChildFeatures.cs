@@ -1,8 +1,9 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.FeatureNets;

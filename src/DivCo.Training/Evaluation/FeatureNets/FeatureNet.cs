@@ -1,5 +1,5 @@
-using DivCo.Training.Config;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Children;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.FeatureNets;

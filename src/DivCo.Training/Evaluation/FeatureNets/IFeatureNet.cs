@@ -13,6 +13,6 @@ internal interface IFeatureNet : IDisposable
     /// <param name="images">[images, C, H, W] in [-1, 1].</param>
     /// <returns>[images, F].</returns>
     /// <exception cref="EvaluationException">The user's network has failed.</exception>
-    /// <exception cref="PythonSteps.ChildException">The network's child has ended, or its device has failed.</exception>
+    /// <exception cref="Children.ChildException">The network's child has ended, or its device has failed.</exception>
     float[] ComputeFeatures(float[] images);
 }

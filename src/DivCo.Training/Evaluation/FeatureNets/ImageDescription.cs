@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
+using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
 

@@ -1,5 +1,5 @@
 using DivCo.Protocol;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Evaluation.Metrics;
 

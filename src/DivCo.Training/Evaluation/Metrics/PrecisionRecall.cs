@@ -1,4 +1,4 @@
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
 
 namespace DivCo.Training.Evaluation.Metrics;
 

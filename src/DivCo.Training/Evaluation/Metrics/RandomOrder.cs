@@ -1,4 +1,4 @@
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Evaluation.Metrics;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
 using MathNet.Numerics.LinearAlgebra;
 
 namespace DivCo.Training.Evaluation.Metrics;

@@ -1,4 +1,5 @@
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Evaluation.Metrics;
 

@@ -8,7 +8,7 @@ public sealed class PythonBothWaysTests
     public async Task Built_in_tasks_and_Python_steps_have_the_same_features()
     {
         await using var scenario = new Scenario();
-        scenario.Environment["DIVCO_PYTHON"] = Python.Program;
+        scenario.Environment["DIVCO_PYTHON"] = TestPython.Program;
         await PythonTestFile.Run(scenario, "test_both_ways.py");
     }
 }

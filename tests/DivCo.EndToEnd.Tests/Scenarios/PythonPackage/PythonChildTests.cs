@@ -6,7 +6,7 @@ public sealed class PythonChildTests
     [Fact]
     public async Task A_child_trains_ordinary_code_as_PyTorch_does_and_names_hidden_state()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(
             scenario,
@@ -22,7 +22,7 @@ public sealed class PythonChildTests
     [Fact]
     public async Task A_child_skips_updates_that_are_not_finite_and_scales_losses_in_fp16()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_skips.py", "OnCpu");
     }
@@ -30,7 +30,7 @@ public sealed class PythonChildTests
     [Fact]
     public async Task A_child_copies_and_exchanges_no_more_than_it_must()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_budgets.py", "OnCpu");
     }
@@ -38,7 +38,7 @@ public sealed class PythonChildTests
     [Fact]
     public async Task A_child_finds_the_operator_and_the_line_that_made_a_NaN()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_examination.py", "Examination");
     }
@@ -47,7 +47,7 @@ public sealed class PythonChildTests
     [Trait("speed", "long")]
     public async Task The_replacements_of_GPU_operators_have_the_derivatives_of_PyTorch()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_replacements.py", "OnCpu");
     }
@@ -56,7 +56,7 @@ public sealed class PythonChildTests
     [Trait("speed", "long")]
     public async Task Two_new_children_continue_ordinary_code_with_the_hash_of_one()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_child.py", "OrdinaryCodeOnTwoWorkers");
     }

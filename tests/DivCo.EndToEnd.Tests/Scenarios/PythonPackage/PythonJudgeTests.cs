@@ -10,7 +10,7 @@ public sealed class PythonJudgeTests
     [InlineData("Evaluations")]
     public async Task Built_in_tasks_and_Python_steps_have_one_judge(string tests)
     {
-        Python.Require("pandas");
+        TestPython.Require("pandas");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_judge.py", tests);
     }
@@ -19,7 +19,7 @@ public sealed class PythonJudgeTests
     [Trait("speed", "long")]
     public async Task No_step_beats_the_true_distribution()
     {
-        Python.Require("pandas");
+        TestPython.Require("pandas");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_known_answers.py", "TrueDistribution");
     }

@@ -9,7 +9,7 @@ public sealed class PythonLibrariesTests
     [InlineData("Lightning")]
     public async Task Steps_with_the_real_libraries_train_as_in_PyTorch_or_get_a_warning(string tests)
     {
-        Python.Require("torchvision", "diffusers", "transformers", "peft", "lightning");
+        TestPython.Require("torchvision", "diffusers", "transformers", "peft", "lightning");
         await using var scenario = new Scenario();
         PythonTestFile.GivePyTorchOurKernels(scenario);
         await PythonTestFile.Run(scenario, "test_libraries.py", tests);

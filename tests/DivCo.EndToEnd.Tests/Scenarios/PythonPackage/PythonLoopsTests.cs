@@ -7,7 +7,7 @@ public sealed class PythonLoopsTests
     [Trait("speed", "long")]
     public async Task The_step_of_the_guide_trains_as_its_loops_in_PyTorch_Lightning_and_Accelerate()
     {
-        Python.Require("lightning", "accelerate");
+        TestPython.Require("lightning", "accelerate");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_loops.py");
     }

@@ -16,7 +16,7 @@ public sealed class PythonNanTests
 
     private static async Task Run(string tests, string needs)
     {
-        Python.Require(needs);
+        TestPython.Require(needs);
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_nan.py", tests);
     }

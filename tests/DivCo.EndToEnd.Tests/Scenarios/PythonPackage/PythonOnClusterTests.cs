@@ -10,10 +10,10 @@ public sealed class PythonOnClusterTests
     [InlineData("test_step_results.py")]
     public async Task On_a_cluster_with_TLS_and_a_token(string file)
     {
-        Python.Require("pandas");
+        TestPython.Require("pandas");
         await using var scenario = new Scenario();
         var tls = await scenario.Secure("submitter");
-        scenario.Environment["DIVCO_PYTHON"] = Python.Program;
+        scenario.Environment["DIVCO_PYTHON"] = TestPython.Program;
         await scenario.Server("only", options: ["--tls", tls, "--tokens", scenario.TokenFile(), "--allow-code"]);
         await PythonTestFile.Run(scenario, file, "Cluster");
     }

@@ -7,7 +7,7 @@ public sealed class PythonOnnxTests
     [Trait("speed", "long")]
     public async Task Any_network_is_converted_to_ONNX_with_free_sizes()
     {
-        Python.Require("onnx", "onnxscript", "onnxruntime");
+        TestPython.Require("onnx", "onnxscript", "onnxruntime");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_onnx.py");
     }

@@ -9,7 +9,7 @@ public sealed class PythonPlaneTests
     [InlineData("Plots")]
     public async Task Points_in_the_plane_are_trained_and_plotted(string tests)
     {
-        Python.Require("pandas", "matplotlib");
+        TestPython.Require("pandas", "matplotlib");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_plane.py", tests);
     }

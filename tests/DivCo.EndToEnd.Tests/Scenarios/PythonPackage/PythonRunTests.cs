@@ -18,7 +18,7 @@ public sealed class PythonRunTests
     [InlineData("Interruptions")]
     public async Task On_this_machine(string tests)
     {
-        Python.Require("pandas");
+        TestPython.Require("pandas");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_run.py", tests);
     }

@@ -7,7 +7,7 @@ public sealed class PythonSamplingTests
     [Trait("speed", "slow")]
     public async Task A_child_makes_samples_and_leaves_no_trace_in_its_training()
     {
-        Python.Require("numpy");
+        TestPython.Require("numpy");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_sampling.py", "Sessions", "Measuring");
     }

@@ -18,7 +18,7 @@ public sealed class PythonStepResultsTests
     [InlineData("HeldOutRows")]
     public async Task With_an_own_step(string tests)
     {
-        Python.Require("pandas");
+        TestPython.Require("pandas");
         await using var scenario = new Scenario();
         await PythonTestFile.Run(scenario, "test_step_results.py", tests);
     }

@@ -19,10 +19,10 @@ internal static class PythonTestFile
 
     public static async Task Run(Scenario scenario, string file, params string[] tests)
     {
-        Python.Require("torch", "safetensors", "PIL");
+        TestPython.Require("torch", "safetensors", "PIL");
         var python = scenario.Start(
             "python",
-            Python.Program,
+            TestPython.Program,
             [Path.Combine(Installation.Repository, "tests/python", file), .. tests],
             null,
             new("PYTHONPATH", Installation.PythonPath),

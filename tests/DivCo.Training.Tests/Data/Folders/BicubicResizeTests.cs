@@ -1,6 +1,6 @@
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Data.Folders;
 
@@ -59,7 +59,7 @@ public sealed class BicubicResizeTests
     [Fact]
     public void Every_bit_is_that_of_Pillow()
     {
-        Python.Require("PIL");
+        TestPython.Require("PIL");
         using var folder = new TemporaryFolder();
         (int Width, int Height, int Size)[] cases =
         [
@@ -75,7 +75,7 @@ public sealed class BicubicResizeTests
             File.WriteAllBytes(folder.File($"{width}-{height}-{size}"), Picture(width, height).Levels.ToArray());
         }
 
-        Python.Run(
+        TestPython.Run(
             folder.Path,
             """
             import pathlib, PIL.Image
@@ -106,7 +106,7 @@ public sealed class BicubicResizeTests
     [Fact]
     public void Rectangles_and_16_bits_are_resized_as_by_Pillow()
     {
-        Python.Require("PIL", "numpy");
+        TestPython.Require("PIL", "numpy");
         using var folder = new TemporaryFolder();
         var narrow = Picture(100, 37);
         var wide = Pixels.Create(narrow.Size, new(1, PixelFormat.Words), i => 9000 + (narrow.Levels[i] * 131));
@@ -119,7 +119,7 @@ public sealed class BicubicResizeTests
             );
         }
 
-        Python.Run(
+        TestPython.Run(
             folder.Path,
             """
             import numpy as np, PIL.Image

@@ -1,10 +1,11 @@
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Export;
-using DivCo.Training.Tests.Tasks.Paired;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
 using Sdcb.SimdCodecs.Png;
 
 namespace DivCo.Training.Tests.Data.Folders;

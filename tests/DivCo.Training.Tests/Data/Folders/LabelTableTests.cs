@@ -1,7 +1,7 @@
 using System.Text;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Data.Folders;
 
@@ -257,8 +257,8 @@ public sealed class LabelTableTests : IDisposable
     [Trait("speed", "long")]
     public void Python_writes_packs_with_attributes()
     {
-        Python.Require("numpy");
-        Python.Run(
+        TestPython.Require("numpy");
+        TestPython.Run(
             _tree.Root,
             """
             import numpy

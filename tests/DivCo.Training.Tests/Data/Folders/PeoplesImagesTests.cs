@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Export;
+using DivCo.Training.Pictures;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data.Folders;

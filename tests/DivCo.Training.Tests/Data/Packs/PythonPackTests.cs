@@ -1,9 +1,9 @@
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Export;
-using DivCo.Training.Tests.Tasks.Paired;
-using DivCo.Training.Torch;
+using DivCo.Training.Hardware;
+using DivCo.Training.Pictures;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
 
 namespace DivCo.Training.Tests.Data.Packs;
 
@@ -12,7 +12,7 @@ public sealed class PythonPackTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 
-    public PythonPackTests() => Python.Require("numpy");
+    public PythonPackTests() => TestPython.Require("numpy");
 
     public void Dispose() => _folder.Dispose();
 
@@ -31,7 +31,7 @@ public sealed class PythonPackTests : IDisposable
             }
 
             """;
-        Python.Run(
+        TestPython.Run(
             _folder.Path,
             Arrays
                 + """for name, (array, limits) in arrays.items(): divco.write_pack(f"{name}.pack", [array], range=limits)"""
@@ -49,7 +49,7 @@ public sealed class PythonPackTests : IDisposable
             File.WriteAllBytes(_folder.File(name + ending), bytes);
         }
 
-        Python.Run(
+        TestPython.Run(
             _folder.Path,
             Arrays
                 + """
@@ -63,7 +63,7 @@ public sealed class PythonPackTests : IDisposable
     [Fact]
     public void Classes_pairs_and_domains_are_read_as_they_were_given()
     {
-        Python.Run(
+        TestPython.Run(
             _folder.Path,
             """
             import divco, numpy as np
@@ -111,7 +111,7 @@ public sealed class PythonPackTests : IDisposable
 
     [Fact]
     public void A_refusal_names_the_array_and_leaves_the_old_pack() =>
-        Python.Run(
+        TestPython.Run(
             _folder.Path,
             """
             import divco, os, pathlib, numpy as np
@@ -149,7 +149,7 @@ public sealed class PythonPackTests : IDisposable
     public void The_code_of_the_guide_writes_packs_that_train()
     {
         var guide = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "images.md"));
-        Python.Run(_folder.Path, guide.Split("```python\n")[1].Split("```")[0]);
+        TestPython.Run(_folder.Path, guide.Split("```python\n")[1].Split("```")[0]);
         var request = Request("", 3) with
         {
             Path = _folder.File("organs"),

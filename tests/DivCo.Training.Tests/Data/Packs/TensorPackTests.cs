@@ -1,7 +1,7 @@
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Data.Packs;
 
@@ -10,7 +10,7 @@ public sealed class TensorPackTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 
-    public TensorPackTests() => Python.Require("numpy");
+    public TensorPackTests() => TestPython.Require("numpy");
 
     private DatasetRequest Request =>
         new("image-folder", Split.Train, 0, 0, null) { Path = _folder.Path, Kind = DatasetKind.Tensors };
@@ -221,7 +221,7 @@ public sealed class TensorPackTests : IDisposable
 
     private BatchSource Write(string code)
     {
-        Python.Run(_folder.Path, $"import divco, numpy as np\n{code}");
+        TestPython.Run(_folder.Path, $"import divco, numpy as np\n{code}");
         return BatchSource.For(DatasetCatalog.Open(Request));
     }
 }

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using DivCo.Protocol;
-using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -13,14 +12,17 @@ public sealed class ChildFeaturesTests
     [Fact]
     public void Python_computes_the_features_and_layouts_of_built_in_trials()
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         using var folder = new TemporaryFolder();
-        Python.Run(
+        TestPython.Run(
             folder,
             $"""
             import json, pathlib, torch
             from divco._child.evaluation import image_features
-            photos = image_features.PhotoFeatures(pathlib.Path("{Path.Combine(AppContext.BaseDirectory, ResNet18.FileName)}"))
+            photos = image_features.PhotoFeatures(pathlib.Path("{Path.Combine(
+                AppContext.BaseDirectory,
+                ResNet18.FileName
+            )}"))
             shapes = (1, 28, 28), (3, 64, 64), (3, 20, 301), (3, 150, 97), (1, 1, 1), (5, 33, 7), (600, 3, 3)
             cases = []
             torch.manual_seed(1)
@@ -46,7 +48,7 @@ public sealed class ChildFeaturesTests
                 : new FixedFilters(shape[0], size, ComputeDevice.Cpu, regions: 1);
             var (features, layout) = net.Describe(TensorMemory.Float32(parts[0], 2, shape[0], shape[1], shape[2]));
 
-            AssertClose(ComputeDevice.Read<float>(image_features.contiguous()), parts[1]);
+            AssertClose(ComputeDevice.Read<float>(features.contiguous()), parts[1]);
             AssertClose(ComputeDevice.Read<float>(layout.contiguous()), parts[2]);
         }
     }

@@ -7,9 +7,9 @@ public sealed class ClassifierTests
     [Fact]
     public void Its_features_tell_the_classes_apart_in_grey_images_of_another_size()
     {
-        Python.Require("torch", "torchvision");
+        TestPython.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        Python.Run(
+        TestPython.Run(
             folder,
             """
             import functools, pathlib, sys, PIL.Image, divco.features

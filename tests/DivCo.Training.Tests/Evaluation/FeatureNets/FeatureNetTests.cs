@@ -1,7 +1,7 @@
-using DivCo.Training.Config;
+using DivCo.Training.Children;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.PythonSteps;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
@@ -40,7 +40,7 @@ public sealed class FeatureNetTests : IDisposable
     [InlineData(false, 5, false)]
     public void A_child_computes_the_built_in_features_within_rounding(bool isPerceptual, int channels, bool arePhotos)
     {
-        Python.Require("torch");
+        TestPython.Require("torch");
         var use = isPerceptual ? FeatureUse.Perceptual : FeatureUse.Distribution;
         var form = new ImageForm(channels, new(70, 97), arePhotos);
         float[] images = [.. Enumerable.Range(0, 2 * channels * form.Size.Pixels).Select(i => MathF.Sin(i * i / 9e4f))];
@@ -85,7 +85,7 @@ public sealed class FeatureNetTests : IDisposable
     public void Weights_that_are_damaged_or_name_other_code_are_refused()
     {
         ModuleFiles.SaveClassifier(_folder);
-        Python.Run(
+        TestPython.Run(
             _folder,
             """
             import io, pathlib, torch

@@ -11,9 +11,9 @@ public sealed class InceptionV3Tests
     [Fact]
     public void Its_features_are_those_of_the_published_architecture()
     {
-        Python.Require("torch", "torchvision");
+        TestPython.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        Python.Run(
+        TestPython.Run(
             folder,
             $"""
             import hashlib, json, pathlib, sys, torch, torchvision, divco.features, plain_features

@@ -11,9 +11,9 @@ public sealed class LpipsTests
     [Fact]
     public void The_distance_of_two_images_is_that_of_the_published_formula()
     {
-        Python.Require("torch", "torchvision");
+        TestPython.Require("torch", "torchvision");
         using var folder = new TemporaryFolder();
-        Python.Run(
+        TestPython.Run(
             folder,
             $"""
             import hashlib, json, pathlib, sys, torch, torchvision, divco.features, plain_features

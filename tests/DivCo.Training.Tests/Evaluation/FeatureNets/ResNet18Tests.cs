@@ -1,5 +1,4 @@
 using DivCo.Training.Evaluation;
-using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 

@@ -1,6 +1,6 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

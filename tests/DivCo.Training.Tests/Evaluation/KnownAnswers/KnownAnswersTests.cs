@@ -1,12 +1,14 @@
 using System.Globalization;
 using DivCo.Protocol;
-using DivCo.Training.Config;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Export;
-using DivCo.Training.Tests.Tasks.Paired;
-using DivCo.Training.Tests.Tasks.Unpaired;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Pictures;
+using DivCo.Training.Settings;
+using DivCo.Training.Tests.Gan.Paired;
+using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;

@@ -1,7 +1,7 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Tasks;
-using DivCo.Training.Torch;
+using DivCo.Training.Gan;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

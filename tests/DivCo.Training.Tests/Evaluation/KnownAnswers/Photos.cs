@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Torch;
+using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

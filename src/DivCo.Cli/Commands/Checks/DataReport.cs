@@ -1,0 +1,254 @@
+using System.Text.Json.Nodes;
+using DivCo.Cli.Output;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Pictures;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>
+/// The report on a trial's data: the numbers of rows, each tensor's type and values, the files that are left out, and warnings. It has the same form
+/// for a folder, a pack and a step's own Dataset.
+/// </summary>
+internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IReadOnlyList<string> Warnings)
+{
+    private const string NoneHeldOut = "no rows are held out for testing";
+
+    /// <summary>Returns the report on a step's own Dataset.</summary>
+    public static DataReport Create(DataSurvey survey)
+    {
+        string[] warnings = [.. survey.FindWarnings().Select(HiddenCharacters.Reveal)];
+        string?[] lines =
+        [
+            $"{CountText.Format(survey.Training.Count, "row")} to train on:",
+            .. survey.Training.Tensors.Select(tensor => HiddenCharacters.Reveal($"  {tensor}")),
+            DescribeHeldOut(survey),
+            survey.DescribeSample(),
+        ];
+        return new(JsonOutput.ToJson(new { survey, warnings }), [.. lines.OfType<string>()], warnings);
+    }
+
+    /// <summary>Reads a trial's folder or pack, in the same way as for training. Null for a data set with a name, because there is nothing to describe.</summary>
+    /// <param name="needsTest">True if test images are required, because the metrics that compare trials need them.</param>
+    /// <param name="preview">PNG file to write with the first images, as training sees them. Null for no picture.</param>
+    /// <param name="withPixels">True to check each image of a pack.</param>
+    /// <param name="withDetails">True to also say how training changes the images.</param>
+    /// <exception cref="DatasetException">The trial can't train on these images.</exception>
+    public static DataReport? Create(
+        TrialSpec trial,
+        bool needsTest,
+        string? preview,
+        bool withPixels,
+        bool withDetails
+    )
+    {
+        var request = CreateRequest(trial, Split.Train);
+        if (trial.Dataset.Name != KnownDataset.ImageFolder)
+        {
+            WritePreview(preview, DatasetCatalog.Open(request), trial);
+            return null;
+        }
+
+        DatasetCatalog.CheckSmallPacks(request);
+        var (images, training) = FolderReport.Open(request, withPixels);
+        if (images is TensorRows tensors)
+        {
+            return preview is null
+                ? DescribeTensors(trial, tensors, training, withPixels)
+                : throw new DatasetException(
+                    "--preview only draws images; to look at a batch of tensors, run 'divco shapes' with --examples FILE"
+                );
+        }
+
+        WritePreview(preview, images, trial);
+        CheckBatch(trial, training);
+        var (heldOut, test, missing) = InspectTestImages(trial, training, needsTest, withPixels);
+        var survey = DataSurvey.Create(images, heldOut);
+        var text = new FolderReportText(trial);
+        var changes = new ImageChanges(request, training);
+        var labels = new LabelReport(trial.Dataset, training, images as LabelledImages);
+        string[] warnings =
+        [
+            .. FolderReportText
+                .FindWarnings(training, request.HasPatches)
+                .Concat(labels.FindWarnings())
+                .Concat(changes.FindWarnings())
+                .Concat(survey.FindWarnings())
+                .Append(DataSurvey.FindLongRows(images))
+                .Append(images.Warning)
+                .OfType<string>(),
+        ];
+        var ofTraining = text.Lines("to train on", training, Split.Train, withDetails).ToList();
+        return new DataReport(
+            JsonOutput.ToJson(
+                new
+                {
+                    path = trial.Dataset.Path,
+                    training,
+                    test,
+                    missing,
+                    survey,
+                    changes = changes.Describe().ToList(),
+                    warnings,
+                    preview,
+                }
+            ),
+            [
+                ofTraining[0],
+                .. survey.Training.Tensors.Select(tensor => $"  {tensor}"),
+                .. ofTraining.Skip(1),
+                .. labels.Describe().Select(line => $"  {line}"),
+                .. test is null ? [] : text.Lines("to compare with", test, Split.Test, withDetails),
+                .. missing is null ? (string[])[] : [missing],
+            ],
+            warnings
+        );
+    }
+
+    /// <summary>Prints the report, unless a command's JSON result has it. Python gets it as messages in any case.</summary>
+    public void Write(Terminal terminal)
+    {
+        if (terminal.MessageFormat == OutputFormat.Json)
+        {
+            terminal.WriteRemark(string.Join('\n', Lines));
+            Warnings.ToList().ForEach(warning => terminal.Write(new Message(MessageKind.Warning, warning)));
+        }
+        else if (!terminal.Json)
+        {
+            terminal.Out.WriteLine(string.Join('\n', Lines.Concat(Warnings.Select(warning => $"warning: {warning}"))));
+        }
+    }
+
+    private static string DescribeHeldOut(DataSurvey survey) =>
+        survey.HeldOut is { } rows ? $"{CountText.Format(rows.Count, "row")} held out for testing" : NoneHeldOut;
+
+    private static DataReport DescribeTensors(TrialSpec trial, TensorRows rows, FolderReport training, bool withPixels)
+    {
+        CheckBatch(trial, training);
+        var (heldOut, test, missing) = InspectTestImages(trial, training, isNeeded: false, withPixels);
+        var survey = DataSurvey.Create(rows, heldOut);
+        string[] warnings = [.. survey.FindWarnings().Append(DataSurvey.FindLongRows(rows)).OfType<string>()];
+        var tensors = BatchSource.For(rows).Fields;
+        var json = JsonOutput.ToJson(
+            new
+            {
+                path = trial.Dataset.Path,
+                tensors,
+                training,
+                test,
+                missing,
+                survey,
+                warnings,
+            }
+        );
+        string[] lines =
+        [
+            .. rows.Describe(survey.Training),
+            .. FolderReportText.DescribeSkipped(training),
+            DescribeHeldOut(survey),
+        ];
+        return new(json, lines, warnings);
+    }
+
+    private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded, bool withPixels)
+    {
+        if (trial.HasStep && training.HeldBack == 0)
+        {
+            return new(Rows: null, Report: null, NoneHeldOut);
+        }
+
+        if (trial.HasStep)
+        {
+            var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+            return new(rows, report, Missing: null);
+        }
+
+        if (trial.Evaluation is null)
+        {
+            return training.HeldBack > 0
+                ? InspectUnevaluated(trial, training.HeldBack, withPixels)
+                : new(null, null, null);
+        }
+
+        try
+        {
+            var (rows, test) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+            var images = trial.Task == "unpaired" ? test.Folders.Min(folder => folder.Value) : test.Count;
+            var leftOut = MetricNames.Evaluated.Where(metric => images < EvaluationSettings.MinTestImages(metric));
+            List<string> warnings = [];
+            if (leftOut.Any())
+            {
+                warnings.Add(
+                    $"warning: {CountText.Format(images, "image")} {CountText.Verb(images, "is", "are")} too few for these metrics, which are left out: {string.Join(", ", leftOut)}"
+                );
+            }
+
+            var untested = training.Names.Except(test.Names).ToList();
+            if (trial.Task == "class_conditional" && untested.Count > 0)
+            {
+                warnings.Add($"warning: there are no test images of {string.Join(", ", untested)}");
+            }
+
+            return new(rows, test, warnings.Count > 0 ? string.Join('\n', warnings) : null);
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages && !isNeeded)
+        {
+            return new(Rows: null, Report: null, $"warning: checkpoints are not evaluated: {e.Message}");
+        }
+    }
+
+    /// <summary>Checks the test images of a built-in task that only needs them for its pictures and its default metric.</summary>
+    private static TestImages InspectUnevaluated(TrialSpec trial, int count, bool withPixels)
+    {
+        var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+        var held =
+            $"{count} more {CountText.Verb(count, "is", "are")} held back for testing; for more metrics than {MetricNames.ImageDistance}, add evaluation: {{}} to trial";
+        return new(rows, Report: null, string.Join('\n', FolderReportText.DescribeSkipped(report).Prepend(held)));
+    }
+
+    private static void WritePreview(string? path, Dataset images, TrialSpec trial)
+    {
+        try
+        {
+            if (path is not null)
+            {
+                File.WriteAllBytes(path, DatasetPicture.EncodePng(images, trial.Seed));
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new IOException($"{path} cannot be written: {e.Message}", e);
+        }
+    }
+
+    /// <summary>Checks that there are enough images for a step. Without this check, the trial would fail only after it has started.</summary>
+    private static void CheckBatch(TrialSpec trial, FolderReport training)
+    {
+        var images = trial.Task switch
+        {
+            Tasks.Unpaired when !trial.HasStep => training.Folders.Min(folder => folder.Value),
+            Tasks.Unpaired or Tasks.Tensors => training.Folders.Max(folder => folder.Value),
+            _ => training.Count,
+        };
+        var batches = Tasks.ImagesPerCondition(trial);
+        var needed = batches * trial.BatchSize;
+        if (needed > images)
+        {
+            throw new DatasetException(
+                $"trial.batch_size: {trial.BatchSize} needs {needed} {(trial.HasStep ? "rows" : "images")} for each step, but {trial.Dataset.Path} has {images}; use at most {images / batches}"
+            );
+        }
+    }
+
+    private static DatasetRequest CreateRequest(TrialSpec trial, Split split) =>
+        DatasetRequest.For(trial, split, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable));
+
+    /// <param name="Rows">Null if there are no test images.</param>
+    /// <param name="Report">Null if they need no description.</param>
+    /// <param name="Missing">A message for the user, for example about metrics that can't be computed. Null if there is nothing to say.</param>
+    private sealed record TestImages(Dataset? Rows, FolderReport? Report, string? Missing);
+}

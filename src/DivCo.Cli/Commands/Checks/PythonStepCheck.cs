@@ -1,0 +1,321 @@
+using System.Collections.Concurrent;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Cluster.Hardware;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Hardware;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>
+/// Checks a sweep's step as a worker will run it: a child Python creates it for the first trial, and calls each method once. Then
+/// <see cref="MetricCheck"/> follows. <c>divco validate</c>, <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
+/// </summary>
+/// <param name="devices">The step runs on one of these devices.</param>
+internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)
+{
+    private const int ShownLines = 30;
+
+    /// <summary>The time for a child that only reads a sample of the Dataset. It must also construct the step.</summary>
+    private static readonly TimeSpan _datasetDeadline = TimeSpan.FromMinutes(5);
+
+    /// <summary>
+    /// True to always start a child, and to show what it prints. Otherwise a check that has passed before is skipped, and the output only appears
+    /// after an error, because the training will print it again.
+    /// </summary>
+    public bool IsThorough { get; init; }
+
+    /// <inheritdoc cref="ChildHost.Instructions"/>
+    public string? Instructions { get; init; } = CpuInstructions.Wanted;
+
+    /// <summary>The results folder, which knows faulty GPUs. Null for the usual one.</summary>
+    public string? Results { get; init; }
+
+    private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+
+    /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
+    /// <exception cref="CommandException">The step's bundle is damaged.</exception>
+    public static TrainingConfig Parse(TrialSpec trial) => TrainingConfig.Parse(trial, BundleStore.LocateTrusted);
+
+    /// <summary>Opens a trial's training rows. Null if they come from its step.</summary>
+    /// <exception cref="DatasetException">This machine doesn't have them, or they are damaged.</exception>
+    public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
+        PythonStepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
+
+    public static ChildHost CreateHost(Gpu? gpu) =>
+        new(ChildHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, Loaders = 0 };
+
+    /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
+    public async Task<SweepFile> RunAsync(SweepFile file)
+    {
+        if (file.Errors.Count > 0)
+        {
+            return file;
+        }
+
+        if (file.FindUntrustedCode().ToList() is [_, ..] untrusted)
+        {
+            return file.With(
+                [],
+                untrusted.Select(one => one with { Description = $"wasn't checked: {one.Description}" })
+            );
+        }
+
+        file = PythonStepFields.HasStep(file.Spec) ? await CheckStepsAsync(file) : file;
+        return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
+    }
+
+    /// <summary>Checks only the own Dataset of a sweep's step, because a cluster will run the step. Anything else that fails here is a warning.</summary>
+    /// <param name="file">A sweep without errors.</param>
+    public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
+    {
+        var trial = PythonStepFields.HasStep(file.Spec)
+            ? CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First()
+            : null;
+        if (trial is null || !PythonStepFields.HasPythonData(trial) || file.FindUntrustedCode().Any())
+        {
+            return file;
+        }
+
+        var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(_datasetDeadline);
+        try
+        {
+            var data = await Computation.RunAsync(() => ReadDataset(trial, deadline.Token, cancel), cancel);
+            return file.With([], data.Warnings.Select(warning => new Violation(field, warning))) with
+            {
+                DatasetSurvey = data.Survey,
+            };
+        }
+        catch (ChildException e) when (e.IsBadRow)
+        {
+            return file.With([new(field, e.Message)], []);
+        }
+        catch (ChildException e)
+        {
+            return file.With(
+                [],
+                [new(field, $"its Dataset wasn't checked on this machine: {e.Message.Split('\n')[0]}")]
+            );
+        }
+        catch (TrainingConfigException e)
+        {
+            return file.With(SplitErrors(e, field), []);
+        }
+    }
+
+    private static PythonStepData ReadDataset(TrialSpec trial, CancellationToken kill, CancellationToken cancel)
+    {
+        var key = $"dataset {TrialHash.CanonicalText(trial)} {typeof(PythonReplica).Module.ModuleVersionId}";
+        if (CheckCache.Read<PythonStepData>(key) is { } earlier)
+        {
+            return earlier;
+        }
+
+        var host = new ChildHost(HardwareClass: "")
+        {
+            Loaders = 0,
+            Survey = SurveyLimit.Quick,
+            Kill = kill,
+        };
+        var data = PythonStepData.Check(Parse(trial), host, cancel);
+        CheckCache.Write(key, data);
+        return data;
+    }
+
+    private static IEnumerable<Violation> SplitErrors(TrainingConfigException errors, string field) =>
+        errors.Message.Split('\n').Select(line => CodePacker.SplitField(line.TrimEnd('.'), field));
+
+    /// <summary>Returns a line that says why a step misses a tensor of a folder's batch. Empty for other errors.</summary>
+    private static string ExplainMissingTensor(ChildException error, TrialSpec trial)
+    {
+        string[] ofTwoFolders = ["input", "target", "a", "b"];
+        var isMissing = ofTwoFolders.Any(name =>
+            error.Message.StartsWith($"KeyError: '{name}'", StringComparison.Ordinal)
+        );
+        return isMissing && trial.Dataset.Name == KnownDataset.ImageFolder && trial.Task != Tasks.Tensors
+            ? $"\n{trial.Dataset.Path} was read for task {trial.Task}. For input and target, name its folders trainA and trainB (and testA and testB), "
+                + "and give the two files of a pair the same name. For a and b, use these folders, and set task: unpaired"
+            : "";
+    }
+
+    private async Task<SweepFile> CheckStepsAsync(SweepFile file)
+    {
+        var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, forSteps: true);
+        var device = new CheckDevice(Results, forSteps: true, terminal, cancel);
+        var trials = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
+        foreach (var trial in trials.ToList())
+        {
+            file = await device.RunAsync(slots, (gpu, kill) => Check(file, trial, gpu, kill));
+        }
+
+        return file;
+    }
+
+    private static IEnumerable<Violation> CheckGoals(SweepSpec complete, IReadOnlyList<string> reported)
+    {
+        foreach (var (field, name) in GoalRules.MetricsOf(complete).Where(goal => !reported.Contains(goal.Name)))
+        {
+            var choice =
+                reported.Count == 0
+                    ? "it reports nothing"
+                    : $"choose one of {string.Join(", ", reported)}{NearestKey.Suggest(name, reported)}";
+            var advice = name switch
+            {
+                MetricNames.ImageDistance =>
+                    $". For {name}, its method sample must return an image with the name and the shape of one in the batch",
+                _ when MetricNames.IsEvaluated(name) =>
+                    $". For {name}, the data needs held-out rows, and sample must return an image with the name and the shape of one in the batch",
+                _ when MetricNames.IsLoss(name) =>
+                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward()",
+                _ => "",
+            };
+            yield return new(field, $"the step doesn't report {name}; {choice}{advice}");
+        }
+    }
+
+    /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
+    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
+    {
+        var hasMetric = file.Spec is { Metric: not null } or { Metrics.Count: > 0 };
+        if (!hasMetric && !rehearsal.Metrics.Contains(MetricNames.ImageDistance))
+        {
+            file = file with { Spec = new(file.Spec) { Metric = new() { Name = MetricNames.RecentLoss } } };
+            file = file.With(GoalRules.CheckSearchedWeights(SweepDefaults.Apply(file.Spec)), []);
+        }
+
+        var remark =
+            $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
+            + "to rank by held-out rows, name a result of the step's method measure as metric (in Python: goal)";
+        return file.Spec.Metric?.Name == MetricNames.RecentLoss
+            ? file with
+            {
+                StepSummary = [.. file.StepSummary, remark],
+            }
+            : file;
+    }
+
+    private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, CancellationToken kill)
+    {
+        var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+        ConcurrentQueue<string> printed = [];
+        try
+        {
+            var limit = IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
+            var host = CreateHost(gpu) with
+            {
+                Printed = IsThorough ? terminal.WriteRemark : Keep,
+                Survey = limit,
+                Instructions = Instructions,
+                Kill = kill,
+            };
+            var rehearsal = Rehearse(trial, host);
+            var name = UploadName.Split(trial.Step).Name;
+            var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
+            file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
+            file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
+            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
+            return file.With(
+                CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
+                rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
+            );
+        }
+        catch (ChildException e) when (gpu is not null && e.Fault is ChildFault.Shortage or ChildFault.Device)
+        {
+            // A training may be using the GPU's memory. That says nothing about the step.
+            return file.With(
+                [],
+                [new(field, $"wasn't checked, because it couldn't use cuda:{gpu.Number}: {e.Message}")]
+            );
+        }
+        catch (ChildException e)
+        {
+            // The message of a crash has the last lines already.
+            printed.Where(_ => e.Fault != ChildFault.Crash).ToList().ForEach(terminal.WriteRemark);
+            return file.With([CodePacker.SplitField(e.Message + ExplainMissingTensor(e, trial), field)], []);
+        }
+        catch (TrainingConfigException e)
+        {
+            return file.With(SplitErrors(e, field), []);
+        }
+        catch (DatasetException)
+        {
+            return file.With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
+        }
+
+        void Keep(string line)
+        {
+            printed.Enqueue(line);
+            _ = printed.Count > ShownLines && printed.TryDequeue(out _);
+        }
+    }
+
+    private Rehearsal Rehearse(TrialSpec trial, ChildHost host)
+    {
+        var config = Parse(trial);
+        var rows = OpenRows(config, trial);
+        var heldOut = rows is null ? null : FindHeldOut(config);
+        string?[] inputs =
+        [
+            TrialHash.CanonicalText(trial),
+            rows?.Sha256,
+            heldOut?.Sha256,
+            host.HardwareClass,
+            ChildEnvironment.Python,
+            $"{typeof(PythonReplica).Module.ModuleVersionId}",
+        ];
+        var key = $"step {string.Join('\n', inputs)}";
+        if (!IsThorough && CheckCache.Read<Rehearsal>(key) is { } earlier)
+        {
+            return earlier;
+        }
+
+        using var replica = new PythonReplica(config, rows, host, cancel);
+        var samples = replica.CheckSamples(heldOut, cancel);
+        string[] losses = replica.LossNames.Count > 0 ? [.. replica.LossNames, MetricNames.RecentLoss] : [];
+        var rehearsal = new Rehearsal(
+            [.. replica.Summary, .. samples.Remarks],
+            [.. replica.Warnings, .. samples.Warnings],
+            [.. samples.Metrics, .. losses],
+            replica.Survey,
+            samples.Passes ?? CheckpointSteps.AssumedPasses
+        );
+        CheckCache.Write(key, rehearsal);
+        return rehearsal;
+    }
+
+    private static Dataset? FindHeldOut(TrainingConfig config)
+    {
+        try
+        {
+            return DatasetCatalog.Open(config, Split.Test, DataRoot);
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages)
+        {
+            return null;
+        }
+        catch (DatasetException e)
+        {
+            throw new TrainingConfigException(
+                $"trial.dataset.path: the held-out rows can't be used: {e.Message.ReplaceLineEndings(" ")}"
+            );
+        }
+    }
+
+    /// <param name="Metrics">The names by which a sweep can rank the step's trials.</param>
+    private sealed record Rehearsal(
+        IReadOnlyList<string> Summary,
+        IReadOnlyList<string> Warnings,
+        IReadOnlyList<string> Metrics,
+        DataSurvey? Survey,
+        int Passes
+    );
+}

@@ -1,0 +1,95 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
+using Grpc.Core;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>Compares the checkpoint that a sweep's <c>start_from</c> names with the sweep's trials, as their workers will.</summary>
+internal static class StartCheck
+{
+    /// <returns>The file with the errors that this check found, and which tensors the trials take. Null if there is nothing to say.</returns>
+    public static async Task<(SweepFile File, string? Taken)> RunAsync(
+        SweepFile file,
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        string? taken = null;
+        if (file is not { Errors.Count: 0, Spec.Trial.HasStartFrom: true })
+        {
+            return (file, taken);
+        }
+
+        try
+        {
+            await OfflineCheckpoint.UseAsync(arguments, terminal, Compare, cancel, file.Spec.Trial.StartFrom);
+        }
+        catch (Exception e) when (e is DatasetException or TorchUnusableException)
+        {
+            file = file.With([], [new(StartFields.Field, "the tensors can't be compared on this machine")]);
+        }
+        catch (Exception e)
+            when (e
+                    is RpcException
+                        or CommandException
+                        or CheckpointException
+                        or TrainingConfigException
+                        or ChildException
+            )
+        {
+            var reason = e is RpcException failure ? $"can't be found: {RpcFailure.Reason(failure)}" : e.Message;
+            file = file.With([new Violation(StartFields.Field, reason.Replace($"{StartFields.Field}: ", ""))], []);
+        }
+
+        return (file, taken);
+
+        void Compare(OfflineCheckpoint source)
+        {
+            var spec = SweepDefaults.Apply(file.Spec);
+            spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
+            file = file.With(SweepSpecRules.Check(spec), []);
+            var isHere = PythonStepFields.ListSteps(spec).All(one => BundleStore.Find(one.Value) is not null);
+            var trials = CheckedTrials.Select(spec);
+            var descriptions = PythonStepFields.HasStep(spec)
+                ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
+                : trials.Select(trial => Describe(trial, source.Folder));
+            taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
+        }
+    }
+
+    private static string DescribeStep(TrialSpec trial, string source, CancellationToken cancel)
+    {
+        var config = PythonStepCheck.Parse(trial);
+        var rows = PythonStepCheck.OpenRows(config, trial);
+        using var replica = new PythonReplica(
+            config,
+            rows,
+            PythonStepCheck.CreateHost(gpu: null) with
+            {
+                Kill = cancel,
+            },
+            cancel
+        );
+        return replica.StartFrom(new SourceCheckpoint(source, trial.Origin, config, rows));
+    }
+
+    private static string Describe(TrialSpec trial, string source)
+    {
+        var config = TrainingConfig.Parse(trial, path => path);
+        var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        var dataset = DatasetCatalog.Open(config, Split.Train, dataRoot);
+        return new SourceCheckpoint(source, trial.Origin, config, dataset).Describe();
+    }
+}

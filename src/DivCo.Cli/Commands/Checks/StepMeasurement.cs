@@ -1,0 +1,129 @@
+using System.Diagnostics;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Hardware;
+using DivCo.Cluster.Trials;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Python;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The cost of a trial's step on one device of this machine. To measure it, divco trains for some seconds in the same way as a server.</summary>
+internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes)
+{
+    /// <summary>Fewest steps of a measurement. The first ones are much slower: libtorch chooses kernels and allocates memory, and a child audits them.</summary>
+    private const int FewestSteps = 4;
+
+    /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
+    public static StepMeasurement Run(
+        TrialSpec trial,
+        Resources resources,
+        TimeSpan time,
+        DeviceSlot slot,
+        CancellationToken cancel
+    )
+    {
+        if (slot.Gpu is null)
+        {
+            CpuInstructions.Select(hardwareClass: null); // as in a new divco run
+        }
+
+        var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
+        try
+        {
+            using var replica = CreateReplica(trial, resources, slot, cancel);
+            return Measure(replica, trial, time, slot, folder, cancel);
+        }
+        finally
+        {
+            Deletion.Delete(new WorkingFolder(folder));
+        }
+    }
+
+    private static Replica CreateReplica(
+        TrialSpec trial,
+        Resources resources,
+        DeviceSlot slot,
+        CancellationToken cancel
+    )
+    {
+        var parsed = PythonStepCheck.Parse(trial);
+        var config = parsed with
+        {
+            Steps = Math.Max(trial.Steps, FewestSteps),
+            ReportEvery = 1,
+            CheckpointEvery = int.MaxValue,
+        };
+        if (trial.HasStep)
+        {
+            var host = PythonStepCheck.CreateHost(slot.Gpu) with
+            {
+                Loaders = ChildHost.CountLoaders(resources, isGpu: slot.Gpu is not null, devices: 1),
+                Kill = cancel,
+            };
+            return new PythonReplica(config, PythonStepCheck.OpenRows(config, trial), host, cancel);
+        }
+
+        TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);
+        var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        return new BuiltInReplica(config, DatasetCatalog.Open(config, Split.Train, root), LocalDevices.PlaceOf(slot));
+    }
+
+    private static StepMeasurement Measure(
+        Replica replica,
+        TrialSpec trial,
+        TimeSpan time,
+        DeviceSlot slot,
+        string folder,
+        CancellationToken cancel
+    )
+    {
+        using var communicator = new ExchangeHub().Join(
+            new Quorum("measure/0", 1, ["measure/0"], [new Uri("http://127.0.0.1:1/")]),
+            0,
+            ExchangeTimeouts.Default,
+            cancel
+        );
+        var ends = new List<long>();
+        WrittenCheckpoint? written = null;
+        TrainingLoop.Run(
+            new TrainingRun
+            {
+                Replica = replica,
+                ActivationMemory = ActivationMemory.AllShards,
+                Communicator = communicator,
+                Checkpoints = new CheckpointFolder(folder),
+                SamplesFolder = Path.Combine(folder, "samples"),
+                TrialHash = TrialHash.Of(trial),
+                Report = _ => ends.Add(Stopwatch.GetTimestamp()),
+                CheckpointWritten = checkpoint => written = checkpoint,
+                StopRequested = () => ends.Count >= FewestSteps && Stopwatch.GetElapsedTime(ends[0]) >= time,
+            },
+            cancel
+        );
+        var steps = ends.Count / 2;
+        var durations = ends.Zip(ends.Skip(1), Stopwatch.GetElapsedTime)
+            .TakeLast(steps)
+            .Select(one => one.TotalSeconds);
+
+        // The slowest step of a child is probably one with an audit, and these soon become rare.
+        var seconds = trial.HasStep ? durations.Order().SkipLast(1).Average() : durations.Average();
+        var hostBytes =
+            Process.GetCurrentProcess().PeakWorkingSet64 + ((replica as PythonReplica)?.PeakChildBytes ?? 0);
+        var explanation =
+            $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included";
+        return new StepMeasurement(
+            new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset?.Warning }.OfType<string>())),
+            slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : hostBytes,
+            written?.Manifest.Files.Values.Sum(file => file.Bytes)
+        );
+    }
+}

@@ -1,0 +1,213 @@
+using System.CommandLine;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>
+/// The sweep that a command line describes: a sweep file, a folder of images, a pack or fields in braces, with the changes of <c>--set</c> and
+/// <c>--workers</c>.
+/// </summary>
+/// <param name="Proposal">The settings for a folder or a pack. Null for other sources.</param>
+internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
+{
+    /// <summary>True if <see cref="Continue"/> may take values from the earlier sweep.</summary>
+    public bool DependsOnEarlierSweep =>
+        Proposal is not null || Given.IsGiven(PythonStepFields.Path) || CommandLine.GetValue(Arguments.IdFromContent);
+
+    /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
+    public static bool NamesImages(ParseResult arguments) =>
+        DatasetCatalog.Exists(arguments.GetValue(Arguments.Source)!);
+
+    /// <summary>Returns true if a command line names images, or if its sweep may start from a step that has to be recomputed.</summary>
+    public static bool MayCompute(ParseResult arguments)
+    {
+        var source = arguments.GetValue(Arguments.Source)!;
+        if (NamesImages(arguments) || ListChanges(arguments).Append(source).Any(HasStart))
+        {
+            return true;
+        }
+
+        try
+        {
+            // A pipe has no length, and can be read only once.
+            return new FileInfo(source) is { Exists: true, Length: > 0 and <= SweepLimits.MaxBytes }
+                && HasStart(File.ReadAllText(source));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            return false; // the command reports this
+        }
+
+        static bool HasStart(string text) => text.Contains("start_from", StringComparison.Ordinal);
+    }
+
+    /// <summary>Returns the fields that a command line changes, each as FIELD=VALUE.</summary>
+    public static IEnumerable<string> ListChanges(ParseResult arguments)
+    {
+        var changes = arguments.GetValue(Arguments.Set) ?? [];
+        var workers = arguments.GetValue(Arguments.Workers);
+        return workers == 0 ? changes : [.. changes, $"resources.workers={workers}"];
+    }
+
+    /// <param name="foundStep">Called before any slow work if the sweep has a Python step.</param>
+    /// <exception cref="CommandException">The source doesn't exist or can't be read, or a value of <c>--set</c> isn't YAML.</exception>
+    public static async Task<SweepSource> OpenAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel,
+        Action? foundStep = null
+    )
+    {
+        var source = await ReadAsync(arguments, terminal, cancel, foundStep);
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
+        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
+        return source with { Given = packed };
+    }
+
+    /// <summary>Like <see cref="OpenAsync"/>, but doesn't pack the sweep's code, and so runs none of it.</summary>
+    /// <inheritdoc cref="OpenAsync" path="/param|/exception"/>
+    public static async Task<SweepSource> ReadAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel,
+        Action? foundStep = null
+    )
+    {
+        if (arguments.GetValue(Arguments.Id) is { } id && arguments.GetValue(Arguments.IdFromContent))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"--id {id}: --id-from-content also chooses the id; remove one of them"
+            );
+        }
+
+        var source = arguments.GetValue(Arguments.Source)!;
+        var changes = FieldChanges.Parse(ListChanges(arguments));
+        var namesImages = NamesImages(arguments);
+        var given = (namesImages ? SweepDraft.Empty : ReadDraft(source)).Change(changes);
+        var hasStep = given.IsGiven(PythonStepFields.Path);
+        if (hasStep)
+        {
+            foundStep?.Invoke();
+        }
+
+        if (!namesImages)
+        {
+            return new(arguments, given, Proposal: null);
+        }
+
+        var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
+        var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
+        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, hasStep);
+        var task = changes.At("spec", "trial", "task") as YamlTree.Scalar;
+        var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, new(task?.Text), cancel);
+        var images = SweepDraft
+            .Empty.Change(FieldChanges.Create("name", ImageProposal.ChooseName(folder)))
+            .Change(FieldChanges.Create("dataset.name", KnownDataset.ImageFolder))
+            .Change(FieldChanges.Create(DatasetFields.Path, folder));
+        return new(arguments, images.Change(changes), proposal);
+    }
+
+    /// <summary>Combines and checks the settings. Also reports image folders that this machine doesn't have, unless a cluster trains the sweep.</summary>
+    public SweepFile Resolve()
+    {
+        var draft = Proposal is null ? Given : Given.Suggest(Proposal.Write(Proposal.Folder));
+        return SpecInput.RequireFolders(draft.Resolve(), CommandLine);
+    }
+
+    /// <summary>Returns the id that the command line asks for. Null if it leaves the id to the command.</summary>
+    /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
+    /// <param name="sweeps">The cluster or the results folder that will have the sweep.</param>
+    /// <param name="start">The recomputed step that <c>start_from</c> names. Null if there is none.</param>
+    public async Task<string?> FindIdAsync(
+        SweepFile file,
+        ClusterApi sweeps,
+        WrittenCheckpoint? start,
+        CancellationToken cancel
+    ) =>
+        CommandLine.GetValue(Arguments.IdFromContent)
+            ? await ContentId.CreateAsync(file, sweeps, cancel, start?.Manifest)
+            : CommandLine.GetValue(Arguments.Id);
+
+    /// <summary>Returns the spec of a new sweep, and prints the settings that divco chose.</summary>
+    /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
+    /// <param name="trainsHere">True if this machine trains the sweep, so that its speed can decide the number of steps.</param>
+    public async Task<SweepSpec> BeginAsync(
+        SweepFile file,
+        bool trainsHere,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var passes = file.SamplePasses;
+
+        // GPUs differ too much in speed for an estimate.
+        if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
+        {
+            var results = CommandLine.GetValue(Arguments.Results);
+            file = ResolveAgain(file, await Proposal.MeasureAsync(file.Spec, results, terminal, cancel));
+        }
+
+        var spec = file.Spec;
+        var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}").ToList();
+        if (CheckpointSteps.DependOnStep(spec))
+        {
+            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, passes));
+            chosen.Add($"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}");
+        }
+
+        if (chosen.Count > 0)
+        {
+            terminal.WriteInfo($"chosen by divco, unless you set them: {string.Join(", ", chosen)}");
+        }
+
+        return spec;
+    }
+
+    /// <summary>Returns the spec with which an earlier sweep continues. The server refuses it if that sweep has other settings or inputs.</summary>
+    /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
+    /// <param name="earlier">The complete spec of the sweep that has the id.</param>
+    public SweepSpec Continue(SweepFile file, SweepSpec earlier)
+    {
+        // Another measurement would give another number of steps.
+        if (Proposal is not null && file.Suggestions.ContainsKey("steps") && earlier.Trial is { Steps: > 0 } trial)
+        {
+            file = ResolveAgain(file, Proposal with { Size = Proposal.Size.WithSteps(trial.Steps) });
+        }
+
+        // The id covers the limits with which the sweep began. Since then, divco extend may have changed them.
+        var spec = file.Spec.Clone();
+        if (CommandLine.GetValue(Arguments.IdFromContent))
+        {
+            spec.Limits = earlier.Limits;
+            if (earlier.Resources is { HasPriority: true } resources)
+            {
+                spec.Resources ??= new();
+                spec.Resources.Priority = resources.Priority;
+            }
+        }
+
+        return CheckpointSteps.Fill(spec, earlier.Trial?.Checkpoint?.Every);
+    }
+
+    private static SweepDraft ReadDraft(string source) =>
+        source.StartsWith('{') && !File.Exists(source)
+            ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
+            : SweepFile.ReadDraft(source);
+
+    /// <summary>Resolves the sweep with another proposal. It keeps the metric, which the check of a step may have chosen.</summary>
+    private SweepFile ResolveAgain(SweepFile before, ImageProposal proposal)
+    {
+        var file = (this with { Proposal = proposal }).Resolve();
+        file.Spec.Metric = before.Spec.Metric;
+        return file;
+    }
+}

@@ -1,0 +1,175 @@
+using System.CommandLine;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco validate</c>: checks a sweep file, its images, its step and its metrics.</summary>
+internal static class ValidateCommand
+{
+    /// <summary>Memory from which on the estimate is shown. Smaller trials fit on any device.</summary>
+    private const long NotableBytes = 512 << 20;
+
+    public static readonly Option<bool> Preview = new("--preview")
+    {
+        Description = "Write a picture of the first training images or pairs to SWEEP-preview.png",
+    };
+
+    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        using var snapshot = new FolderSnapshot();
+        var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
+        var device = arguments.GetValue(Arguments.OneDevice);
+        var hasStep = PythonStepFields.HasStep(written.Spec);
+        var check = new PythonStepCheck(device ?? DeviceChoice.All, terminal, cancel)
+        {
+            IsThorough = true,
+            Results = arguments.GetValue(Arguments.Results),
+        };
+        var tested = await check.RunAsync(written);
+        var (estimated, memory) = hasStep ? (tested, null) : EstimateMemory(tested);
+        var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
+        if (!terminal.Json)
+        {
+            SpecInput.WriteFindings(file, terminal);
+        }
+
+        // Check the images even if the code has errors, to show all errors at once.
+        var preview = arguments.GetValue(Preview) ? Path.GetFullPath($"{file.Spec.Name}-preview.png") : null;
+        var (imageCheckCode, images) = written.HasUsableDataset
+            ? await DataCheck.RunAsync(
+                written.Spec,
+                terminal,
+                cancel,
+                preview,
+                withNamed: !SpecInput.NamesOtherMachine(arguments),
+                withPixels: true,
+                withDetails: true,
+                stepCheck: Task.FromResult(file)
+            )
+            : (ExitCode.Usage, null);
+        var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
+        var complete = code == ExitCode.Ok ? DeviceAssignment.Complete(file.Spec) : null;
+        var advice = complete is null ? [] : await AdviseAsync(complete, terminal, cancel);
+        if (terminal.Json)
+        {
+            // The error messages so far are about images, so their field is trial.dataset.
+            var ofImages = terminal.ErrorMessages.Select(message => new Violation("trial.dataset", message));
+            terminal.WriteJson(
+                new
+                {
+                    valid = code == ExitCode.Ok,
+                    errors = file.With(ofImages, []).Errors.Select(ToJson),
+                    warnings = file.Warnings.Select(ToJson),
+                    spec = complete is null ? null : JsonOutput.ToJson(complete),
+                    data = images,
+                    start,
+                    step = file.StepSummary,
+                    least_memory_bytes = memory is null
+                        ? null
+                        : new
+                        {
+                            cpu = memory.CpuBytes(),
+                            gpu = memory.GpuBytes,
+                            host_of_gpu = memory.StateBytes,
+                        },
+                    recommended = complete is null ? null : AdviceToJson(advice),
+                }
+            );
+            return code;
+        }
+
+        if (complete is null)
+        {
+            return code;
+        }
+
+        if (start is not null)
+        {
+            terminal.Out.WriteLine(start);
+        }
+
+        if (memory?.CpuBytes() >= NotableBytes)
+        {
+            terminal.Out.WriteLine($"a worker of the largest trial needs {memory}");
+        }
+
+        foreach (var one in advice)
+        {
+            terminal.Out.WriteLine($"{one}");
+        }
+
+        var most = DeviceAssignment.CountMostWorkers(complete);
+        var growth = most > complete.Resources.Workers ? $", and up to {most} if devices are free" : "";
+        terminal.Out.WriteLine(
+            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(complete.Resources.Workers, "worker")} each{growth}"
+        );
+        return ExitCode.Ok;
+    }
+
+    /// <summary>Returns the changes with which a sweep would train faster on this machine.</summary>
+    public static async Task<IReadOnlyList<SpeedAdvice>> AdviseAsync(
+        SweepSpec complete,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var hasStep = PythonStepFields.HasStep(complete);
+        var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, hasStep);
+        return SpeedAdvice.For(complete, onGpus: machine.Gpus.Count > 0, machine.Count);
+    }
+
+    /// <summary>Returns the recommended fields and their values as JSON. With them, the sweep would train faster on this machine.</summary>
+    public static JsonObject AdviceToJson(IEnumerable<SpeedAdvice> advice) =>
+        new(advice.Select(one => KeyValuePair.Create(one.Field, JsonSerializer.SerializeToNode(one.Value))));
+
+    /// <returns>The file, with an error if a network has too many weights, and the memory of its largest trial. Null if the file has errors.</returns>
+    private static (SweepFile File, TrialMemory? Memory) EstimateMemory(SweepFile file)
+    {
+        try
+        {
+            return (file, file.Errors.Count == 0 ? TrialMemory.EstimateLargest(SweepDefaults.Apply(file.Spec)) : null);
+        }
+        catch (TrainingConfigException e) when (e.Message.Split(": ", 2) is [var field, var reason])
+        {
+            return (file.With([new Violation(field, reason.TrimEnd('.'))], []), null);
+        }
+    }
+
+    /// <summary>
+    /// Describes the search and the number of trials, such as "random search over tau, at most 20 trials" or "grid search over tau, 4 combinations, so 4
+    /// trials".
+    /// </summary>
+    private static string DescribeSearch(SweepSpec complete)
+    {
+        var trials = CountText.Format(TrialCount.Maximum(complete), "trial");
+        if (complete.Parameters.Count == 0)
+        {
+            return trials;
+        }
+
+        var search = $"{complete.Method} search over {string.Join(", ", complete.Parameters.Keys.Order())}";
+        var isWhole = complete.Confirm is null && TrialCount.CountDifferent(complete) == TrialCount.Maximum(complete);
+        return isWhole
+            ? $"{search}, {CountText.Format(TrialCount.Maximum(complete), "combination")}, so {trials}"
+            : $"{search}, at most {trials}";
+    }
+
+    private static object ToJson(Finding finding) =>
+        new
+        {
+            finding.Place.Line,
+            finding.Place.Column,
+            finding.Field,
+            message = finding.Description,
+        };
+}

@@ -1,0 +1,101 @@
+using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>Writes the sweep file of <c>divco init</c>.</summary>
+internal static class FirstSweep
+{
+    // A name such as 'no' or 'true' needs quotes, because YAML wouldn't read it as text.
+    private static readonly string[] _otherTypes = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
+
+    /// <param name="path">The value of <c>dataset.path</c>.</param>
+    public static string Write(string name, string path, ImageProposal proposal)
+    {
+        var guess = proposal.Guess;
+        var size = proposal.Size;
+        var task = DatasetKinds.TaskOf(guess.Kind);
+        var recipe = TrainingRecipe.Choose(task, size, proposal.HasFewImages);
+        var trial = new TrialSpec { Task = task, BatchSize = size.Batch };
+        var shards = ChooseShards(SweepDefaults.Apply(new SweepSpec { Trial = trial }), proposal);
+        var dataset = string.Concat(
+            from line in proposal.Choices.Dataset
+            select $"\n      {line.Field, -30} # {line.Comment}"
+        );
+        var losses = string.Concat(from line in recipe.Losses select $"\n    {line.Field, -32} # {line.Comment}");
+        var search = string.Concat(from line in recipe.Search select $"\n  #   {line}");
+        var architecture = recipe.Architecture is null ? "" : $"architecture: {recipe.Architecture}, ";
+        var model = architecture + string.Join(", ", [.. proposal.Choices.Model, $"width: {size.Width}"]);
+        var optimizers = recipe.Optimizers is null ? "" : $"\n    optimizers: {{{recipe.Optimizers}}}";
+        var evaluation = guess.HeldBack > 0 ? DescribeEvaluation(size, guess.HeldBack) : "";
+        return $$"""
+            # Written by divco init. 'divco explain' lists all fields, and 'divco explain trial.steps' explains one.
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: {{Quote(name)}}}
+            spec:
+              # parameters:                      # uncomment these lines to try five settings{{search}}
+              # limits: {max_trials: 5}
+              trial:
+                task: {{task}}
+                dataset:
+                  name: image-folder
+                  path: {{Quote(path)}}{{(guess.Subfolders ? "\n      subfolders: true" : "")}}{{dataset}}
+                model: {{{model}}}
+                optimizer: {{{recipe.Optimizer}}}{{optimizers}}
+                batch_size: {{size.Batch}}
+                shards: {data: {{shards}}}               # one trial can use up to this many devices{{losses}}
+                steps: {{size.Steps, -25}} # more steps give better images
+                checkpoint: {every: {{size.CheckpointEvery}}}{{evaluation}}
+
+            """;
+    }
+
+    /// <summary>Returns the line that evaluates the last checkpoint, with about one image for every ten conditions of the training.</summary>
+    private static string DescribeEvaluation(TrainingSize size, int heldBack)
+    {
+        var samples = Math.Clamp((long)size.Steps * size.Batch / 1000 * 100, EvaluationSettings.MinSamples, 1000);
+        return $"\n    evaluation: {{every: {size.Steps}, samples: {samples}}}   # compares generated images with {CountText.Format(heldBack, "test image")}";
+    }
+
+    private static int? ChooseShards(SweepSpec usual, ImageProposal proposal) =>
+        proposal.Workers switch
+        {
+            null => usual.Trial.Shards.Data,
+            1 => SpeedAdvice.ShardsFor(usual, proposal.HasGpus),
+            var workers => workers,
+        };
+
+    /// <summary>Returns the lines for a table of labels, each with its comment.</summary>
+    public static IEnumerable<(string Field, string Comment)> DescribeLabels(LabelSource? labels)
+    {
+        if (labels is not null)
+        {
+            yield return ($"labels: {Quote(labels.Table)}", "folders makes each subfolder a class instead");
+        }
+
+        if (labels?.ClassColumn is { } column)
+        {
+            yield return (
+                $"class_column: {Quote(column)}",
+                "a guess; for columns with numbers, write attributes: [...] instead"
+            );
+        }
+    }
+
+    private static string Quote(string path) =>
+        path.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '/' or '.' or '_' or '-')
+        && !double.TryParse(path, out _)
+        && !_otherTypes.Contains(path.ToLowerInvariant())
+            ? path
+            : JsonSerializer.Serialize(path, _plain);
+
+    private static readonly JsonSerializerOptions _plain = new()
+    {
+        Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
+}

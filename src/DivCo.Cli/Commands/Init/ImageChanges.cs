@@ -1,0 +1,141 @@
+using DivCo.Protocol;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>Everything that training does to a user's images, and the cases in which they lose most of their information.</summary>
+internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
+{
+    /// <summary>Largest share of an image's area that may be cut off without a warning. A square of a 4:3 photo loses a quarter.</summary>
+    private const double MostUnseen = 0.4;
+
+    /// <summary>Images that use less of their range look nearly flat to the networks.</summary>
+    private const double LeastUsed = 1.0 / 8;
+
+    private bool IsPack => report.ResizedInPack is not null;
+
+    /// <summary>Returns a line for each change, with the field that controls it.</summary>
+    public IEnumerable<string> Describe()
+    {
+        var size = request.ImageSize;
+        var isTraining = request.Split == Split.Train;
+        var load = isTraining ? request.LoadSize ?? size : size;
+        if (report.Scales is var (a, b))
+        {
+            var (input, target) = request.IsReversed ? (b, a) : (a, b);
+            load = load.Divide(target).Multiply(target);
+            yield return $"the sizes of inputs and targets are {input} to {target}, so the step gets inputs of {Show(size.Divide(target).Multiply(input))}; the sizes below are the targets'";
+        }
+
+        var place = isTraining ? "a random" : "the middle";
+        yield return report switch
+        {
+            _ when request.HasPatches => $"each keeps its scale, and the model sees {place} patch of {Show(size)}",
+            { Crop: true } =>
+                $"the middle part of each is scaled to {Show(load)} (dataset.crop: none squeezes the whole image instead, and random takes patches)",
+            { Squeezed: > 0 } =>
+                $"each is squeezed into {Show(load)} (dataset.crop: center takes the middle part instead, and random takes patches)",
+            _ => $"each is scaled to {Show(load)} if it has another size",
+        };
+        if (load != size)
+        {
+            yield return $"the model sees a random part of {Show(size)} from that (dataset.load_size: {size.Setting} shows it all)";
+        }
+
+        (int Count, string One, string Many, string Text)[] counts =
+        [
+            (report.Small, "is", "are", "smaller than a patch, and mirrored at the right and lower edges to fill it"),
+            (report.ResizedInPack ?? 0, "is", "are", "scaled again at every read; a pack of that size is faster"),
+            (report.Converted, "is", "are", "converted between grey and RGB, to fit the model's channels"),
+            (report.Transparent, "has", "have", "transparent pixels, which become white"),
+            (report.Animated, "is", "are", "animated, and only the first frame is used"),
+        ];
+        foreach (var (count, one, many, text) in counts.Where(change => change.Count > 0))
+        {
+            yield return $"{count} of them {CountText.Verb(count, one, many)} {text}";
+        }
+
+        if (isTraining)
+        {
+            yield return request.Flip
+                ? "half of the time, left and right are mirrored (dataset.flip: false prevents that)"
+                : "none is mirrored (dataset.flip: true mirrors them at random)";
+        }
+
+        if (isTraining && request.Kind == DatasetKind.ImagePairs)
+        {
+            yield return request.IsReversed
+                ? "the second image of each pair is the input, the first one its target"
+                : "the first image of each pair is the input, the second one its target (dataset.direction: BtoA swaps them)";
+        }
+
+        foreach (var (name, _, values) in ListParts())
+        {
+            var format = values.Format;
+            var (low, high) = values.Format.Limits;
+            var clipped =
+                format.Range is not null && values.Clipped > 0 ? $", and about {values.Clipped:0.#%} are clipped" : "";
+            yield return format switch
+            {
+                { Labels: { } labels } =>
+                    $"{name}: label maps, never blended, with one channel for each of {labels.Length} labels",
+                { Type: PixelFormat.Floats, Range: null } => $"{name}: {format}, whose values stay as they are",
+                _ => $"{name}: {format.Channels} x {format.Type}; values from {low} to {high} become -1 to 1{clipped}",
+            };
+        }
+    }
+
+    public IEnumerable<string> FindWarnings() =>
+        ListParts()
+            .Select(part => FindLoss(part.Name, part.Prefix, part.Values))
+            .Append(
+                report.Unseen > MostUnseen
+                    ? $"training never sees {report.Unseen:0%} of the images' area; give model.image_size their proportions, or set dataset.crop: none or random"
+                    : null
+            )
+            .OfType<string>();
+
+    private static string Show(ImageSize size) => $"{size.Width} x {size.Height}";
+
+    /// <summary>Returns each image of a sample, with the start of the names of its fields.</summary>
+    private IEnumerable<(string Name, string Prefix, ValueSurvey Values)> ListParts() =>
+        report.Values switch
+        {
+            [var a, var b] when request.IsReversed => [("inputs", "input_", b), ("targets", "", a)],
+            [var a, var b] => [("inputs", "input_", a), ("targets", "", b)],
+            _ => report.Values.Select(values => ("images", "", values)),
+        };
+
+    private string? FindLoss(string name, string prefix, ValueSurvey values)
+    {
+        var format = values.Format;
+        var (low, high) = values.Format.Limits;
+        var used = (Math.Min(high, values.Max) - Math.Max(low, values.Min)) / (high - low);
+        var range =
+            $"a sample of them has values from {(float)values.Min} to {(float)values.Max}; set dataset.{prefix}range to the values that matter";
+        return values switch
+        {
+            _ when format.Labels is not null => null,
+            { Labels: { } labels } when format.Range is null =>
+                $"the {name} look like label maps, but are blended and scaled like photos; if they are, "
+                    + (
+                        IsPack
+                            ? $"write the pack with {prefix}label_map"
+                            : $"set dataset.{prefix}label_map: {ImageChoices.FormatLabels(labels)} and model.{prefix}channels: {labels.Count}"
+                    ),
+            { HasExtraBand: true } when values.Channels != format.Channels =>
+                $"the last channel of the {name} is taken for transparency, which makes them pale; if it's data, set model.{prefix}channels: {values.Channels}",
+            { Type: PixelFormat.Words } when format is { Type: PixelFormat.Bytes, Range: null } =>
+                $"the {name} have 16 bits, but only the upper 8 are used: {range}",
+            { IsIndexed: true } => null,
+            { Min: >= 0, Max: > 0 and <= 1 } when format is { Type: PixelFormat.Floats, Range: null } =>
+                $"the {name} seem to be in [0, 1], but the networks work in [-1, 1]; set dataset.{prefix}range: [0, 1]",
+            { Clipped: > 0.5 } => $"{values.Clipped:0%} of the {name}' values are outside {low} to {high}: {range}",
+            _ when used < LeastUsed && values.Max > values.Min =>
+                $"the {name} use only {used:0.#%} of the range from {low} to {high}: {range}",
+            _ => null,
+        };
+    }
+}

@@ -1,0 +1,132 @@
+using DivCo.Cli.Output;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The first sweep for a folder of images or a pack. <c>divco init</c> writes it into a file, and <c>divco run FOLDER</c> trains it.</summary>
+/// <param name="Folder">Full path of the images.</param>
+/// <param name="HasGpus">True if the sizes are meant for GPUs.</param>
+internal sealed record ImageProposal(
+    string Folder,
+    FolderGuess Guess,
+    TrainingSize Size,
+    ImageChoices Choices,
+    bool HasGpus
+)
+{
+    private const double UsualHours = 1 / 6.0;
+    private const int MeasuredSeconds = 20;
+
+    /// <summary>Batch norm only sees the images of one shard.</summary>
+    private const int LeastShardOfClasses = 8;
+
+    /// <summary>A guess at the share of a further device's speed that a trial gains.</summary>
+    private const double Efficiency = 0.7;
+
+    /// <summary>The number of this machine's devices that share a step. Null if the shards must not depend on the machine.</summary>
+    public int? Workers { get; private init; }
+
+    /// <summary>The speed of all workers, as a multiple of that of one.</summary>
+    public double Speedup => 1 + (Efficiency * ((Workers ?? 1) - 1));
+
+    /// <summary>Decided by the estimated number of steps, so a measurement doesn't change it.</summary>
+    public bool HasFewImages { get; init; }
+
+    /// <summary>Returns the name of a sweep for these images.</summary>
+    public static string ChooseName(string folder)
+    {
+        var stem = Directory.Exists(folder) ? Path.GetFileName(folder) : Path.GetFileNameWithoutExtension(folder);
+        return SweepId.NameFrom(stem) ?? "images";
+    }
+
+    /// <summary>Looks at some of the images, and chooses the task and the sizes. The time of a step is an estimate.</summary>
+    /// <exception cref="CommandException">The images can't be used.</exception>
+    public static async Task<ImageProposal> CreateAsync(
+        string folder,
+        bool hasGpus,
+        ProposalOptions options,
+        CancellationToken cancel
+    )
+    {
+        try
+        {
+            var creating = Task.Run(() => Create(folder, hasGpus, options), cancel);
+            return await creating.WaitAsync(cancel);
+        }
+        catch (DatasetException e)
+        {
+            throw new CommandException(ExitCode.Usage, e.Message.Split('\n'));
+        }
+    }
+
+    /// <summary>Returns a copy that uses as many of a machine's devices as its batch allows, and has more steps in the same time.</summary>
+    public ImageProposal SpreadOver(int devices)
+    {
+        var hasClasses = DatasetKinds.TaskOf(Guess.Kind) == Tasks.ClassConditional;
+        var most = hasClasses ? Math.Max(1, Size.Batch / LeastShardOfClasses) : Size.Batch;
+        var workers = Enumerable.Range(1, Math.Min(devices, most)).Last(count => Size.Batch % count == 0);
+        var spread = this with { Workers = workers };
+        var size = Size with { StepSeconds = Size.StepSeconds / spread.Speedup };
+        return spread with { Size = size, HasFewImages = TrainingRecipe.HasFewImages(size, Guess.Images) };
+    }
+
+    /// <summary>Trains a sweep's first trial for some seconds, and returns a copy with the steps that fit into the time. If that fails, prints why.</summary>
+    public async Task<ImageProposal> MeasureAsync(
+        SweepSpec spec,
+        string? results,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        terminal.WriteInfo(
+            $"measuring the time of a step: {MeasuredSeconds} s of training and a checkpoint, which takes minutes for large networks on a CPU"
+        );
+        var measured = await PlanCommand.MeasureAsync(
+            SweepDefaults.Apply(spec),
+            MeasuredSeconds,
+            results,
+            terminal,
+            cancel
+        );
+        return this with
+        {
+            Size = Size with { StepSeconds = (measured?.Cost.StepSeconds / Speedup) ?? Size.StepSeconds },
+        };
+    }
+
+    /// <summary>Returns the text of the sweep file.</summary>
+    /// <param name="path">The value of <c>dataset.path</c>.</param>
+    public string Write(string path) => FirstSweep.Write(ChooseName(Folder), path, this);
+
+    private static ImageProposal Create(string folder, bool hasGpus, ProposalOptions options)
+    {
+        var hours = options.Hours ?? UsualHours;
+        var guess = FolderGuess.Create(folder, options.Task);
+        if (guess.Kind == DatasetKind.Tensors)
+        {
+            return new(folder, guess, TrainingSize.ForTensors(guess.Images, hours), new([], []), hasGpus);
+        }
+
+        var (values, isPack) = guess.Survey(folder);
+
+        // Resizing would remove the blur and the noise that a model should learn to undo.
+        var crop = options.Crop ?? (guess.Scales is null ? null : "random");
+        crop ??= values.All(part => part.HasOneSize) ? "none" : "center";
+        var aspect = crop == "random" ? 1 : values[^1].Aspect;
+        var task = DatasetKinds.TaskOf(guess.Kind);
+        var size = TrainingSize.Choose(task, guess.Images, values[^1].ShortestSide, aspect, hours, hasGpus);
+        if (guess.Scales is { B: var scale })
+        {
+            size = size with { Image = size.Image.Divide(scale).Multiply(scale) };
+        }
+
+        return new(folder, guess, size, ImageChoices.Propose(guess, values, isPack, crop, size.Image), hasGpus)
+        {
+            HasFewImages = TrainingRecipe.HasFewImages(size, guess.Images),
+        };
+    }
+}

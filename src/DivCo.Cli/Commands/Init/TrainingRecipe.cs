@@ -1,0 +1,99 @@
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The networks and losses that <c>divco init</c> writes. docs/measurements/defaults-compared.md has the sweeps that they come from.</summary>
+/// <param name="Architecture">Null if the task has no choice.</param>
+/// <param name="Optimizer">The fields of <c>optimizer</c>.</param>
+/// <param name="Losses">Further lines of the trial, each with its comment.</param>
+/// <param name="Search">Lines below <c>parameters</c>, for a first search.</param>
+internal sealed record TrainingRecipe(
+    string? Architecture,
+    string Optimizer,
+    IReadOnlyList<(string Field, string Comment)> Losses,
+    IReadOnlyList<string> Search
+)
+{
+    /// <summary>A discriminator that sees each image this often begins to memorise them.</summary>
+    private const int ManyEpochs = 100;
+
+    private const int LeastHeldOut = 10;
+    private const int MostHeldOut = 1000;
+
+    /// <summary>The entries of <c>optimizers</c>. Null if all networks have the same settings.</summary>
+    public string? Optimizers { get; init; }
+
+    /// <summary>Returns true if a training is long enough for its images to need augmentation.</summary>
+    public static bool HasFewImages(TrainingSize size, int images) =>
+        (long)size.Steps * size.Batch >= (long)ManyEpochs * images;
+
+    /// <summary>Returns the value of <c>dataset.held_out</c> for a folder without test images. 0 if they would be too few to judge by.</summary>
+    /// <param name="parts">Number of images of each class or domain.</param>
+    public static decimal ChooseHeldOut(IReadOnlyList<int> parts, bool areDomains)
+    {
+        var share = Math.Clamp(Math.Round((decimal)MostHeldOut / parts.Sum(), 3), 0.001m, 0.1m);
+        var counts = parts.Select(images => (int)(share * images)).ToList();
+        var fewest = areDomains ? counts.Min() : counts.Sum();
+        return fewest >= LeastHeldOut ? share : 0;
+    }
+
+    /// <param name="hasFewImages">See <see cref="HasFewImages"/>.</param>
+    public static TrainingRecipe Choose(string task, TrainingSize size, bool hasFewImages)
+    {
+        // Pairs gain from augmentation after a few epochs already.
+        var isAugmented = hasFewImages || task == Tasks.Paired;
+        var augment = (
+            $"augment: {(isAugmented ? "true" : "false")}",
+            "keeps the discriminator from memorising few images"
+        );
+        var oneImage = ("extra_code: false", "true shows the discriminator two images for each condition");
+
+        // Without augmentation or R1, the discriminator wins after a few thousand steps. The weight scales as in Karras et al. (NeurIPS 2020).
+        var weight = 0.02 * size.Image.Pixels / (32 * size.Batch);
+        var penalty = ($"r1: {weight:0.###}", "without augment, this keeps the discriminator from winning");
+
+        const string Average = "average: 0.999";
+        (string, string)[] contrast =
+        [
+            ("objective: divco", "for a plain GAN, write none and remove the next line"),
+            ("negatives: 4", "images from distant latents, which an image must differ from"),
+        ];
+        (string, string)[] plain =
+        [
+            ("objective: none", "for DivCo's contrastive term, write divco"),
+            oneImage,
+            augment,
+        ];
+        var generatorRates = Vary("optimizers.G.lr", 0.0002, 0.004);
+        var domainRate = Math.Max(2e-4, 0.008 / size.Width);
+        var radii = Vary("radius", 0.001, 0.1);
+        return task switch
+        {
+            Tasks.Paired => new(
+                "modulated_unet",
+                Average,
+                [.. contrast, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
+                [Vary("lambda_contra", 0.1, 2), Vary("tau", 0.01, 0.1), radii]
+            ),
+            Tasks.Unpaired => new(
+                Architecture: null,
+                $"lr: {domainRate}, {Average}",
+                [.. contrast, augment],
+                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]
+            )
+            {
+                Optimizers = $"D_content: {{lr: {domainRate / 2.5:0.########}}}",
+            },
+            _ when hasFewImages => new(
+                "projection",
+                Average,
+                plain,
+                [generatorRates, Vary("optimizers.D.lr", 0.0002, 0.004)]
+            ),
+            _ => new("projection", Average, [.. plain, penalty], [generatorRates]) { Optimizers = "D: {lr: 0.001}" },
+        };
+    }
+
+    private static string Vary(string field, double min, double max) =>
+        $"{field}: {{distribution: log_uniform, min: {min:0.######}, max: {max:0.######}}}";
+}

@@ -1,0 +1,60 @@
+namespace DivCo.Training.Children;
+
+/// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
+/// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
+public sealed class ChildException(ChildFault fault, string message, Exception? inner = null)
+    : Exception(message, inner)
+{
+    private const int MaxLength = 8000;
+
+    public ChildFault Fault => fault;
+
+    /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
+    public bool IsMissing { get; init; }
+
+    /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is mended.</summary>
+    public bool IsBadRow { get; init; }
+
+    /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
+    public static ChildException Missing(string message, Exception? inner = null) =>
+        new(ChildFault.Refused, message, inner) { IsMissing = true };
+
+    /// <summary>Returns the crash of a process, with its last lines.</summary>
+    /// <param name="exitCode">Null if it's unknown.</param>
+    internal static ChildException Ended(string title, int? exitCode, IReadOnlyList<string> printed, Exception? inner)
+    {
+        const int Killed = ForkedProcess.Signalled + 9;
+        var cause = exitCode switch
+        {
+            null => "doesn't answer",
+            Killed => "was killed, perhaps because the machine ran out of memory",
+            > ForkedProcess.Signalled => $"has crashed with signal {exitCode - ForkedProcess.Signalled}",
+            _ => $"has ended with exit code {exitCode}",
+        };
+        string[] lines = [$"{title} {cause}", .. exitCode == Killed ? [] : printed];
+        return new(ChildFault.Crash, Shorten(string.Join('\n', lines)), inner);
+    }
+
+    /// <summary>Keeps the start of a message, and the end of its traceback.</summary>
+    internal static string Shorten(string message) =>
+        message.Length <= MaxLength ? message : $"{message[..(MaxLength / 2)]}\n...\n{message[^(MaxLength / 2)..]}";
+}
+
+/// <summary>The cause of a <see cref="ChildException"/>.</summary>
+public enum ChildFault
+{
+    /// <summary>The step has raised an exception or broken a rule. A new child would do the same.</summary>
+    Refused,
+
+    /// <summary>A checkpoint belongs to other tensors than the step has now.</summary>
+    Changed,
+
+    /// <summary>The device has run out of memory.</summary>
+    Shortage,
+
+    /// <summary>The GPU has failed.</summary>
+    Device,
+
+    /// <summary>The child has ended, or has answered with nonsense.</summary>
+    Crash,
+}

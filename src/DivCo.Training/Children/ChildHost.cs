@@ -1,0 +1,54 @@
+using DivCo.Protocol.V1;
+using DivCo.Training.Hardware;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The place where a user's step runs: a device of this machine, and the owner of the child process.</summary>
+/// <param name="HardwareClass">The device's class for steps in Python.</param>
+public sealed record ChildHost(string HardwareClass)
+{
+    /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
+    public Guid? Gpu { get; init; }
+
+    /// <summary>The child's value of <see cref="CpuInstructions.Variable"/>. A child that trains must have that of its process.</summary>
+    public string? Instructions { get; init; } = CpuInstructions.Wanted;
+
+    /// <summary>Number of processes that read the step's own Dataset.</summary>
+    public int Loaders { get; init; } = 1;
+
+    /// <summary>The sample of the step's own Dataset for the report on the data. Null for no report.</summary>
+    public SurveyLimit? Survey { get; init; }
+
+    /// <summary>The name of the child in error messages.</summary>
+    public string Title { get; init; } = "the step's Python";
+
+    /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
+    public Action<string> Printed { get; init; } = _ => { };
+
+    /// <summary>Gets each message before the child does. Null to keep none.</summary>
+    public StepRecording? Recording { get; init; }
+
+    /// <summary>Called before a child's first message. Its result, if any, is disposed after that child has ended.</summary>
+    public Func<IDisposable?> Occupy { get; init; } = () => null;
+
+    /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="ChildFault.Crash"/>.</summary>
+    public CancellationToken Kill { get; init; }
+
+    /// <summary>Returns the place for the children that compute metrics beside a built-in task.</summary>
+    public static ChildHost Beside(ComputeDevice device) =>
+        new(HardwareClass: "") { Gpu = device.Access?.Id, Occupy = () => device.Access?.Occupy() };
+
+    /// <summary>Returns <c>resources.loaders</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
+    /// <param name="devices">Number of devices that share this machine's cores.</param>
+    public static int CountLoaders(Resources resources, bool isGpu, int devices)
+    {
+        const int Most = 8;
+        if (resources.HasLoaders)
+        {
+            return resources.Loaders;
+        }
+
+        return isGpu ? Math.Clamp((Environment.ProcessorCount / devices) - 1, 1, Most) : 1;
+    }
+}

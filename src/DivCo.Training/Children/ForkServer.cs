@@ -1,0 +1,237 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Text;
+using DivCo.Training.Hardware;
+
+namespace DivCo.Training.Children;
+
+/// <summary>
+/// A Python that imports PyTorch once, and then forks each child in milliseconds. It runs no code of a user, so every child is as good as a new
+/// process. <c>divco/_child/process/fork_server.py</c> describes the protocol.
+/// </summary>
+/// <remarks>
+/// It ends with the process that has started it, or after some idle minutes. Its children outlive it, and the next child gets a new one.
+/// </remarks>
+public sealed class ForkServer
+{
+    /// <summary>The variable with which a command lends its fork server to its servers. It holds the tokens, and children don't get it.</summary>
+    private const string Variable = "DIVCO_FORK_SERVER";
+
+    private const int TokenLength = 32;
+
+    /// <summary>The Python may be on a slow file system.</summary>
+    private static readonly TimeSpan _importDeadline = TimeSpan.FromMinutes(15);
+    private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
+
+    /// <summary>The fork servers by their keys. Libraries choose their CPU instructions while they load, so each choice needs its own.</summary>
+    private static readonly Dictionary<string, ForkServer> _known = ReadLent().ToDictionary(server => server._key);
+
+    private readonly string _key;
+    private readonly string _address;
+    private readonly string _clientToken;
+    private readonly string _serverToken;
+
+    /// <summary>Null if another process has started this fork server.</summary>
+    private Process? _process;
+    private ChildOutput? _output;
+
+    private ForkServer(string key, string address, string clientToken, string serverToken)
+    {
+        _key = key;
+        _address = address;
+        _clientToken = clientToken;
+        _serverToken = serverToken;
+    }
+
+    private string Contact => $"{_address} {_clientToken} {_serverToken}";
+
+    /// <summary>Starts the imports, so that the first child needn't wait for them. That child reports any failure.</summary>
+    /// <param name="instructions">The <see cref="ChildHost.Instructions"/> of the children.</param>
+    /// <returns>Null if the Python can't start.</returns>
+    public static ForkServer? Prepare(string? instructions)
+    {
+        try
+        {
+            return GetOrStart(instructions);
+        }
+        catch (Exception e) when (e is ChildException or TorchUnusableException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Lets a server that has this process's user and environment get its children here.</summary>
+    public void Lend(ProcessStartInfo server) => server.Environment[Variable] = $"{Contact} {_key}";
+
+    /// <summary>Returns a new child. Waits for the imports first.</summary>
+    /// <exception cref="ChildException">There is no such Python, it has ended, or <see cref="ChildHost.Kill"/> was cancelled.</exception>
+    internal static ForkedProcess Fork(ChildHost host, CancellationToken cancel)
+    {
+        // The first fork server may have ended long ago.
+        for (var isLast = false; ; isLast = true)
+        {
+            var server = GetOrStart(host.Instructions);
+            try
+            {
+                return new ForkedProcess(server.Connect(host, cancel), host.Gpu);
+            }
+            catch (Exception e) when (e is IOException or SocketException or TimeoutException)
+            {
+                var failure = server.DescribeFailure(host.Title, e);
+                server.Discard();
+                if (isLast || e is TimeoutException)
+                {
+                    throw failure;
+                }
+            }
+        }
+    }
+
+    private static IEnumerable<ForkServer> ReadLent() =>
+        Environment.GetEnvironmentVariable(Variable)?.Split(' ', 4) is [var address, var client, var server, var key]
+            ? [new(key, address, client, server)]
+            : [];
+
+    private static ForkServer GetOrStart(string? instructions)
+    {
+        var key = $"{CpuInstructions.UsesAvx512(instructions, CpuInstructions.HasAvx512)} {ChildEnvironment.Python}";
+        lock (_known)
+        {
+            if (!_known.TryGetValue(key, out var server) || server._process is { HasExited: true })
+            {
+                server = new(key, $"divco-{Guid.NewGuid():n}", CreateToken(), CreateToken());
+                server.Start(instructions);
+                _known[key] = server;
+            }
+
+            return server;
+        }
+
+        static string CreateToken() => RandomNumberGenerator.GetHexString(TokenLength);
+    }
+
+    private static ChildException RefusePython(string cause, Exception inner) =>
+        ChildException.Missing(
+            $"{Environment.MachineName} can't start {ChildEnvironment.Python} ({cause}); "
+                + $"install Python with PyTorch, or name one with {ChildEnvironment.PythonVariable} or divco serve --python",
+            inner
+        );
+
+    private void Start(string? instructions)
+    {
+        var main = Path.Combine(ChildEnvironment.PackageFolder, "divco", "_child", "__main__.py");
+        try
+        {
+            _process = Process.Start(ChildEnvironment.CreateCommand(["-u", main], instructions))!;
+            _process.StandardOutput.Dispose(); // the fork server redirects it to its standard error
+            _output = new ChildOutput(_process.StandardError, _ => { });
+            _process.StandardInput.BaseStream.Write(Encoding.ASCII.GetBytes($"{Contact}\n"));
+        }
+        catch (Win32Exception e)
+        {
+            throw RefusePython(new Win32Exception(e.NativeErrorCode).Message, e);
+        }
+        catch (IOException)
+        {
+            // It has ended already. The first connection fails, and reports why.
+        }
+    }
+
+    /// <summary>Returns a connection on which both sides have shown their tokens. The fork server only answers after its imports.</summary>
+    private Socket Connect(ChildHost host, CancellationToken cancel)
+    {
+        var start = Stopwatch.GetTimestamp();
+        Socket? socket;
+        while ((socket = TryConnect()) is null)
+        {
+            cancel.WaitHandle.WaitOne(_poll);
+            CheckWait();
+        }
+
+        try
+        {
+            socket.Send(Encoding.ASCII.GetBytes(_clientToken));
+            while (!socket.Poll(_poll, SelectMode.SelectRead))
+            {
+                CheckWait();
+            }
+
+            var token = new byte[TokenLength];
+            socket.Receive(token);
+            return CryptographicOperations.FixedTimeEquals(token, Encoding.ASCII.GetBytes(_serverToken))
+                ? socket
+                : throw new IOException("its fork server has ended");
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+
+        void CheckWait()
+        {
+            cancel.ThrowIfCancellationRequested();
+            var waited = Stopwatch.GetElapsedTime(start);
+            if (waited > _importDeadline || host.Kill.IsCancellationRequested)
+            {
+                throw new TimeoutException($"it hasn't imported PyTorch after {waited.TotalSeconds:0} s");
+            }
+        }
+    }
+
+    /// <returns>Null if the fork server is still starting.</returns>
+    private Socket? TryConnect()
+    {
+        var socket = new Socket(AddressFamily.Unix, SocketType.Seqpacket, ProtocolType.Unspecified)
+        {
+            SendTimeout = (int)_exitDeadline.TotalMilliseconds, // also limits the wait in a full queue
+        };
+        try
+        {
+            socket.Connect(new UnixDomainSocketEndPoint($"\0{_address}"));
+            return socket;
+        }
+        catch (SocketException)
+        {
+            socket.Dispose();
+            if (_process is { HasExited: false })
+            {
+                return null;
+            }
+
+            throw;
+        }
+    }
+
+    /// <summary>No code of the user has run. So if the fork server has ended by itself, its Python is missing or broken.</summary>
+    private ChildException DescribeFailure(string title, Exception cause)
+    {
+        if (_process is null || !_process.WaitForExit(_exitDeadline))
+        {
+            return new(ChildFault.Crash, $"{title} didn't start: {cause.Message}", cause);
+        }
+
+        var lines = _output!.Finish();
+        if (_process.ExitCode > ForkedProcess.Signalled)
+        {
+            return ChildException.Ended(title, _process.ExitCode, lines, cause);
+        }
+
+        return RefusePython(lines is [.., var last] ? last : $"exit code {_process.ExitCode}", cause);
+    }
+
+    private void Discard()
+    {
+        lock (_known)
+        {
+            if (_known.GetValueOrDefault(_key) == this)
+            {
+                _known.Remove(_key);
+                _process?.StandardInput.BaseStream.Dispose(); // the kernel then kills it
+            }
+        }
+    }
+}

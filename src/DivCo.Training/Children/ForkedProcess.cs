@@ -1,0 +1,126 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.IO.Pipes;
+using System.Net.Sockets;
+using System.Text.Json;
+using DivCo.Protocol;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The process of a child. Its parent is the <see cref="ForkServer"/>, which reports its exit code.</summary>
+/// <remarks>The kernel kills the child and its loaders when its standard input closes, so none of them outlives this process.</remarks>
+internal sealed class ForkedProcess : IDisposable
+{
+    /// <summary>An exit code above this one stands for a signal.</summary>
+    public const int Signalled = 128;
+
+    private static readonly TimeSpan _forkDeadline = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
+
+    private readonly Socket _parent;
+    private readonly AnonymousPipeServerStream _lifeline = new(PipeDirection.Out);
+    private readonly int _id;
+
+    /// <param name="parent">A new connection to the fork server. This object closes it.</param>
+    /// <param name="gpu">UUID of the only GPU that the child sees. Null for none.</param>
+    /// <exception cref="IOException">The fork server has ended, or doesn't answer.</exception>
+    /// <exception cref="SocketException">The fork server has ended.</exception>
+    public ForkedProcess(Socket parent, Guid? gpu)
+    {
+        _parent = parent;
+        var output = new AnonymousPipeServerStream(PipeDirection.In);
+        Output = new StreamReader(output);
+        (Channel, var otherEnd) = ChildSocket.CreatePair();
+        try
+        {
+            Dictionary<string, string> variables = new() { ["CUDA_VISIBLE_DEVICES"] = gpu is null ? "" : $"GPU-{gpu}" };
+            var request = JsonSerializer.SerializeToUtf8Bytes(variables);
+            ChildSocket.SendFiles(
+                parent,
+                request,
+                [_lifeline.ClientSafePipeHandle, output.ClientSafePipeHandle, otherEnd]
+            );
+            _id = ReadNumber(_forkDeadline) ?? throw new IOException("its fork server doesn't answer");
+        }
+        catch
+        {
+            Output.Dispose();
+            Dispose();
+            throw;
+        }
+        finally
+        {
+            _lifeline.DisposeLocalCopyOfClientHandle();
+            output.DisposeLocalCopyOfClientHandle();
+            otherEnd.Dispose();
+        }
+    }
+
+    public ChildSocket Channel { get; }
+
+    /// <summary>All that the child and its loaders print. Its reader disposes it.</summary>
+    public TextReader Output { get; }
+
+    /// <summary>Null until <see cref="WaitForExit"/> has seen the end, and for ever if the fork server has ended first.</summary>
+    public int? ExitCode { get; private set; }
+
+    /// <summary>The most main memory that the child has used, without its loaders. 0 if it has ended.</summary>
+    public long PeakBytes
+    {
+        get
+        {
+            try
+            {
+                using var process = Process.GetProcessById(_id);
+                return process.PeakWorkingSet64;
+            }
+            catch (Exception e) when (e is ArgumentException or InvalidOperationException)
+            {
+                return 0;
+            }
+        }
+    }
+
+    /// <summary>Kills the child and its loaders, and ends any wait for its channel. Any thread may call this.</summary>
+    public void Kill()
+    {
+        _lifeline.Dispose();
+        Channel.Interrupt();
+        try
+        {
+            _parent.Shutdown(SocketShutdown.Send);
+        }
+        catch (Exception e) when (e is SocketException or ObjectDisposedException)
+        {
+            // It has ended already.
+        }
+    }
+
+    /// <summary>Waits until the child has ended, or until the time is over.</summary>
+    public void WaitForExit(TimeSpan limit)
+    {
+        var start = Stopwatch.GetTimestamp();
+        ExitCode ??= ReadNumber(limit);
+
+        // Without its parent, nobody reports the child's end.
+        while (ExitCode is null && Processes.IsRunning($"{_id}") && Stopwatch.GetElapsedTime(start) < limit)
+        {
+            CancellationToken.None.WaitHandle.WaitOne(_poll);
+        }
+    }
+
+    public void Dispose()
+    {
+        _lifeline.Dispose();
+        _parent.Dispose();
+        Channel.Dispose();
+    }
+
+    /// <returns>Null if the fork server has ended, or sends no number in time.</returns>
+    private int? ReadNumber(TimeSpan limit)
+    {
+        Span<byte> text = stackalloc byte[16];
+        var length = _parent.Poll(limit, SelectMode.SelectRead) ? _parent.Receive(text, SocketFlags.None, out _) : 0;
+        return int.TryParse(text[..length], CultureInfo.InvariantCulture, out var number) ? number : null;
+    }
+}

@@ -1,0 +1,91 @@
+using System.Text.Json;
+using DivCo.Training.Hardware;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Children;
+
+/// <summary>
+/// The messages with which a child creates a step, takes a state and trains one step, and copies of their files. <c>divco/_client/replay.py</c> sends
+/// them again in the user's own process. So it needs no rule about rows, seeds, rates or the order of sums.
+/// </summary>
+/// <param name="folder">An empty folder for the files.</param>
+public sealed class StepRecording(string folder)
+{
+    private const int PieceBytes = 1 << 20;
+
+    private readonly List<RecordedMessage> _messages = [];
+    private SafeFileHandle? _batches;
+    private bool _hasEnded;
+    private int _files;
+
+    public IReadOnlyList<RecordedMessage> Messages => _messages;
+
+    /// <summary>The files with the weights and the optimizers' state after the step. Null if the step has raised an error.</summary>
+    public IReadOnlyList<string>? Result { get; private set; }
+
+    /// <summary>The environment variables with which a child chooses its kernels.</summary>
+    public static IReadOnlyDictionary<string, string> Variables =>
+        KernelVariables
+            .List(CpuInstructions.UsesAvx512(CpuInstructions.Wanted, CpuInstructions.HasAvx512))
+            .ToDictionary();
+
+    /// <summary>True if the step's first update has begun, and the step hasn't ended.</summary>
+    internal bool IsInStep => !_hasEnded && _messages.Exists(message => message.Kind == "compute");
+
+    private string BatchesPath => Path.Combine(folder, "batches");
+
+    /// <summary>Keeps a message that a child is about to get. Leaves out rehearsals, which the child undoes.</summary>
+    internal void Add(string kind, JsonElement fields, SafeFileHandle[] files)
+    {
+        if (_hasEnded)
+        {
+            return;
+        }
+
+        switch (kind)
+        {
+            case "open":
+                _messages.Clear(); // a new child replaces the one before
+                _messages.Add(new(kind, fields, [.. files.Select(Copy)]));
+                break;
+            case "configure":
+                // The child fills the file of the sums itself, and the rows arrive later.
+                _batches = files[1];
+                _messages.Add(new(kind, fields, [CreateEmpty(RandomAccess.GetLength(files[0])), BatchesPath]));
+                break;
+            case "load" or "start_from" or "compute" or "apply":
+                _messages.Add(new(kind, fields, [.. files.Select(Copy)]));
+                break;
+        }
+    }
+
+    /// <summary>Ends the recording, before the next step's rows replace those of this one.</summary>
+    /// <param name="result">The state after the step. Null if the step has raised an error.</param>
+    internal void End(StateFiles? result)
+    {
+        _hasEnded = true;
+        File.Move(Copy(_batches!), BatchesPath);
+        Result = result is null ? null : [Copy(result.Weights.File.Handle), Copy(result.Optimizer.File.Handle)];
+    }
+
+    private string Copy(SafeFileHandle source)
+    {
+        var path = CreateEmpty(bytes: 0);
+        using var copy = File.OpenWrite(path);
+        var buffer = new byte[PieceBytes];
+        while (RandomAccess.Read(source, buffer, copy.Position) is > 0 and var count)
+        {
+            copy.Write(buffer, 0, count);
+        }
+
+        return path;
+    }
+
+    private string CreateEmpty(long bytes)
+    {
+        var path = Path.Combine(folder, $"{_files++}");
+        using var file = File.Create(path);
+        file.SetLength(bytes);
+        return path;
+    }
+}

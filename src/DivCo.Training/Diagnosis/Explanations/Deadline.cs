@@ -1,0 +1,28 @@
+using System.Diagnostics;
+
+namespace DivCo.Training.Diagnosis;
+
+/// <summary>The time limit of an examination. It starts when it's created.</summary>
+internal sealed class Deadline(TimeSpan limit, CancellationToken abort)
+{
+    private readonly long _start = Stopwatch.GetTimestamp();
+
+    /// <summary>Cancelled when the run ends. The limit doesn't cancel it.</summary>
+    public CancellationToken Abort => abort;
+
+    public TimeSpan Elapsed => Stopwatch.GetElapsedTime(_start);
+
+    /// <summary>Negative after the limit.</summary>
+    public TimeSpan Left => limit - Elapsed;
+
+    /// <exception cref="ExaminationException">The time is up.</exception>
+    /// <exception cref="OperationCanceledException">The run has ended.</exception>
+    public void Check()
+    {
+        abort.ThrowIfCancellationRequested();
+        if (Left <= TimeSpan.Zero)
+        {
+            throw new ExaminationException($"it has reached its time limit of {limit.TotalSeconds:0} s");
+        }
+    }
+}

@@ -1,0 +1,161 @@
+using System.Globalization;
+using DivCo.Protocol;
+
+namespace DivCo.Training.Diagnosis;
+
+/// <summary>The pure functions that write a finding for users: what has happened, where, on what it depends, and the cure.</summary>
+internal static class Explanation
+{
+    /// <summary>Weights go astray before they overflow, so a fork should start this many steps earlier.</summary>
+    private const int ForkMargin = 100;
+
+    /// <summary>Returns a few lines. Only those that name a place in the code are indented.</summary>
+    /// <param name="badRows">Names of the rows at <see cref="Finding.BadPositions"/>.</param>
+    /// <param name="isFatal">True if the trial ends with it.</param>
+    public static string Write(Finding finding, IReadOnlyList<string> badRows, TrialFacts trial, bool isFatal)
+    {
+        string?[] lines =
+        [
+            DescribeDamage(finding),
+            .. DescribeOrigin(finding.Fault?.Origin),
+            DescribeLoss(finding, trial),
+            DescribeCause(finding, badRows),
+            finding.Obstacle is null ? null : $"The examination is incomplete: {finding.Obstacle}.",
+            ChooseCure(finding, badRows, trial, isFatal),
+            SuggestReplay(finding, trial),
+        ];
+        return string.Join('\n', lines.OfType<string>());
+    }
+
+    /// <summary>Returns the advice for a divergence about which nothing more is known.</summary>
+    public static string AdviseBlindly(TrialFacts trial) =>
+        trial.HasOwnCode
+            ? $"Check the roots, logarithms and divisions in the step, or lower {DescribeRates(trial)}."
+            : $"Lower {DescribeRates(trial)}, or the weights of the losses.";
+
+    private static string DescribeDamage(Finding finding)
+    {
+        var (step, update, cause) = finding;
+        var target = finding.Fault?.Target;
+        return cause switch
+        {
+            FaultCause.Optimizer when update == "" => $"Step {step} spoiled {target}.",
+            FaultCause.Optimizer => $"In step {step}, applying the update {update} spoiled {target ?? "the state"}.",
+            FaultCause.After => $"In step {step}, a method after the update {update} spoiled {target ?? "the state"}.",
+            _ when target is null => $"Step {step} skipped the update {update}.",
+            _ => $"Step {step} skipped the update {update}, because {target} wasn't finite.",
+        };
+    }
+
+    private static IEnumerable<string> DescribeOrigin(FaultOrigin? origin)
+    {
+        if (origin is null)
+        {
+            return [];
+        }
+
+        var pass = origin.IsBackward ? " in the backward pass" : "";
+        return [$"It began{pass}: {origin.Event}.", .. origin.Places.Select(place => $"  {place}")];
+    }
+
+    private static string? DescribeLoss(Finding finding, TrialFacts trial) =>
+        finding switch
+        {
+            { Cause: FaultCause.Optimizer or FaultCause.After } or { Fault: null } => null,
+            { Fault.Terms: [var term] } => $"The term {term} wasn't finite either.",
+            { Fault.Terms: [_, ..] terms } => $"The terms {CountText.List(terms)} weren't finite either.",
+            { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data } when trial.HasOwnCode && IsGradient(finding) =>
+                "The loss was finite. The backward pass also goes through values that torch.where, a mask or nan_to_num discards.",
+            _ => "The loss was finite.",
+        };
+
+    private static bool IsGradient(Finding finding) =>
+        finding.Fault!.Target.Contains("gradient", StringComparison.Ordinal);
+
+    private static string? DescribeCause(Finding finding, IReadOnlyList<string> badRows) =>
+        finding.Cause switch
+        {
+            FaultCause.NotRepeated =>
+                "The update was finite when it was computed again. Later updates may have moved the weights, or the device may be faulty.",
+            FaultCause.Rows when badRows is [var row] => $"The cause is {row}: with other rows, the update is finite.",
+            FaultCause.Rows when badRows.Count > 1 =>
+                $"The causes {(finding.BadPositions.Count < SkipExperiments.MaxBadRows ? "are" : "include")} {string.Join(", ", badRows)}: with other rows, the update is finite.",
+            FaultCause.Rows when finding is { Obstacle: null, BadPositions: [] } =>
+                "The cause is this combination of rows: the update is finite with other rows, and no row fails alone.",
+            FaultCause.Rows => "The cause is among the step's rows: with other rows, the update is finite.",
+            FaultCause.Step =>
+                $"No row is to blame: it depends on the step's random numbers, or on its number (batch[\"step\"] is {finding.Step - 1}).",
+            FaultCause.Weights when finding.Fault?.Origin?.Kind == FaultKind.State =>
+                "No row is to blame: an earlier step has spoiled the state.",
+            FaultCause.Weights =>
+                "No row is to blame: with the present weights, the update fails on other steps' rows too.",
+            FaultCause.Code => "The update has never been finite, and no other rows help.",
+            _ => null,
+        };
+
+    private static string? ChooseCure(Finding finding, IReadOnlyList<string> badRows, TrialFacts trial, bool isFatal)
+    {
+        var kind = finding.Fault?.Origin?.Kind;
+        var isOverflow = kind is FaultKind.Overflow or FaultKind.HalfOverflow;
+        var guard = DescribeGuard(kind, trial);
+        var rows = badRows.Count == 1 ? "this row" : "these rows";
+        var lowerRate = $"lower {DescribeRates(trial)}{DescribeFork(finding.Step, trial)}";
+        var otherwise = guard is null ? "" : $" Or {guard}.";
+        return finding.Cause switch
+        {
+            FaultCause.Rows when isFatal && isOverflow =>
+                $"Too many batches overflow. Unless their rows have extreme values, {lowerRate}.{otherwise}",
+            FaultCause.Rows when isFatal => $"Too many batches have such rows. Mend or remove all of them.{otherwise}",
+            FaultCause.Rows when badRows.Count == 0 => Capitalize(guard),
+            FaultCause.Rows when isOverflow =>
+                $"Mend or remove {rows}.{otherwise} If the data are ordinary, the weights are growing too large: lower {DescribeRates(trial)}.",
+            FaultCause.Rows => $"Mend or remove {rows}.{otherwise}",
+            FaultCause.Weights or FaultCause.Optimizer when kind == FaultKind.Undefined && guard is not null =>
+                $"{Capitalize(guard)} If the curves show a divergence, also {lowerRate}.",
+            FaultCause.Weights when kind == FaultKind.State => null,
+            FaultCause.Weights or FaultCause.Optimizer =>
+                $"{Capitalize(lowerRate)} Against single spikes of the gradient's norm, also set optimizer.clip."
+                    + (kind == FaultKind.HalfOverflow ? otherwise : ""),
+            FaultCause.Code when kind == FaultKind.Data => $"Mend the data.{otherwise}",
+            FaultCause.Step or FaultCause.Code or FaultCause.After when guard is not null => Capitalize(guard),
+            FaultCause.Code when !trial.HasOwnCode => "Check the data, the weights of the losses and their settings.",
+            FaultCause.Unknown when isFatal => AdviseBlindly(trial),
+            _ => null,
+        };
+    }
+
+    /// <summary>Returns a clause that says how to change the code at the origin. Null if the user can't.</summary>
+    private static string? DescribeGuard(FaultKind? kind, TrialFacts trial) =>
+        kind switch
+        {
+            FaultKind.HalfOverflow when trial.HasOwnCode =>
+                "set precision: bf16, or compute that line in float32, without autocast",
+            _ when !trial.HasOwnCode => null,
+            FaultKind.Undefined => "guard the input of that operator, for example with clamp or a small epsilon",
+            FaultKind.Overflow => "limit the values in that line, for example with clamp",
+            FaultKind.Data => "replace such values before the step computes with them, for example with nan_to_num",
+            FaultKind.State => "check the code that creates that tensor",
+            _ => "check the roots, logarithms and divisions in the step",
+        };
+
+    private static string DescribeRates(TrialFacts trial) =>
+        string.Join(" or ", trial.Rates.Select(rate => DescribeRate(rate.Key, rate.Value)));
+
+    private static string DescribeRate(string place, double rate) =>
+        double.IsNaN(rate) ? place : string.Create(CultureInfo.InvariantCulture, $"{place} (now {rate:g3})");
+
+    /// <summary>Returns nothing if a fork would save few steps, because the weights may be ruined from the first one.</summary>
+    private static string DescribeFork(int step, TrialFacts trial) =>
+        step - ForkMargin > trial.FirstStep
+            ? $", and start from weights that were still sound, such as start_from: {trial.Id}@{step - ForkMargin}"
+            : "";
+
+    private static string? SuggestReplay(Finding finding, TrialFacts trial) =>
+        trial.HasOwnCode && finding.Fault?.Origin is null
+            ? $"In Python, trial.replay({finding.Step}) runs the step with the weights that it had."
+            : null;
+
+    /// <summary>Returns a clause as a sentence.</summary>
+    private static string? Capitalize(string? clause) =>
+        clause is null ? null : $"{char.ToUpperInvariant(clause[0])}{clause[1..]}.";
+}

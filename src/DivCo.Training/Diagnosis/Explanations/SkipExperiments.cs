@@ -1,0 +1,157 @@
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Diagnosis;
+
+/// <summary>
+/// The experiments that tell a bad row from a divergence. Each computes a skipped update again with the present weights, and with some of its rows
+/// replaced by those of another step. Steps count from 1.
+/// </summary>
+/// <param name="skips">All known skips, so that no experiment takes its replacements from one of them.</param>
+internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, TrainingConfig config, Deadline deadline)
+{
+    /// <summary>The search ends after this many guilty rows.</summary>
+    public const int MaxBadRows = 8;
+
+    private const int OtherSteps = 2;
+
+    private readonly List<int> _badPositions = [];
+    private Finding _finding = new(skip.Step, skip.Update, FaultCause.Unknown);
+
+    protected SkippedUpdate Skip => skip;
+
+    protected Deadline Deadline => deadline;
+
+    /// <summary>The first step that this trial has trained itself.</summary>
+    protected int FirstStep => StartFields.GetFirstStep(config.Spec) + 1;
+
+    /// <summary>False if no update of the trial came before the skipped one.</summary>
+    protected virtual bool HasTrained => skip.Step > FirstStep;
+
+    /// <summary>Runs the experiments. If one can't be made, returns what the earlier ones have shown.</summary>
+    public Finding Run()
+    {
+        try
+        {
+            FindCause();
+        }
+        catch (ExaminationException e)
+        {
+            _finding = _finding with { Obstacle = e.Message };
+        }
+
+        return _finding with
+        {
+            BadPositions = _badPositions,
+        };
+    }
+
+    /// <summary>Returns true if the update runs in a step.</summary>
+    protected abstract bool IsDue(int step);
+
+    /// <summary>Computes the update, and returns true if it would be skipped. Leaves the state as it is.</summary>
+    /// <param name="step">The step whose number and random numbers the update gets.</param>
+    /// <param name="sources">For each position in the whole batch, the step from whose batch that row comes.</param>
+    /// <exception cref="ExaminationException">The experiment can't be made.</exception>
+    protected abstract bool Fails(int step, IReadOnlyList<int> sources);
+
+    /// <summary>Computes the update with its own rows, and follows the NaN to its origin. Called after that has failed once more.</summary>
+    /// <exception cref="ExaminationException">The update can't be traced. The other experiments follow anyway.</exception>
+    protected abstract Fault? Trace();
+
+    private void FindCause()
+    {
+        if (!FailsWithAll(skip.Step, source: skip.Step))
+        {
+            _finding = _finding with { Cause = FaultCause.NotRepeated };
+            return;
+        }
+
+        try
+        {
+            _finding = _finding with { Fault = Trace() };
+        }
+        catch (ExaminationException e)
+        {
+            _finding = _finding with { Obstacle = e.Message };
+        }
+
+        var kind = _finding.Fault?.Origin?.Kind;
+        var earlier = ListCleanSteps(direction: -1);
+        var others = earlier.Concat(ListCleanSteps(direction: 1)).Take(OtherSteps).ToList();
+        if (kind == FaultKind.State || others.Count == 0)
+        {
+            var isOld = kind == FaultKind.State && HasTrained;
+            _finding = _finding with { Cause = isOld ? FaultCause.Weights : FaultCause.Code };
+            return;
+        }
+
+        if (others.Find(other => !FailsWithAll(skip.Step, source: other)) is > 0 and var harmless)
+        {
+            _finding = _finding with { Cause = FaultCause.Rows };
+            Bisect(harmless, start: 0, config.BatchSize);
+            return;
+        }
+
+        if (others.Exists(other => !FailsWithAll(other, source: other)))
+        {
+            _finding = _finding with { Cause = FaultCause.Step };
+            return;
+        }
+
+        // Another update may have ruined its network before this one could run for the first time.
+        var hasGrown = HasTrained && kind is FaultKind.Overflow or FaultKind.HalfOverflow;
+        _finding = _finding with { Cause = earlier.Count > 0 || hasGrown ? FaultCause.Weights : FaultCause.Code };
+    }
+
+    /// <summary>Returns the nearest steps before or after the skip in which the update runs, and isn't known to fail.</summary>
+    private List<int> ListCleanSteps(int direction)
+    {
+        List<int> found = [];
+        var skipped = skips.Recent.Where(other => other.Update == skip.Update).Select(other => other.Step).ToHashSet();
+        for (var step = skip.Step + direction; step >= FirstStep && step <= config.Steps; step += direction)
+        {
+            // A later step is worth a try even if it has failed: nothing else would show that every batch does.
+            if (IsDue(step) && (direction > 0 || !skipped.Contains(step)))
+            {
+                found.Add(step);
+            }
+
+            if (found.Count == OtherSteps)
+            {
+                break;
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Finds the rows of a failing range that also fail alone among the rows of another step.</summary>
+    private void Bisect(int other, int start, int end)
+    {
+        if (end - start == 1)
+        {
+            _badPositions.Add(start);
+            return;
+        }
+
+        var middle = (start + end) / 2;
+        foreach (var (low, high) in new[] { (start, middle), (middle, end) })
+        {
+            var sources = Enumerable.Repeat(other, config.BatchSize).ToArray();
+            sources.AsSpan(low..high).Fill(skip.Step);
+            if (_badPositions.Count < MaxBadRows && FailsInTime(skip.Step, sources))
+            {
+                Bisect(other, low, high);
+            }
+        }
+    }
+
+    private bool FailsWithAll(int step, int source) =>
+        FailsInTime(step, [.. Enumerable.Repeat(source, config.BatchSize)]);
+
+    private bool FailsInTime(int step, int[] sources)
+    {
+        deadline.Check();
+        return Fails(step, sources);
+    }
+}

@@ -1,0 +1,208 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
+using DivCo.Training.Loop;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary>The replica of one of DivCo's built-in tasks. Its tensors are in this process, in libtorch.</summary>
+public sealed class BuiltInReplica : Replica
+{
+    private readonly TrainingState _state;
+
+    /// <summary>False until the tensors were drawn, loaded or received. Until then, their values mean nothing.</summary>
+    private bool _isFilled;
+
+    /// <summary>
+    /// Creates the state at the start of a trial: the initial weights for its seed, and no updates. The weights are drawn when they are first
+    /// needed, so never if another state replaces them before.
+    /// </summary>
+    /// <exception cref="TrainingConfigException">The config can't be trained on this data set.</exception>
+    public BuiltInReplica(TrainingConfig config, Dataset dataset, ComputeDevice device)
+        : base(config)
+    {
+        Dataset = dataset;
+        Device = device.WithPrecision(config.Precision);
+        TorchRuntime.Initialise();
+        TorchRuntime.EnterThread();
+        _state = new TrainingState(TaskCatalog.CreateBlank(config, dataset, Device));
+    }
+
+    public override Dataset Dataset { get; }
+
+    /// <summary>The device with the replica's tensors.</summary>
+    public ComputeDevice Device { get; }
+
+    /// <inheritdoc cref="BuiltInSampler.Printed"/>
+    public Action<string> Printed { get; init; } = _ => { };
+
+    public override string HardwareClass => Device.HardwareClass;
+
+    public override long Updates => _state.Updates;
+
+    internal TrainingState State
+    {
+        get
+        {
+            if (!_isFilled)
+            {
+                Reset();
+            }
+
+            return _state;
+        }
+    }
+
+    internal override TrainingHistory History
+    {
+        get => _state.History;
+        set => _state.History = value;
+    }
+
+    internal override SkipHistory KnownSkips => _state.KnownSkips;
+
+    private protected override int UpdatesPerStep => _state.Task.Updates.Count;
+
+    private protected override long TensorBytes => _state.Canonical.Bytes;
+
+    public override string Sha256() => State.Canonical.Sha256(Updates);
+
+    /// <summary>
+    /// Returns to the last complete step, for a GPU that has run short of memory and can't finish the current one. Returns true if the replica then
+    /// has trained steps that it hasn't loaded from a checkpoint.
+    /// </summary>
+    public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.History.HasUpdates;
+
+    internal override IStepRunner OpenSteps(TrainingRun run)
+    {
+        TorchRuntime.EnterThread();
+        var steps = new StepRunner(State, run.Communicator, run.ActivationMemory);
+        if (run.UsesGraphs)
+        {
+            steps.UseGraphs(Config.Steps, run.GraphTested);
+        }
+
+        return steps;
+    }
+
+    internal override IReadOnlyList<string> ListNonFinite() => State.ListNonFinite();
+
+    /// <remarks>If a step reads several rows for one position, their names are joined with a plus sign.</remarks>
+    internal override IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
+        [
+            .. from position in Enumerable.Range(0, Config.BatchSize)
+            let rows = _state.Task.ListRows(step - 1, position)
+            select string.Join(" + ", rows.Select(row => Dataset.NameRow(row.Stream, row.Index))),
+        ];
+
+    internal override Finding Examine(SkippedUpdate skip, Deadline deadline) =>
+        BuiltInExperiments.Examine(State, skip, deadline);
+
+    internal override ICheckpointContent Copy()
+    {
+        TorchRuntime.EnterThread();
+        var copy = new StateCopy(State);
+        copy.CopyFrom(State);
+        return copy;
+    }
+
+    /// <remarks>The weights of a checkpoint take up the device's memory only during this call.</remarks>
+    internal override T UseSampler<T>(
+        WrittenCheckpoint? checkpoint,
+        DataRow example,
+        Func<Sampler, T> use,
+        CancellationToken abort
+    )
+    {
+        var task = _state.Task;
+        if (checkpoint is null)
+        {
+            return ComputeResult(() => use(new BuiltInSampler(task, State.Generating) { Printed = Printed }));
+        }
+
+        List<FlatTensors> weights = [];
+        try
+        {
+            weights.AddRange(task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
+            var file = new CanonicalFile(weights);
+            CheckpointReader.ReadInto(
+                file,
+                checkpoint.Path,
+                CheckpointReader.WeightsFile,
+                checkpoint.Manifest,
+                averaged: true
+            );
+            return use(new BuiltInSampler(task, weights) { Printed = Printed });
+        }
+        finally
+        {
+            weights.ForEach(tensors => tensors.Dispose());
+        }
+    }
+
+    internal override T ComputeResult<T>(Func<T> compute)
+    {
+        TorchRuntime.EnterThread();
+        return Device.ComputeExactly(compute);
+    }
+
+    internal override void ThrowIfUnreliable() => Device.ThrowIfRunShort();
+
+    private protected override void ResetTensors()
+    {
+        TorchRuntime.EnterThread();
+        _state.Reset(Config.Seed);
+        _isFilled = true;
+    }
+
+    private protected override void LoadTensors(
+        CheckpointFolder checkpoints,
+        string path,
+        CheckpointManifest manifest,
+        TrainingHistory history
+    )
+    {
+        Overwrite(state => checkpoints.LoadInto(state, path, manifest));
+        _state.SetProgress((long)manifest.Step * UpdatesPerStep, history);
+    }
+
+    private protected override string TakeTensors(SourceCheckpoint source) => source.CopyTo(_state);
+
+    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>
+        State.Canonical.Weights.Encode().Concat(State.Canonical.Moments.Encode());
+
+    private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
+    {
+        transfer.CheckLength(TensorBytes);
+        StateTrailer trailer = null!;
+        Overwrite(state =>
+        {
+            state.Read(transfer.Source, transfer.Updates, transfer.Sha256);
+            trailer = transfer.ReadTrailer(TensorBytes);
+        });
+        _state.SetProgress(transfer.Updates, trailer.History);
+        return trailer;
+    }
+
+    private protected override void FreeDevice()
+    {
+        _state.Dispose();
+        Device.ReleaseMemory();
+    }
+
+    /// <summary>
+    /// Replaces the tensors. A replica without a state reads directly into them. Otherwise, it reads into a copy first, because its own state may be
+    /// the only one left if the new one is faulty.
+    /// </summary>
+    /// <param name="read">Fills tensors, and throws if they are faulty.</param>
+    private void Overwrite(Action<CanonicalState> read)
+    {
+        using var copy = _isFilled ? new StateCopy(_state) : null;
+        read(copy?.Canonical ?? _state.Canonical);
+        copy?.CopyTo(_state);
+        _isFilled = true;
+    }
+}

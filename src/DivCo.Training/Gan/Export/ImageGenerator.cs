@@ -1,0 +1,210 @@
+using DivCo.Protocol;
+using DivCo.Training.Data;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary>
+/// Generates images with a trained model in evaluation mode. The same condition, seed and index give the same image, regardless of how many images
+/// are requested.
+/// </summary>
+/// <remarks>Several threads can generate images at the same time.</remarks>
+/// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
+public sealed class ImageGenerator(TrainedModel model, ulong seed)
+{
+    private const string Image = "image";
+
+    /// <summary>Number of conditions. They are numbered from 0.</summary>
+    public int Conditions => model.Task.Conditions;
+
+    /// <summary>Names of the conditions. Null if conditions are images without names.</summary>
+    public IReadOnlyList<string>? ConditionNames { get; } =
+        model.Dataset is LabelledImages labelled
+            ? [.. Enumerable.Range(0, labelled.Conditions).Select(labelled.NameOf)]
+            : null;
+
+    /// <inheritdoc cref="GanTask.HasAttributes"/>
+    public bool HasAttributes => model.Task.HasAttributes;
+
+    /// <summary>The few conditions that sample pictures show.</summary>
+    public IReadOnlyList<int> PictureConditions => model.Task.PictureConditions;
+
+    public int LatentDim => model.Task.LatentDim;
+
+    public int Channels => model.Dataset.Channels;
+
+    /// <summary>Channels of the images that the generator translates.</summary>
+    public int InputChannels => (model.Dataset as ImagePairs)?.InputChannels ?? Channels;
+
+    /// <summary>Channels of a picture that shows inputs and results: 1 or 3. See <see cref="SampleGrid.ToVisible"/>.</summary>
+    public int Colours => SampleGrid.CountColours(model.Dataset);
+
+    public ImageSize ImageSize => model.Dataset.ImageSize;
+
+    public TileOptions Tiles { get; init; } = TileOptions.Default;
+
+    /// <summary>The most pixels that fit into memory. Larger inputs are translated in tiles.</summary>
+    public long MostPixels { get; init; } = long.MaxValue;
+
+    /// <summary>
+    /// Number of images in each call of the network. It's fixed, because another number would change the last bits of the result. An input often
+    /// needs only one result, and can be large.
+    /// </summary>
+    public int Rows => ConditionNames is null ? 1 : FixedSamples.PerCondition;
+
+    /// <summary>Estimates the memory that generating one image needs, per pixel. A call keeps all its feature maps until it ends.</summary>
+    public static long EstimateBytesPerPixel(TrainingConfig config)
+    {
+        var width = config.Model.Width;
+        var maps = config.Task switch
+        {
+            Tasks.Unpaired => 36 * (width + (config.Model.LatentDim / 2)),
+            Tasks.Paired => (6 * width) + (3 * config.Model.LatentDim),
+            _ => 2 * width,
+        };
+        return sizeof(float) * (maps + (4L * (config.Model.Channels + config.Model.InputChannels)));
+    }
+
+    /// <summary>Returns the number of pixels that the generator computes at once for an input, including the padding.</summary>
+    public long CountPixels((int Width, int Height) size) =>
+        CreateTiler().ChooseTile([size.Height, size.Width]).Aggregate(1L, (pixels, side) => pixels * side);
+
+    /// <inheritdoc cref="Tiler.FindErrors"/>
+    public IReadOnlyList<string> FindTileErrors() => CreateTiler().FindErrors();
+
+    /// <inheritdoc cref="Tiler.Describe"/>
+    public string? DescribeTiles((int Width, int Height) size) => CreateTiler().Describe([size.Height, size.Width]);
+
+    /// <summary>Draws independent latents from N(0, 1), [count, latent dim].</summary>
+    /// <param name="first">Index of the first latent, among all latents of the condition.</param>
+    public float[] RandomLatents(int condition, int count, int first = 0)
+    {
+        var latents = new float[count * LatentDim];
+        FixedSamples.DrawLatents(model.Task, seed, condition, first, latents);
+        return latents;
+    }
+
+    /// <summary>
+    /// Interpolates between the first two random latents of a condition, [latent dim]. Follows the great circle between the two, so that each
+    /// point is as likely as a random latent.
+    /// </summary>
+    /// <param name="share">From 0 for the first latent to 1 for the second.</param>
+    public float[] Interpolate(int condition, double share)
+    {
+        var ends = RandomLatents(condition, 2);
+        var from = ends[..LatentDim];
+        var to = ends[LatentDim..];
+        var (first, second) = Weights(from, to, share);
+        return [.. from.Zip(to, (one, other) => (float)((first * one) + (second * other)))];
+    }
+
+    /// <inheritdoc cref="Generate(int, int, ReadOnlySpan{float})"/>
+    public float[] Generate(int condition, ReadOnlySpan<float> latents) =>
+        Generate(condition, latents.Length / LatentDim, latents);
+
+    /// <summary>Generates images of one condition.</summary>
+    /// <param name="count">Number of images. If the model has no latents, all images are equal.</param>
+    /// <param name="latents">[count, latent dim].</param>
+    /// <returns>[count, C, H, W] in [-1, 1].</returns>
+    public float[] Generate(int condition, int count, ReadOnlySpan<float> latents) =>
+        GenerateAtOnce(condition, count, latents, input: null);
+
+    /// <inheritdoc cref="Generate(int, int, ReadOnlySpan{float})"/>
+    /// <param name="input">An image of any size that replaces the condition's own, and whose size the results get.</param>
+    internal float[] Generate(int condition, int count, float[] latents, Pixels? input)
+    {
+        if (input is null)
+        {
+            return Generate(condition, count, latents);
+        }
+
+        var results = CreateTiler(count).Translate([ToTensor(input)], [input.Height, input.Width], GenerateTile);
+        return results[0].ToFloats();
+
+        RowTensor[] GenerateTile(IReadOnlyList<RowTensor> tile)
+        {
+            var images = GenerateAtOnce(condition, count, latents, tile[0]);
+            return [RowTensor.FromFloats(Image, [count * Channels, .. tile[0].Field.Shape[1..]], images)];
+        }
+    }
+
+    /// <param name="input">Null for the condition's own. Otherwise it has a size that the generator takes.</param>
+    private float[] GenerateAtOnce(int condition, int count, ReadOnlySpan<float> latents, RowTensor? input)
+    {
+        ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
+        var task = model.Task;
+        var height = (int?)input?.Field.Shape[1] ?? ImageSize.Height;
+        var width = (int?)input?.Field.Shape[2] ?? ImageSize.Width;
+        var length = Channels * height * width;
+        var images = new float[checked(count * length)];
+        for (var first = 0; first < count; first += Rows)
+        {
+            using var scope = NewDisposeScope();
+            var taken = Math.Min(Rows, count - first);
+            var call = new HostTensor<float>(Rows, LatentDim);
+            call.Values.Clear();
+            latents.Slice(first * LatentDim, taken * LatentDim).CopyTo(call.Values);
+            var given = input is null ? null : Upload(input);
+            var generated = task.Device.Evaluate(() => task.Generate(task.State, condition, call.Tensor, given));
+            ComputeDevice.Read(generated.narrow(0, 0, taken), images.AsSpan(first * length, taken * length));
+        }
+
+        return images;
+    }
+
+    /// <inheritdoc cref="GanTask.EncodeStyle"/>
+    internal float[]? EncodeStyle(int condition, Pixels image)
+    {
+        using var scope = NewDisposeScope();
+        var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(ToTensor(image))));
+        return latent is null ? null : ComputeDevice.Read<float>(latent);
+    }
+
+    /// <summary>Returns a condition as an image, [input channels, H, W]. Null if conditions aren't images.</summary>
+    public float[]? ConditionImage(int condition)
+    {
+        using var scope = NewDisposeScope();
+        return model.Task.ConditionImage(condition) is { } image ? ComputeDevice.Read<float>(image) : null;
+    }
+
+    private static RowTensor ToTensor(Pixels image) =>
+        RowTensor.FromFloats(Image, image.Size.Shape(image.Format.ModelChannels), image.ToValues());
+
+    /// <summary>Copies an image to the device, as [1, C, H, W].</summary>
+    private Tensor Upload(RowTensor image)
+    {
+        var host = new HostTensor<float>([1, .. image.Field.Shape]);
+        image.ToFloats().CopyTo(host.Values);
+        return model.Task.Device.Upload(host);
+    }
+
+    /// <param name="count">Number of results for each input. The tiler gets them as one image with all their channels.</param>
+    private Tiler CreateTiler(int count = 1)
+    {
+        var grid = RowGrid.ForImages([new(Image, ImageSize.Shape(InputChannels), IsInteger: false)])!;
+        TensorField[] results = [new(Image, ImageSize.Shape(count * Channels), IsInteger: false)];
+        return new(SizeRule.ForBuiltIn(grid, grid.Tensors[0], results, model.Task.InputSides, MostPixels), Tiles);
+    }
+
+    private static (double First, double Second) Weights(float[] from, float[] to, double share)
+    {
+        var dot = 0.0;
+        var one = 0.0;
+        var other = 0.0;
+        for (var i = 0; i < from.Length; i++)
+        {
+            dot = dot + ((double)from[i] * to[i]);
+            one = one + ((double)from[i] * from[i]);
+            other = other + ((double)to[i] * to[i]);
+        }
+
+        var angle = Math.Acos(Math.Clamp(dot / Math.Sqrt(one * other), -1, 1));
+        return angle is < 1e-6 or > Math.PI - 1e-6
+            ? (1 - share, share)
+            : (Math.Sin((1 - share) * angle) / Math.Sin(angle), Math.Sin(share * angle) / Math.Sin(angle));
+    }
+}

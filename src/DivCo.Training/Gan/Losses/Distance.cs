@@ -1,0 +1,18 @@
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary>Sums of the absolute differences (L1) between two tensors, such as generated images and their targets.</summary>
+internal static class Distance
+{
+    /// <summary>
+    /// Returns the sum of absolute differences over all elements, in float64. The caller adds the sums of all shards and divides by the number of
+    /// elements.
+    /// </summary>
+    public static Tensor Sum(Tensor actual, Tensor expected) => (actual.to(float64) - expected.to(float64)).abs().sum();
+
+    /// <summary>Returns a vector of two numbers: the sum of absolute differences, and the number of elements.</summary>
+    public static Tensor SumAndCount(Tensor actual, Tensor expected) =>
+        stack([Sum(actual, expected), Layers.Number(actual, actual.NumberOfElements)]);
+}

@@ -1,0 +1,111 @@
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan.Alternating;
+
+/// <summary>A network that generates images from latents and conditions.</summary>
+internal interface IGenerator
+{
+    TensorLayout Parameters { get; }
+
+    /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
+    TensorLayout Statistics { get; }
+
+    /// <inheritdoc cref="GanTask.InputSides"/>
+    (int Least, int Multiple)? InputSides => null;
+
+    /// <param name="latents">[rows, latent dim].</param>
+    /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
+    /// <returns>Images [rows, C, H, W] in [-1, 1].</returns>
+    Tensor Forward(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        CallBuffers statistics,
+        Tensor latents,
+        Tensor conditions
+    );
+}
+
+/// <summary>A discriminator that gets each image with its condition.</summary>
+internal interface IDiscriminator
+{
+    TensorLayout Parameters { get; }
+
+    /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
+    TensorLayout Statistics { get; }
+
+    /// <summary>Shape of <see cref="DiscriminatorOutput.Trunk"/> for one image, [C, H, W].</summary>
+    long[] TrunkShape { get; }
+
+    /// <summary>Runs the discriminator on a batch of images.</summary>
+    /// <param name="images">[rows, C, H, W].</param>
+    /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
+    DiscriminatorOutput Forward(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        CallBuffers statistics,
+        Tensor images,
+        Tensor conditions
+    );
+}
+
+/// <summary>A discriminator's output for a batch of images.</summary>
+/// <param name="Trunk">The last feature maps before the logits, [rows, C, H, W], for all images.</param>
+/// <param name="ForRows">
+/// Judges selected images. Its argument gets a tensor with one row for each image of the batch, and returns the rows of the selected ones.
+/// </param>
+internal sealed record DiscriminatorOutput(Tensor Trunk, Func<Func<Tensor, Tensor>, Judgement> ForRows);
+
+/// <summary>A discriminator's outputs for selected images.</summary>
+/// <param name="Logits">[rows], or one map for each image.</param>
+internal sealed record Judgement(Tensor Logits, Tensor Trunk);
+
+/// <summary>The networks of an <see cref="AlternatingTask"/> and their tensors.</summary>
+internal sealed class AlternatingNetworks
+{
+    public AlternatingNetworks(GanTask task)
+    {
+        var model = task.Config.Model;
+        var classes = (int)task.Dataset.ConditionShape[0];
+        Generator = CreateGenerator(model, classes);
+        Discriminator = CreateDiscriminator(model, classes);
+        Heads = new FeatureHeads(model, Discriminator.TrunkShape, task.Config.EncoderHead);
+        GeneratorParameters = task.Allocate(Generator.Parameters);
+        GeneratorStatistics = task.AllocateIfAny(Generator.Statistics);
+        DiscriminatorParameters = task.Allocate(Discriminator.Parameters);
+        DiscriminatorStatistics = task.AllocateIfAny(Discriminator.Statistics);
+        FrozenHead = task.AllocateIfAny(Heads.Frozen);
+        LatentHead = task.AllocateIfAny(task.Terms.EstimatesLatents ? Heads.LatentHeadParameters : null);
+    }
+
+    public IGenerator Generator { get; }
+
+    public IDiscriminator Discriminator { get; }
+
+    public FeatureHeads Heads { get; }
+
+    public FlatTensors GeneratorParameters { get; }
+
+    public FlatTensors? GeneratorStatistics { get; }
+
+    public FlatTensors DiscriminatorParameters { get; }
+
+    public FlatTensors? DiscriminatorStatistics { get; }
+
+    /// <summary>Weights of the random projection of the compared features. They are never trained. Null if features aren't projected.</summary>
+    public FlatTensors? FrozenHead { get; }
+
+    /// <summary>Weights of the layer that estimates latents from the discriminator's last feature maps. Null if no loss term needs it.</summary>
+    public FlatTensors? LatentHead { get; }
+
+    /// <summary>Creates the generator. Networks for pairs ignore the number of classes.</summary>
+    public static IGenerator CreateGenerator(ModelConfig model, int classes) =>
+        model.Architecture == NetworkArchitecture.ModulatedUNet
+            ? new ModulatedUNet(model)
+            : new DcganGenerator(model, classes);
+
+    /// <summary>Creates the discriminator. Networks for pairs ignore the number of classes.</summary>
+    public static IDiscriminator CreateDiscriminator(ModelConfig model, int classes) =>
+        model.Architecture == NetworkArchitecture.ModulatedUNet
+            ? new TargetDiscriminator(model)
+            : new DcganDiscriminator(model, classes);
+}

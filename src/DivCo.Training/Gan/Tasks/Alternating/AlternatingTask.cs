@@ -1,0 +1,106 @@
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan.Alternating;
+
+/// <summary>
+/// Updates one discriminator and one generator in turns. With classes and DCGAN, this is the first task of the DivCo paper (Liu et al., CVPR 2021).
+/// With image pairs, the training is that of pix2pix (Isola et al., CVPR 2017).
+/// </summary>
+internal sealed class AlternatingTask : GanTask
+{
+    private readonly ConditionedImages _dataset;
+    private readonly AlternatingNetworks _networks;
+    private readonly ShardedSampler _sampler;
+    private readonly AugmentationStream _augmentations;
+
+    /// <inheritdoc/>
+    public AlternatingTask(
+        TrainingConfig config,
+        ConditionedImages dataset,
+        ComputeDevice device,
+        ScalarType? type = null
+    )
+        : base(config, dataset, device, type)
+    {
+        _dataset = dataset;
+        _sampler = new ShardedSampler(config.Seed, dataset.Count, config.BatchSize)
+        {
+            Classes = config.Dataset.Balance && dataset is LabelledImages labelled ? labelled.GroupByLabel() : null,
+        };
+        _networks = new AlternatingNetworks(this);
+        _augmentations = new AugmentationStream(config.Seed);
+        NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters);
+        Generating = [_networks.GeneratorParameters];
+        Updates =
+        [
+            .. from batch in Enumerable.Range(0, config.DiscriminatorUpdates)
+            select new DiscriminatorUpdate(config, _networks, Adversarial, shard => TensorsOf(shard, batch)),
+            new GeneratorUpdate(this, _networks, TensorsOfLast),
+        ];
+    }
+
+    public override (int Least, int Multiple)? InputSides => _networks.Generator.InputSides;
+
+    /// <summary>
+    /// Returns work that generates the shard's images. The work can run early, because the discriminator's update doesn't change the generator.
+    /// </summary>
+    public override Action? Preparation(int shard) => () => TensorsOfLast(shard).Generate();
+
+    public override IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
+        Enumerable
+            .Range(0, Config.DiscriminatorUpdates)
+            .Select(batch => (0, _sampler.Batch(Time(step, batch))[position]));
+
+    protected override Tensor CallGenerator(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor input
+    ) =>
+        _networks.Generator.Forward(
+            Find(state, _networks.Generator.Parameters)!.Constants,
+            new CallBuffers(Find(state, _networks.Generator.Statistics), Result: null),
+            Device.Upload(latents),
+            LatentRows.Repeat(input, latents.shape[0] / input.shape[0])
+        );
+
+    private ShardTensors TensorsOfLast(int shard) => TensorsOf(shard, Config.DiscriminatorUpdates - 1);
+
+    private ShardTensors TensorsOf(int shard, int batch) => Cache(shard, batch, () =>
+        {
+            using var scope = NewDisposeScope();
+            var inputs = Inputs.GetOrCreate((shard, batch), step => Fill(step, batch, shard));
+            return new ShardTensors(this, _networks, shard, batch, inputs);
+        });
+
+    /// <summary>Creates the inputs of a shard for one batch.</summary>
+    /// <returns>The inputs of <see cref="ShardTensors"/>, in host memory.</returns>
+    private Tensor[] Fill(int step, int batch, int shard)
+    {
+        var time = Time(step, batch);
+        var samples = Latents.Samples;
+        var first = Latents.FirstOf(shard);
+        var latents = Latents.Draw(Latents.RowsAt(step, shard), time, shard);
+        var conditions = new HostTensor<float>([samples, .. _dataset.ConditionShape]);
+        var images = new HostTensor<float>([samples, .. _dataset.ImageSize.Shape(_dataset.Channels)]);
+        var given = conditions.Values;
+        var reals = images.Values;
+        var indices = _sampler.Batch(time).Slice(first, samples);
+        var length = given.Length / samples;
+        for (var i = 0; i < samples; i++)
+        {
+            var source = Time(FindSource(step, first + i), batch);
+            _dataset.CopySample(
+                source == time ? indices[i] : _sampler.Batch(source)[first + i],
+                _augmentations.Draw(source, first + i),
+                given.Slice(i * length, length),
+                reals.Slice(i * _dataset.ImageLength, _dataset.ImageLength)
+            );
+        }
+
+        return [latents.Tensor, conditions.Tensor, images.Tensor];
+    }
+}

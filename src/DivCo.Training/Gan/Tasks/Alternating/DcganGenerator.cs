@@ -1,0 +1,81 @@
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+using TorchSharp;
+using static TorchSharp.torch;
+using static TorchSharp.torch.nn;
+
+namespace DivCo.Training.Gan.Alternating;
+
+/// <summary>
+/// The conditional DCGAN generator. Its input is the latent with the one-hot label, as a 1 x 1 map. The first transposed convolution enlarges this
+/// map to 4 to 7 pixels on its shorter side, and each further one doubles its size, up to that of the image. Norm and ReLU follow every layer except
+/// the last, which ends in tanh. The layers have the sizes and feature maps of the <see cref="DcganDiscriminator"/>'s, in reverse order.
+/// With <see cref="NetworkArchitecture.Projection"/>, resize convolutions double the size.
+/// </summary>
+internal sealed class DcganGenerator : IGenerator
+{
+    private const string Prefix = "generator";
+
+    /// <summary>One-hot labels are much shorter than latents, so a generator would be slow to notice them.</summary>
+    private static readonly Scalar _labelGain = 3.ToScalar();
+
+    private readonly ModelConfig _model;
+    private readonly long[] _channels;
+
+    public DcganGenerator(ModelConfig model, int classes)
+    {
+        _model = model;
+        var maps = DcganDiscriminator.CountMaps(model);
+        _channels = [model.LatentDim + classes, .. Enumerable.Reverse(maps), model.Channels];
+        var first = model.ImageSize.Halve(maps.Length);
+        var kernel = Resizes ? 3 : 4;
+        var normed = Layers.SkipLast(1);
+        Parameters = new TensorLayout([
+            .. Layers.SelectMany(i =>
+                Convolution.Transposed(Layer(i), [_channels[i - 1], .. (i == 1 ? first : kernel).Shape(_channels[i])])
+            ),
+            .. normed.SelectMany(i => NormLayers.Parameters(model.Norm, $"{Layer(i)}.norm", _channels[i])),
+        ]);
+        Statistics = new TensorLayout(
+            normed.SelectMany(i => NormLayers.Statistics(model.Norm, $"{Layer(i)}.norm", _channels[i]))
+        );
+    }
+
+    public TensorLayout Parameters { get; }
+
+    public TensorLayout Statistics { get; }
+
+    private bool Resizes => _model.Architecture == NetworkArchitecture.Projection;
+
+    private IEnumerable<int> Layers => Enumerable.Range(1, _channels.Length - 1);
+
+    public Tensor Forward(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        CallBuffers statistics,
+        Tensor latents,
+        Tensor labels
+    )
+    {
+        var norms = new NormLayers(_model.Norm, statistics);
+        var x = cat([latents, Resizes ? labels.mul(_labelGain) : labels], 1).view(latents.shape[0], -1, 1, 1);
+        foreach (var layer in Layers)
+        {
+            var name = Layer(layer);
+            var size = _model.ImageSize.Halve(_channels.Length - 1 - layer);
+            x = layer switch
+            {
+                1 => LayerWatch.Note(
+                    name,
+                    functional.conv_transpose2d(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"])
+                ),
+                _ when Resizes => Torch.Layers.ResizeAndConvolve(parameters, name, x, size),
+                _ => Torch.Layers.ConvolveTransposed(parameters, name, x, size: size),
+            };
+            x = layer == _channels.Length - 1 ? x.tanh() : norms.Apply($"{name}.norm", parameters, x).relu();
+        }
+
+        return x;
+    }
+
+    private static string Layer(int layer) => $"{Prefix}.layer{layer}";
+}

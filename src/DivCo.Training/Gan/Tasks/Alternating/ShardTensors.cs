@@ -1,0 +1,123 @@
+using System.Diagnostics.CodeAnalysis;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan.Alternating;
+
+/// <summary>
+/// The inputs of one shard in one step (conditions, real images, latents), and the images generated from them. The discriminator's update and the
+/// generator's update use the same generated images, because the generator's weights don't change between these updates.
+/// </summary>
+internal sealed class ShardTensors : IDisposable
+{
+    private readonly AlternatingTask _task;
+    private readonly AlternatingNetworks _networks;
+    private readonly int _shard;
+    private readonly int _batch;
+    private readonly List<FlatTensors> _batchStatistics = [];
+    private Tensor? _images;
+    private FlatTensors? _generatorStatistics;
+
+    /// <param name="batch">Number of the batch within the step.</param>
+    /// <param name="inputs">Latents, conditions and real images.</param>
+    public ShardTensors(AlternatingTask task, AlternatingNetworks networks, int shard, int batch, Tensor[] inputs)
+    {
+        _task = task;
+        _networks = networks;
+        _shard = shard;
+        _batch = batch;
+        Rows = task.RowsOf(shard);
+        var typed = Array.ConvertAll(inputs, input => input.to(task.Type).DetachFromDisposeScope());
+        Latents = typed[0];
+        Conditions = typed[1];
+        Reals = typed[2];
+    }
+
+    /// <summary>The order of latents and images.</summary>
+    public LatentRows Rows { get; }
+
+    /// <summary>The latents, [rows, latent dim], with one row for each generated image.</summary>
+    public Tensor Latents { get; }
+
+    /// <summary>The condition of each sample: one-hot labels [samples, classes], or images [samples, C, H, W].</summary>
+    public Tensor Conditions { get; }
+
+    /// <summary>The real images, [samples, C, H, W].</summary>
+    public Tensor Reals { get; }
+
+    /// <summary>Mean and variance of the generator's batch norm layers in the call that generated <see cref="Images"/>.</summary>
+    public FlatTensors? GeneratorStatistics
+    {
+        get
+        {
+            Generate();
+            return _generatorStatistics;
+        }
+    }
+
+    /// <summary>The generated images, [rows, C, H, W], with a graph to the generator's parameters.</summary>
+    public Tensor Images
+    {
+        get
+        {
+            Generate();
+            return _images;
+        }
+    }
+
+    /// <inheritdoc cref="GanTask.DrawAugmentation" path="/summary"/>
+    public ShardAugmentation DrawAugmentation(bool real) => _task.DrawAugmentation(_shard, real, _batch);
+
+    /// <summary>Creates the statistics buffers for a call of the discriminator.</summary>
+    public CallBuffers NewCall() =>
+        new(_networks.DiscriminatorStatistics, NewBatchStatistics(_networks.Discriminator.Statistics));
+
+    /// <summary>
+    /// Creates the buffer for a network call's batch statistics. The buffer is disposed with this object. Null if the network has no such statistics.
+    /// </summary>
+    private FlatTensors? NewBatchStatistics(TensorLayout layout)
+    {
+        if (layout.Length == 0)
+        {
+            return null;
+        }
+
+        _batchStatistics.Add(new FlatTensors(layout, _task.Device, _task.Type));
+        return _batchStatistics[^1];
+    }
+
+    /// <summary>Generates <see cref="Images"/> if that hasn't been done yet.</summary>
+    [MemberNotNull(nameof(_images))]
+    public void Generate()
+    {
+        if (_images is not null)
+        {
+            return;
+        }
+
+        using var scope = NewDisposeScope();
+        var generator = _networks.Generator;
+        _generatorStatistics = NewBatchStatistics(generator.Statistics);
+        _images = generator
+            .Forward(
+                _networks.GeneratorParameters.Leaves,
+                new CallBuffers(_networks.GeneratorStatistics, _generatorStatistics),
+                Latents,
+                Rows.Expand(Conditions)
+            )
+            .DetachFromDisposeScope();
+    }
+
+    public void Dispose()
+    {
+        foreach (var statistics in _batchStatistics)
+        {
+            statistics.Dispose();
+        }
+
+        _images?.Dispose();
+        Latents.Dispose();
+        Conditions.Dispose();
+        Reals.Dispose();
+    }
+}

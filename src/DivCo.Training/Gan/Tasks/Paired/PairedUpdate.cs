@@ -1,0 +1,102 @@
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan.Paired;
+
+/// <summary>
+/// The only update of the paired task. It trains all networks at once, because BicycleGAN computes all gradients from the same images and weights.
+/// Each loss term trains only some of the networks: the generator's terms don't train the discriminators, and the discriminators' terms don't train
+/// the generator. Latent regression and the contrastive term don't train the encoder. Otherwise, encoder and generator could learn to hide the latent
+/// in the images.
+/// </summary>
+internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardBatch batch) : ContrastiveUpdate(task)
+{
+    private const string DiscriminatorLoss = "loss_d";
+    private readonly AdversarialTerms _adversarialTerms = new(task, networks);
+
+    public override string LossName => "loss_g";
+
+    public override IReadOnlyList<FlatTensors> Trained => Task.State;
+
+    public override int StatisticsLength => ShardSums.Length + Task.Terms.Length;
+
+    private bool ComparesMeans => HasSliceTerm && Config.Paired!.Encoder == PairedEncoder.Vae;
+
+    protected override int FeatureLength => ComparesMeans ? Config.Model.LatentDim : networks.Generator.FeatureLength;
+
+    public override ShardOutput Forward(int shard)
+    {
+        using var scope = NewDisposeScope();
+        var sums = new ShardSums();
+        var images = batch.Generate(shard, sums);
+        var order = images.Rows;
+        if (order.HoldsQueries)
+        {
+            var judged = order.DiscriminatorRows(images.Random);
+            var distance = Distance.Sum(images.Encoded ?? order.Queries(images.Random), images.Targets);
+            sums.Add(Quantity.TargetDistance, distance, images.Targets.NumberOfElements);
+            _adversarialTerms.Add(shard, images, judged, () => batch.OtherTargets(shard), sums);
+        }
+
+        Tensor? found = null;
+        var diversity = Task.Terms.Sums(
+            new ShardSamples(images.Codes, order.HoldsQueries ? Code : null, () => (Found(), images.Codes))
+        );
+        var rows = order.Contrasted > 0 ? Features(images, Found) : null;
+        Tensor? statistics = null;
+        if (!sums.IsEmpty || Task.Terms.EstimatesLatents)
+        {
+            var own = sums.ToVector(images.Codes);
+            statistics = diversity is null ? own : cat([own, diversity]);
+        }
+
+        return new ShardOutput(statistics?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
+
+        (Tensor Images, Tensor Latents) Code(int code) =>
+            (order.Code(images.Random, code), order.Code(images.Codes, code));
+
+        // Estimates the latents of the images. The encoder's parameters are constants here, so the encoder gets no gradient.
+        Tensor Found() =>
+            found ??= networks.Encoder!.Forward(networks.EncoderParameters!.Constants, images.Random).Mean;
+    }
+
+    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
+    {
+        var means = ShardSums.Means(statistics);
+        List<LossTerm> losses =
+        [
+            new("loss_adv", 1, Sum(Quantity.EncodedCost, Quantity.RandomCost)),
+            new("loss_l1", Config.Paired!.LambdaL1, means[(int)Quantity.TargetDistance]),
+            new(
+                DiscriminatorLoss,
+                1,
+                Layers.Add(Sum(Quantity.Real, Quantity.OtherReal), Sum(Quantity.Fake, Quantity.RandomFake))
+            )
+            {
+                Loss = DiscriminatorLoss,
+            },
+        ];
+        if (networks.Encoder is not null)
+        {
+            losses.Add(new("loss_kl", Config.Paired!.LambdaKl, means[(int)Quantity.Divergence]));
+        }
+
+        return [.. losses, .. Task.Terms.Losses(statistics.narrow(0, ShardSums.Length, Task.Terms.Length))];
+
+        Tensor Sum(Quantity first, Quantity ofSecondDiscriminator) =>
+            networks.RandomDiscriminator is null
+                ? means[(int)first]
+                : Layers.Add(means[(int)first], means[(int)ofSecondDiscriminator]);
+    }
+
+    private Tensor Features(ShardImages images, Func<Tensor> found) =>
+        Normalize(
+            ComparesMeans
+                ? images.Rows.Contrast(found())
+                : networks.Generator.Features(
+                    networks.GeneratorParameters.Constants,
+                    images.Rows.Contrast(images.Random)
+                )
+        );
+}

@@ -1,0 +1,80 @@
+using DivCo.Protocol;
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan.Unpaired;
+
+/// <summary>
+/// DRIT's content encoder. It encodes what an image shows, without the appearance, in a form that both domains share. First come layers that each
+/// domain has for itself. They reduce height and width to a quarter. Then comes a residual block that both domains share. In training, the caller
+/// adds noise from N(0, 1) to the content.
+/// </summary>
+internal sealed class ContentEncoder
+{
+    private const string Prefix = "content_encoder";
+    private const string Shared = Prefix + ".shared.block1";
+    private const int Blocks = 3;
+
+    /// <summary>Features are averaged over the cells of a grid with this many rows and columns.</summary>
+    private const int FeatureGrid = 4;
+
+    public ContentEncoder(ModelConfig model)
+    {
+        Channels = 4L * model.Width;
+        Size = model.ImageSize.Halve(2);
+        Parameters = new TensorLayout([
+            .. Own(Domain.A, model),
+            .. Own(Domain.B, model),
+            .. Convolution.Residual(Shared, Channels),
+        ]);
+    }
+
+    public TensorLayout Parameters { get; }
+
+    /// <summary>Number of feature maps in an image's content.</summary>
+    public long Channels { get; }
+
+    /// <summary>Height and width of an image's content.</summary>
+    public ImageSize Size { get; }
+
+    /// <summary>Number of features that <see cref="Features"/> returns for an image.</summary>
+    public int FeatureLength => checked((int)Channels * FeatureGrid * FeatureGrid);
+
+    /// <summary>Encodes images.</summary>
+    /// <param name="images">Images of the domain, [rows, C, H, W].</param>
+    /// <returns>[rows, channels, H / 4, W / 4], without noise.</returns>
+    public static Tensor Forward(IReadOnlyDictionary<string, Tensor> parameters, Domain domain, Tensor images)
+    {
+        var x = Layers.ConvolveReflected(parameters, Layer(domain, 1), images, 1, 3).leaky_relu(Layers.SmallSlope);
+        x = Layers.Normalize(Layers.ConvolveReflected(parameters, Layer(domain, 2), x, 2, 1)).relu();
+        x = Layers.Normalize(Layers.ConvolveReflected(parameters, Layer(domain, 3), x, 2, 1)).relu();
+        for (var block = 1; block <= Blocks; block++)
+        {
+            x = Layers.Residual(parameters, Block(domain, block), x);
+        }
+
+        return Layers.Residual(parameters, Shared, x);
+    }
+
+    /// <summary>
+    /// Returns features of contents for the contrastive term: the mean of each feature map in each cell of a 4 x 4 grid. Means over the whole map
+    /// would ignore the residual blocks, because their last instance norm makes the mean of each map 0.
+    /// </summary>
+    /// <returns>[rows, features], not normalised.</returns>
+    public static Tensor Features(Tensor contents) => Layers.PoolToGrid(contents, FeatureGrid).flatten(1);
+
+    private static string Layer(Domain domain, int layer) => $"{Prefix}.{DomainName(domain)}.layer{layer}";
+
+    private static string Block(Domain domain, int block) => $"{Prefix}.{DomainName(domain)}.block{block}";
+
+    private static string DomainName(Domain domain) => domain == Domain.A ? "a" : "b";
+
+    private IEnumerable<TensorSpec> Own(Domain domain, ModelConfig model) =>
+        [
+            .. Convolution.Parameters(Layer(domain, 1), model.Width, model.Channels, 7, 7),
+            .. Convolution.Parameters(Layer(domain, 2), 2L * model.Width, model.Width, 3, 3),
+            .. Convolution.Parameters(Layer(domain, 3), Channels, 2L * model.Width, 3, 3),
+            .. Enumerable.Range(1, Blocks).SelectMany(block => Convolution.Residual(Block(domain, block), Channels)),
+        ];
+}

@@ -1,0 +1,127 @@
+using DivCo.Collectives.Shards;
+using DivCo.Protocol.V1;
+using DivCo.Training.Gan.Alternating;
+using DivCo.Training.Gan.Paired;
+using DivCo.Training.Gan.Unpaired;
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary>
+/// The memory that a worker of a trial needs at least. It's a lower bound, so a trial that exceeds a device's memory certainly doesn't fit.
+/// Computing it needs neither libtorch nor the data set.
+/// </summary>
+/// <param name="StateBytes">The trained weights, their two moments, and the generator's running average. A checkpoint copies them to the host.</param>
+/// <param name="StepBytes">The gradient of the largest network or the generator's activations for one shard, whichever is larger.</param>
+public sealed record TrialMemory(long StateBytes, long StepBytes)
+{
+    /// <summary>The memory of a GPU. The host needs <see cref="StateBytes"/> too.</summary>
+    public long GpuBytes => StateBytes + StepBytes;
+
+    /// <summary>Returns the memory of CPU workers on one machine. Only one of them copies the state for a checkpoint.</summary>
+    public long CpuBytes(int workers = 1) => (workers * StateBytes) + Math.Max(StateBytes, StepBytes);
+
+    /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
+    public static TrialMemory Estimate(TrainingConfig config)
+    {
+        var model = config.Model;
+        var weights = CountWeights(config);
+        var averaged = config.GetOptimizer(TrainedNetworks.Generator).Average > 0 ? weights[0] : 0;
+        var contrasts = config.Terms.Any(term => term.Name == ContrastiveLoss.Name);
+        var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
+        var grid = new ShardGrid(config.DataShards, config.NegativeShards);
+        var images = new ShardLatents(config, grid, contrasts, secondCode).RowsAt(0, 0).Count;
+
+        // For each pixel, the generators keep more values than this for the backward pass.
+        var hidden = config.Task == Tasks.ClassConditional ? model.Width / 2 : model.Width * 2;
+        var values = (long)images * model.ImageSize.Pixels * (model.Channels + hidden);
+        var activations = values * (config.Precision is Precision.Bf16 or Precision.Fp16 ? 2 : sizeof(float));
+        return new(
+            ((3 * weights.Sum()) + averaged) * sizeof(float),
+            Math.Max(weights.Max() * sizeof(float), activations)
+        );
+    }
+
+    /// <summary>Returns the estimate for a sweep's largest trial.</summary>
+    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
+    public static TrialMemory EstimateLargest(SweepSpec complete) =>
+        new FieldValues(complete)
+            .Corners.Select(trial => Estimate(TrainingConfig.Parse(trial, path => path)))
+            .MaxBy(memory => memory.GpuBytes)!;
+
+    /// <param name="gpuBytes">Memory of the GPU. Null if the trial trains on the CPU.</param>
+    /// <param name="hostBytes">Memory of the machine.</param>
+    /// <param name="workers">Number of the trial's workers on this machine.</param>
+    /// <exception cref="TrainingConfigException">The trial doesn't fit.</exception>
+    public void ThrowIfAbove(long? gpuBytes, long hostBytes, int workers = 1)
+    {
+        var (needed, available, owner) = gpuBytes switch
+        {
+            null => (CpuBytes(workers), hostBytes, "this machine"),
+            { } gpu when GpuBytes > gpu => (GpuBytes, gpu, "the GPU"),
+            _ => (StateBytes, hostBytes, "this machine"),
+        };
+        if (needed > available)
+        {
+            throw new TrainingConfigException(
+                $"trial: needs at least {Format(needed)} of memory, but {owner} has {Format(available)}. "
+                    + $"Each worker needs {Format(StateBytes)} for the weights and the optimizer, and at least {Format(StepBytes)} for a step; a checkpoint copies the former once. "
+                    + "Use smaller networks (trial.model.width), smaller images (trial.model.image_size), or fewer images at a time (lower trial.batch_size, or raise trial.shards)."
+            );
+        }
+    }
+
+    public override string ToString() =>
+        $"at least {Format(CpuBytes())} of memory on a CPU, or {Format(GpuBytes)} on a GPU and {Format(StateBytes)} on its host";
+
+    private static string Format(long bytes) => FormattableString.Invariant($"{bytes / (double)(1 << 30):0.0#} GiB");
+
+    /// <summary>Returns the number of weights of each trained network, the generator first. Assumes one class.</summary>
+    private static long[] CountWeights(TrainingConfig config)
+    {
+        var model = config.Model;
+        if (config.IsAlternating)
+        {
+            return
+            [
+                AlternatingNetworks.CreateGenerator(model, 1).Parameters.Parameters,
+                AlternatingNetworks.CreateDiscriminator(model, 1).Parameters.Parameters,
+            ];
+        }
+
+        var layouts = config.Unpaired is { } unpaired
+            ? Unpaired(unpaired.Reconstruction == Reconstruction.CrossCycle)
+            : Paired();
+        return [.. layouts.Select(layout => layout.Parameters)];
+
+        TensorLayout[] Paired()
+        {
+            var generator = new UNet(model).Parameters;
+            var discriminator = new PatchDiscriminator(model, "", model.Channels).Parameters;
+            return config.Model.Architecture == NetworkArchitecture.Pix2Pix
+                ? [generator, discriminator]
+                : [generator, discriminator, discriminator, new ResNetEncoder(model).Parameters];
+        }
+
+        TensorLayout[] Unpaired(bool encodes)
+        {
+            var content = new ContentEncoder(model);
+            TensorLayout[] always =
+            [
+                new Generator(model).Parameters,
+                content.Parameters,
+                new DomainDiscriminators(model, encodes).Parameters,
+            ];
+            return encodes
+                ?
+                [
+                    .. always,
+                    new AttributeEncoder(model).Parameters,
+                    new ContentDiscriminator(content.Channels, content.Size.Shorter).Parameters,
+                ]
+                : always;
+        }
+    }
+}

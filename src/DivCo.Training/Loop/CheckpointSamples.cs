@@ -1,0 +1,92 @@
+using System.Security.Cryptography;
+using System.Text.Json;
+using DivCo.Collectives.Exchange;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Sampling;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>Finishes a picture and the metrics of samples. It needs no sampler, so the training can continue meanwhile.</summary>
+internal delegate (byte[] Png, IReadOnlyList<MetricSet> Sets) FinishSamples();
+
+/// <summary>Makes the samples of a run's checkpoints on one rank. One thread at a time may use it, or the functions that it returns.</summary>
+internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cancel) : IDisposable
+{
+    private OwnMetrics? _ownMetrics;
+
+    private bool IsFirst => run.Communicator.Rank == 0;
+
+    private Judge Judge => field ??= OpenJudge();
+
+    /// <summary>Makes the samples of a saved checkpoint without the other ranks, on any thread.</summary>
+    /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
+    public FinishSamples MakeAlone(WrittenCheckpoint checkpoint) =>
+        run.Replica.UseSampler(checkpoint, Judge.Example, sampler => Make(sampler, checkpoint.Manifest.Step), cancel);
+
+    /// <summary>Makes the samples of the current state, after all earlier results. All ranks must call it between the same two steps.</summary>
+    /// <param name="needsOutputs">True to return null for a Python step that has no method <c>sample</c>.</param>
+    /// <returns>A function that only rank 0 may use.</returns>
+    /// <exception cref="PeerLostException">Another rank is lost.</exception>
+    public FinishSamples? MakeTogether(PauseExchange exchange, bool needsOutputs)
+    {
+        exchange.WaitForResults(unfinished: 0, cancel);
+        return run.Replica.UseSampler(checkpoint: null, Judge.Example, Share, cancel);
+
+        FinishSamples? Share(Sampler own)
+        {
+            var isShared = run.Communicator.Size > 1 && HaveSameInputs(own.Probe, exchange);
+            if (needsOutputs && own.Probe.Outputs.Count == 0)
+            {
+                return null;
+            }
+
+            if (isShared)
+            {
+                return Make(new SharedSampler(own, run, exchange), run.Replica.Step);
+            }
+
+            return IsFirst ? Make(own, run.Replica.Step) : null;
+        }
+    }
+
+    public void Dispose() => _ownMetrics?.Dispose();
+
+    /// <summary>Returns true if all ranks would make the same calls. A machine that has the training data may still lack held-out rows.</summary>
+    private bool HaveSameInputs(SampleProbe probe, PauseExchange exchange)
+    {
+        var inputs = new
+        {
+            probe,
+            Judge.RowCount,
+            run.GetHeldOut(cancel)?.Sha256,
+        };
+        var own = SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(inputs));
+        return exchange.Gather(own).All(other => other.SequenceEqual(own));
+    }
+
+    private Judge OpenJudge()
+    {
+        var (training, heldOut) = run.Replica.OpenRows(run.GetHeldOut(cancel));
+        return new Judge(training, heldOut, cancel) { Megapixels = run.Replica.Config.HeldOutMegapixels };
+    }
+
+    private FinishSamples Make(Sampler sampler, int step)
+    {
+        var config = run.Replica.Config;
+        var draw = Judge.PreparePicture(sampler, config);
+        var judge = Judge.PrepareMetrics(sampler, seed: 0, RowLimit.For(config, step));
+        List<MetricSet> own = [];
+        if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
+        {
+            _ownMetrics ??= IsFirst ? new(config.Metrics, sampler.Host) : null;
+            own.Add(Judge.MeasureOwn(sampler, _ownMetrics));
+        }
+
+        return () =>
+        {
+            var (png, diversity) = draw();
+            return (png, [.. own, .. judge(), diversity]);
+        };
+    }
+}

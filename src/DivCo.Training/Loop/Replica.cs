@@ -1,0 +1,306 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>
+/// One device's copy of a trial's state: weights, buffers, the optimizers' state and the number of updates. The replica is kept when the trial's set
+/// of workers changes. Between two runs of the training loop, it has the state after its last complete update, which may be in the middle of a step.
+/// A damaged checkpoint or transfer changes nothing.
+/// </summary>
+/// <remarks>
+/// Only the device's own thread may use the replica. After <see cref="Sha256"/>, <see cref="Load"/> or <see cref="Receive"/>, other threads may
+/// call <see cref="Encode"/> and <see cref="Sha256"/> while the replica isn't changing.
+/// </remarks>
+public abstract class Replica(TrainingConfig config) : IDisposable
+{
+    /// <summary>Maximum number of <see cref="RecentReports"/>. If rank 0 is replaced while more reports are undelivered, the oldest are lost.</summary>
+    private const int MaxReports = 256;
+
+    private CheckpointResults? _results;
+    private long _loadedUpdates = -1;
+
+    public TrainingConfig Config => config;
+
+    /// <summary>The training data. Null if a user's step reads its own Dataset.</summary>
+    public abstract Dataset? Dataset { get; }
+
+    /// <summary>The class of the replica's device. Devices of one class compute the same bits.</summary>
+    public abstract string HardwareClass { get; }
+
+    /// <summary>
+    /// Position in the trial, in updates. A step has one or several updates, such as one of the discriminator and one of the generator.
+    /// A Python step always counts as the most that a step may have, however many run.
+    /// </summary>
+    public abstract long Updates { get; }
+
+    /// <summary>Number of completed steps.</summary>
+    public int Step => (int)(Updates / UpdatesPerStep);
+
+    /// <summary>Number of bytes that <see cref="Encode"/> would return now.</summary>
+    public long StateBytes => TensorBytes + Trailer.Encode().Length;
+
+    /// <summary>
+    /// The trial's last reports before the current state, oldest first. Every rank keeps them and sends them with the state, so the next
+    /// rank 0 can deliver them again. Loading a checkpoint clears them.
+    /// </summary>
+    public IReadOnlyList<StepReport> RecentReports { get; private set; } = [];
+
+    /// <summary>
+    /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, or has resumed from a checkpoint of a
+    /// release or hardware class whose results differ in the last bits.
+    /// </summary>
+    public bool IsInexact
+    {
+        get => field || !PromisesEqualBits;
+        private set;
+    }
+
+    /// <summary>False if the user has given up the promise, so that even the workers' states may differ.</summary>
+    internal bool PromisesEqualBits => config.Step?.IsExact != false;
+
+    public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
+
+    /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
+    internal bool IsLoaded => _loadedUpdates == Updates;
+
+    /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
+    internal TimeSpan UnsavedTime { get; set; }
+
+    /// <summary>The numbers of all updates so far. Reading them waits for a GPU that has new ones.</summary>
+    internal abstract TrainingHistory History { get; set; }
+
+    /// <summary>The skips that are known without waiting. Those of a GPU arrive when <see cref="History"/> is read.</summary>
+    internal abstract SkipHistory KnownSkips { get; }
+
+    /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
+    internal virtual int ResultsBacklog => 2;
+
+    /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
+    internal Evaluator? Evaluator { get; set; }
+
+    /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
+    internal Explainer Explainer { get; } = new();
+
+    private protected abstract int UpdatesPerStep { get; }
+
+    /// <summary>Number of bytes that <see cref="EncodeTensors"/> would return now.</summary>
+    private protected abstract long TensorBytes { get; }
+
+    private StateTrailer Trailer => new(History, RecentReports, IsInexact);
+
+    /// <summary>
+    /// Returns a SHA-256 over all tensors of the state and the number of updates, in lower-case hexadecimal digits. Workers of a trial with the same
+    /// number of updates have the same hash, whether they computed, loaded or received the state.
+    /// </summary>
+    public abstract string Sha256();
+
+    /// <summary>Loads the state of a checkpoint.</summary>
+    /// <param name="path">The checkpoint's full path, or its name in <paramref name="checkpoints"/>.</param>
+    /// <param name="trialHash">SHA-256 of the trial that the checkpoint must belong to.</param>
+    /// <returns>The <see cref="Sha256"/> of the loaded state.</returns>
+    /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
+    /// <exception cref="TrainingConfigException">A user's step no longer computes what it did. The replica must be discarded.</exception>
+    public string Load(CheckpointFolder checkpoints, string path, string trialHash)
+    {
+        var manifest = checkpoints.ReadManifest(path, trialHash);
+        if (manifest.DatasetSha256 is { } trainedOn && trainedOn != Dataset?.Sha256)
+        {
+            throw new CheckpointException(
+                CheckpointFault.Foreign,
+                path,
+                $"was trained on {Dataset?.Name} with SHA-256 {trainedOn}, but on this machine the data set has SHA-256 {Dataset?.Sha256}: its files were changed; "
+                    + "restore the original files, or start a new trial"
+            );
+        }
+
+        var history = new TrainingHistory
+        {
+            Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
+            RecentLoss = manifest.RecentLoss,
+            Skips = manifest.Skips ?? SkipHistory.None,
+            Timeline = manifest.Timeline ?? Timeline.Empty,
+            HasUpdates = true,
+        };
+        LoadTensors(checkpoints, path, manifest, history);
+        _loadedUpdates = Updates;
+        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest);
+        RecentReports = [];
+        UnsavedTime = TimeSpan.Zero;
+        return CheckpointManifest.StateHash(
+            manifest.WeightsSha256,
+            manifest.Files[CheckpointReader.OptimizerFile].Sha256,
+            Updates
+        );
+    }
+
+    /// <summary>Resets the replica to the start of the trial.</summary>
+    public void Reset()
+    {
+        ResetTensors();
+        _loadedUpdates = -1;
+        IsInexact = false;
+        RecentReports = [];
+        UnsavedTime = TimeSpan.Zero;
+    }
+
+    /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>
+    /// <exception cref="CheckpointException">The checkpoint can't be read. The replica must be discarded.</exception>
+    /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
+    public string StartFrom(SourceCheckpoint source)
+    {
+        Reset();
+        return TakeTensors(source);
+    }
+
+    /// <summary>
+    /// Returns <see cref="StateBytes"/> bytes in pieces: the two files of a checkpoint's tensors, then the newest losses and reports. Each piece is
+    /// copied when it's taken, and is valid until the next one is. The replica must not change meanwhile.
+    /// </summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Encode() => EncodeTensors().Append(Trailer.Encode());
+
+    /// <summary>Reads the state of another replica of the trial from a stream, and replaces this replica's state with it.</summary>
+    /// <param name="source">The stream, which ends with the state.</param>
+    /// <param name="bytes">The other replica's <see cref="StateBytes"/>.</param>
+    /// <param name="updates">The other replica's <see cref="Updates"/>.</param>
+    /// <param name="sha256">The other replica's <see cref="Sha256"/>.</param>
+    /// <param name="abort">Checked after the last byte. A stream that blocks must check the token itself.</param>
+    /// <exception cref="InvalidDataException">The state doesn't match the announced values, or belongs to other networks.
+    /// The message describes the difference.</exception>
+    /// <remarks>Exceptions of the stream are passed on unchanged. After those and after the one above, the replica is unchanged.</remarks>
+    public void Receive(Stream source, long bytes, long updates, string sha256, CancellationToken abort)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(sha256);
+        ArgumentOutOfRangeException.ThrowIfNegative(updates);
+        var transfer = new StateTransfer(source, bytes, updates, sha256, abort);
+        var trailer = ReceiveTensors(transfer);
+        RecentReports = trailer.Reports;
+        _loadedUpdates = -1;
+        IsInexact = trailer.IsInexact;
+    }
+
+    public void Dispose()
+    {
+        EndResults();
+        FreeDevice();
+        GC.SuppressFinalize(this);
+    }
+
+    internal void AddReport(StepReport report)
+    {
+        RecentReports = [.. RecentReports.TakeLast(StateTrailer.CountFitting(report, MaxReports) - 1), report];
+        History = History.AfterReport();
+    }
+
+    /// <summary>Returns the names of the state's tensors that have a NaN or an infinity. Call it between two steps.</summary>
+    internal abstract IReadOnlyList<string> ListNonFinite();
+
+    /// <summary>Returns bytes by which the workers of a trial compare their states. Unlike <see cref="Sha256"/>, they may come from the device.</summary>
+    internal virtual byte[] ComputeChecksum() => Convert.FromHexString(Sha256());
+
+    /// <summary>
+    /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
+    /// computation when it ends, so that a worker can halt or save its state right away.
+    /// </summary>
+    internal void ReplaceResults(CheckpointResults? next)
+    {
+        _results?.Dispose();
+        _results = next;
+    }
+
+    /// <summary>Prepares the calling thread and the device for the steps of a run.</summary>
+    internal abstract IStepRunner OpenSteps(TrainingRun run);
+
+    /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
+    internal virtual void Audit(CancellationToken abort) { }
+
+    /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
+    /// <param name="step">Counted from 1.</param>
+    internal virtual IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
+        BatchSource.NameRows(Dataset!, config, step - 1);
+
+    /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
+    internal abstract Finding Examine(SkippedUpdate skip, Deadline deadline);
+
+    /// <summary>Runs a step, and returns the update that has spoiled the state in it. Null if the state is still finite.</summary>
+    internal virtual Finding? WatchStep(Action runStep)
+    {
+        runStep();
+        return ListNonFinite() is [var name, ..]
+            ? new(Step, Update: "", FaultCause.Optimizer) { Fault = new(name, Terms: [], Origin: null) }
+            : null;
+    }
+
+    /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
+    internal virtual IReadOnlyDictionary<string, double> ListRates() =>
+        config
+            .Optimizers.Where(network => network.Value.LearningRate != config.Optimizer.LearningRate)
+            .Select(network => KeyValuePair.Create($"optimizers.{network.Key}.lr", network.Value.LearningRate))
+            .Prepend(KeyValuePair.Create("optimizer.lr", config.Optimizer.LearningRate))
+            .ToDictionary();
+
+    /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
+    internal abstract ICheckpointContent Copy();
+
+    /// <summary>Like <see cref="Copy"/>, but runs no rehearsal of a Python step.</summary>
+    internal virtual ICheckpointContent CopyWithoutProof() => Copy();
+
+    /// <summary>Returns the training rows, and the held-out ones if there are any.</summary>
+    /// <param name="heldOut">The test split of a folder or a pack. Null if there is none, or if a Python step has its own Dataset.</param>
+    internal virtual (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut) =>
+        (new(Dataset!), heldOut is null ? null : new(heldOut));
+
+    /// <summary>Calls <paramref name="use"/> with a sampler. That leaves no trace in the training.</summary>
+    /// <param name="checkpoint">The weights to use, on any thread. Null for those of the current state, only on the device's own thread.</param>
+    /// <param name="example">The row with which to probe a Python step.</param>
+    /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
+    internal abstract T UseSampler<T>(
+        WrittenCheckpoint? checkpoint,
+        DataRow example,
+        Func<Sampler, T> use,
+        CancellationToken abort
+    );
+
+    /// <summary>Computes a result of a checkpoint on a background thread.</summary>
+    internal virtual T ComputeResult<T>(Func<T> compute) => compute();
+
+    /// <summary>Throws if the device may have computed other bits than usual, so that nothing from it may be saved.</summary>
+    internal virtual void ThrowIfUnreliable() { }
+
+    /// <summary>Waits until no run computes results of checkpoints, and frees the networks of the evaluation.</summary>
+    private protected void EndResults()
+    {
+        ReplaceResults(null);
+        Evaluator?.Dispose();
+        Evaluator = null;
+    }
+
+    /// <summary>Returns true if this release and this device compute the bits that those of a checkpoint did.</summary>
+    private protected bool ComputesAlike(CheckpointManifest manifest) =>
+        manifest.HasCurrentArithmetic && manifest.HardwareClass == HardwareClass;
+
+    private protected abstract void ResetTensors();
+
+    /// <inheritdoc cref="Load" path="/exception"/>
+    private protected abstract void LoadTensors(
+        CheckpointFolder checkpoints,
+        string path,
+        CheckpointManifest manifest,
+        TrainingHistory history
+    );
+
+    /// <summary>Takes the tensors of another trial into the initial state.</summary>
+    /// <inheritdoc cref="StartFrom"/>
+    private protected abstract string TakeTensors(SourceCheckpoint source);
+
+    private protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
+
+    /// <summary>Reads and verifies the whole transfer, and only then replaces the state. Returns the transfer's losses and reports.</summary>
+    private protected abstract StateTrailer ReceiveTensors(StateTransfer transfer);
+
+    private protected abstract void FreeDevice();
+}

@@ -1,0 +1,62 @@
+using System.Diagnostics;
+using DivCo.Protocol;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>
+/// Collects the metrics to report: the latest losses, and the training speed since the last report. The speed doesn't include time between steps, for
+/// example for saving a checkpoint.
+/// </summary>
+/// <param name="losses">Returns the losses of the current state, after waiting until the device has computed them.</param>
+/// <param name="clock">Returns the time in the unit of <see cref="Stopwatch.GetTimestamp"/>. Null to use that method.</param>
+internal sealed class ReportedMetrics(
+    int batchSize,
+    Func<IReadOnlyDictionary<string, double>> losses,
+    Func<long>? clock = null
+)
+{
+    private readonly Func<long> _clock = clock ?? Stopwatch.GetTimestamp;
+    private double? _pace;
+    private long _began;
+    private long _elapsed;
+    private int _steps;
+
+    /// <summary>The current metrics. Waits until the newest losses are computed.</summary>
+    public IReadOnlyDictionary<string, double> Latest =>
+        new SortedDictionary<string, double>(
+            losses().Concat(_pace is { } pace ? [new(MetricNames.SamplesPerS, pace)] : []).ToDictionary(),
+            StringComparer.Ordinal
+        );
+
+    /// <summary>Returns true if a metric isn't a loss, but the speed or a metric of generated images.</summary>
+    public static bool IsAuxiliary(string metric) =>
+        !metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal);
+
+    public void BeginStep() => _began = _clock();
+
+    /// <param name="isRead">
+    /// True if the training waits for the device before the next step anyway, for example to report losses. Only in this case does the measured time
+    /// include all work of a GPU, because GPUs compute asynchronously.
+    /// </param>
+    /// <returns>The time of the step.</returns>
+    public TimeSpan EndStep(bool isRead)
+    {
+        if (isRead)
+        {
+            _ = losses();
+        }
+
+        _steps++;
+        var ticks = _clock() - _began;
+        _elapsed += ticks;
+        _pace = (double)batchSize * _steps / Stopwatch.GetElapsedTime(0, _elapsed).TotalSeconds;
+        return Stopwatch.GetElapsedTime(0, ticks);
+    }
+
+    /// <summary>Restarts the measurement of the speed with the next step.</summary>
+    public void RestartPace()
+    {
+        _elapsed = 0;
+        _steps = 0;
+    }
+}

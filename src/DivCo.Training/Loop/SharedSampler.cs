@@ -1,0 +1,67 @@
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
+using DivCo.Training.Torch;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>
+/// A sampler whose batches the ranks of a run compute in turns. All ranks must make the same calls, and each gets all results. The rows and the random
+/// numbers of a batch don't depend on its rank, so the results are those of <paramref name="own"/> alone.
+/// </summary>
+internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange exchange) : Sampler
+{
+    public override SampleProbe Probe => own.Probe;
+
+    internal override ComputeDevice? Device => own.Device;
+
+    internal override ChildHost Host => own.Host;
+
+    internal override Sampler Alone => own;
+
+    internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
+        Share(draws.Chunk(Probe.Rows).Index(), batch =>
+            [.. own.Sample(batch.Item, request with { Skipped = request.Skipped + (batch.Index * Probe.Rows) })]
+        );
+
+    internal override IEnumerable<SampleResult> Share<T>(
+        IEnumerable<T> jobs,
+        Func<T, IReadOnlyList<SampleResult>> compute
+    ) => jobs.Chunk(run.Communicator.Size).SelectMany(round => ComputeRound(round, compute));
+
+    internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) =>
+        own.FindSizes(grid, input, example);
+
+    internal override Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) =>
+        own.Measure(row, sample, position);
+
+    internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => own.Reduce(rows);
+
+    internal override string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) => own.TestMeasure(row, sample);
+
+    internal override (float[] Features, float[] Layout)[] Describe(
+        TensorField field,
+        bool arePhotos,
+        float[] images
+    ) => own.Describe(field, arePhotos, images);
+
+    /// <param name="jobs">The job of each rank. The last ranks may have none.</param>
+    private IEnumerable<SampleResult> ComputeRound<T>(T[] jobs, Func<T, IReadOnlyList<SampleResult>> compute)
+    {
+        var self = run.Communicator.Rank;
+        var computed = self < jobs.Length ? compute(jobs[self]) : [];
+        run.Replica.ThrowIfUnreliable();
+        var record = SampleRecord.Encode(computed) ?? [];
+        var lengths = exchange.Gather(BitConverter.GetBytes(record.Length));
+        var records = exchange.Gather(record, rank =>
+            Math.Clamp(BitConverter.ToInt32(lengths[rank]), 0, SampleRecord.MaxBytes)
+        );
+        ComputeCounter.Add();
+        return Enumerable.Range(0, jobs.Length).SelectMany(rank => rank == self ? computed : Read(rank));
+
+        // Each rank repeats a job whose results are too large to send.
+        IReadOnlyList<SampleResult> Read(int rank) =>
+            records[rank] is [] ? compute(jobs[rank]) : SampleRecord.Decode(records[rank]);
+    }
+}

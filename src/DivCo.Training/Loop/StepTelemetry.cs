@@ -1,0 +1,166 @@
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using DivCo.Protocol;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>Records metrics and spans for the steps of one run, on the training thread. Attributes are created once, not per step.</summary>
+internal sealed class StepTelemetry : IDisposable
+{
+    /// <summary>
+    /// One step in this many gets a span, and so does the first step after the training starts or resumes. All ranks record the same steps.
+    /// </summary>
+    private const int TracedSteps = 100;
+
+    private static readonly KeyValuePair<string, object?> _data = new("divco.phase", "data");
+    private static readonly KeyValuePair<string, object?> _compute = new("divco.phase", "compute");
+    private static readonly KeyValuePair<string, object?> _exchange = new("divco.phase", "exchange");
+    private static readonly KeyValuePair<string, object?> _wait = new("divco.phase", "wait");
+
+    private readonly TrainingRun _run;
+    private readonly Func<TimeSpan> _dataWait;
+    private readonly Func<TimeSpan> _hiddenExchange;
+    private readonly Func<TimeSpan> _checkpointWait;
+    private readonly KeyValuePair<string, object?> _device;
+    private readonly KeyValuePair<string, object?> _role;
+    private readonly int _first;
+    private long _began;
+    private long _skips;
+    private StepTimes _before;
+    private Activity? _span;
+
+    public StepTelemetry(
+        TrainingRun run,
+        Func<TimeSpan> dataWait,
+        Func<TimeSpan> hiddenExchange,
+        Func<TimeSpan> checkpointWait
+    )
+    {
+        _run = run;
+        _dataWait = dataWait;
+        _hiddenExchange = hiddenExchange;
+        _checkpointWait = checkpointWait;
+        _first = run.Replica.Step;
+        _skips = run.Replica.History.Skips.Total;
+        var communicator = run.Communicator;
+        _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
+        _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");
+        TrainingTelemetry.Running.Add(+1, _device, _role);
+        if (communicator.Rank == 0)
+        {
+            TrainingTelemetry.CheckpointTime.Record(
+                TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() / 1e3,
+                _device
+            );
+        }
+    }
+
+    public void BeginStep(int step)
+    {
+        if ((step == _first || step % TracedSteps == 0) && Activity.Current is { Recorded: true })
+        {
+            _span = TrainingTelemetry.Source.StartActivity("step")?.SetTag("divco.step", step);
+            _run.Communicator.IsTraced = _span is not null;
+        }
+
+        _before = Now;
+        _began = Stopwatch.GetTimestamp();
+    }
+
+    public void EndStep()
+    {
+        var whole = Stopwatch.GetElapsedTime(_began).TotalSeconds;
+        var spent = Now - _before;
+
+        // If the device was computing while the ranks exchanged data, this time counts as computing. Subtract it from the waiting time and, if that
+        // isn't enough, from the exchange time.
+        var hiddenWait = spent.Hidden < spent.Wait ? spent.Hidden : spent.Wait;
+        var data = spent.Data.TotalSeconds;
+        var exchange = (spent.Exchange - (spent.Hidden - hiddenWait)).TotalSeconds;
+        var wait = (spent.Wait - hiddenWait).TotalSeconds;
+        var compute = Math.Max(0, whole - data - exchange - wait);
+        TrainingTelemetry.Steps.Record(whole, _device);
+        TrainingTelemetry.Phases.Record(data, _device, _data);
+        TrainingTelemetry.Phases.Record(compute, _device, _compute);
+        TrainingTelemetry.Phases.Record(exchange, _device, _exchange);
+        TrainingTelemetry.Phases.Record(wait, _device, _wait);
+        if (_run.Communicator.Rank == 0)
+        {
+            TrainingTelemetry.Samples.Add(_run.Replica.Config.BatchSize, _device);
+        }
+
+        if (_span is { } span)
+        {
+            span.SetTag("divco.data_s", data)
+                .SetTag("divco.compute_s", compute)
+                .SetTag("divco.exchange_s", exchange)
+                .SetTag("divco.wait_s", wait)
+                .Dispose();
+            _span = null;
+            _run.Communicator.IsTraced = false;
+        }
+    }
+
+    /// <summary>Records the losses, gradient norms, learning rates and skips that rank 0 reports.</summary>
+    public void Report(StepReport report)
+    {
+        Record(TrainingTelemetry.GradientNorm, MetricNames.MaxPrefix + MetricNames.NormPrefix);
+        Record(TrainingTelemetry.LearningRate, MetricNames.RatePrefix);
+        foreach (var (name, value) in report.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)))
+        {
+            TrainingTelemetry.Loss.Record(value, _device, new KeyValuePair<string, object?>("divco.loss", name));
+        }
+
+        // Adding 0 creates the series, so that the first skip shows as an increase.
+        var skips = (long)report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
+        TrainingTelemetry.Skips.Add(Math.Max(0, skips - _skips), _device);
+        _skips = skips;
+
+        void Record(Gauge<double> gauge, string prefix)
+        {
+            foreach (var (name, value) in report.Metrics)
+            {
+                if (name.StartsWith(prefix, StringComparison.Ordinal))
+                {
+                    gauge.Record(
+                        value,
+                        _device,
+                        new KeyValuePair<string, object?>("divco.network", name[prefix.Length..])
+                    );
+                }
+            }
+        }
+    }
+
+    public void Dispose()
+    {
+        // The span is open only if the step was interrupted: a peer was lost, or the run was cancelled.
+        _span?.SetStatus(ActivityStatusCode.Error, "the step was interrupted").Dispose();
+        TrainingTelemetry.Running.Add(-1, _device, _role);
+    }
+
+    private StepTimes Now
+    {
+        get
+        {
+            var exchange = _run.Communicator.Time;
+            return new StepTimes(
+                _dataWait(),
+                exchange.Whole - exchange.Waited,
+                exchange.Waited + _run.Output.Waited + _checkpointWait(),
+                _hiddenExchange()
+            );
+        }
+    }
+
+    private readonly record struct StepTimes(TimeSpan Data, TimeSpan Exchange, TimeSpan Wait, TimeSpan Hidden)
+    {
+        public static StepTimes operator -(StepTimes later, StepTimes earlier) =>
+            new(
+                later.Data - earlier.Data,
+                later.Exchange - earlier.Exchange,
+                later.Wait - earlier.Wait,
+                later.Hidden - earlier.Hidden
+            );
+    }
+}

@@ -1,0 +1,134 @@
+using DivCo.Collectives;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>
+/// The inputs, outputs and settings of a training run on one worker (rank) of a trial. A run lasts as long as the trial's set of workers stays the
+/// same (one quorum epoch).
+/// </summary>
+public sealed record TrainingRun
+{
+    public const double UsualRecoveryMinutes = 10;
+
+    /// <summary>
+    /// The state that this rank trains. At the start, it's the same on all ranks. Only the training thread uses it. The caller disposes it.
+    /// </summary>
+    public required Replica Replica { get; init; }
+
+    /// <summary>
+    /// Determines whether this rank keeps the activations of all its shards, or only those of one shard at a time. The choice doesn't affect the
+    /// results, so it can differ between ranks.
+    /// </summary>
+    public required ActivationMemory ActivationMemory { get; init; }
+
+    /// <summary>True if a GPU replays its steps as CUDA graphs. The choice doesn't affect the results, so it can differ between ranks.</summary>
+    public bool UsesGraphs { get; init; } = true;
+
+    /// <summary>
+    /// Called on the training thread after a CUDA graph was captured and tested. The argument is null if the graph is used. Otherwise it's the
+    /// reason why this rank continues without graphs.
+    /// </summary>
+    public Action<string?> GraphTested { get; init; } = _ => { };
+
+    /// <summary>The connection of this rank to the other ranks. Only the training uses it. The caller disposes it.</summary>
+    public required Communicator Communicator { get; init; }
+
+    /// <summary>The route of a Python step's gradients.</summary>
+    public RouteSettings Route { get; init; } = new();
+
+    /// <summary>The folder for the checkpoints that rank 0 writes.</summary>
+    public required CheckpointFolder Checkpoints { get; init; }
+
+    /// <summary>The folder for the pictures of samples (step-000200.png) that rank 0 writes with each checkpoint.</summary>
+    public required string SamplesFolder { get; init; }
+
+    /// <summary>SHA-256 of the resolved trial, which has all settings including defaults. It's stored in the trial's checkpoints.</summary>
+    public required string TrialHash { get; init; }
+
+    /// <summary>
+    /// The resolved trial as JSON. It's stored in the trial's checkpoints as <c>trial.json</c>, so that they can be used on their own. Null to omit
+    /// the file.
+    /// </summary>
+    public string? Trial { get; init; }
+
+    /// <summary>The training time after which a state is saved only for recovery. If the ranks differ, the shortest time counts.</summary>
+    public TimeSpan RecoveryInterval { get; init; } = TimeSpan.FromMinutes(UsualRecoveryMinutes);
+
+    /// <summary>Blocks rank 0 while its output can't be written.</summary>
+    public OutputGate Output { get; init; } = new();
+
+    /// <summary>
+    /// The settings of the trial's evaluation, which don't affect the weights. Must be the same on all ranks. Null if the trial isn't evaluated.
+    /// </summary>
+    public TrialEvaluation? Evaluation { get; init; }
+
+    /// <summary>
+    /// Returns the test split, for the pictures and the metrics of checkpoints, or null to use the training data. Called on any thread,
+    /// for each checkpoint. It must always return the same.
+    /// </summary>
+    public Func<CancellationToken, Dataset?> GetHeldOut { get; init; } = _ => null;
+
+    /// <summary>
+    /// The reason why checkpoints get no metrics although the trial asks for them. Null if they get metrics, or if the trial doesn't ask for any.
+    /// </summary>
+    public string? NotEvaluated { get; init; }
+
+    /// <summary>Called on rank 0 every <c>report_every</c> steps, on the training thread. Must not block.</summary>
+    public required Action<StepReport> Report { get; init; }
+
+    /// <summary>
+    /// Called on rank 0 with the metrics of the trial's initial weights, before any <see cref="Report"/>. Null on all ranks to leave them unmeasured.
+    /// </summary>
+    public Action<StepReport>? StartMeasured { get; init; }
+
+    /// <summary>
+    /// Called on rank 0 for each skipped update that counts, on the training thread. Must not block. A later run may report a skip again.
+    /// </summary>
+    public Action<SkipReport> Skipped { get; init; } = _ => { };
+
+    /// <summary>The longest time for which rank 0 examines skips after a step, or a divergence. The other ranks make no progress meanwhile.</summary>
+    public TimeSpan ExplanationTime { get; init; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>Gives the replica the state from which a trial with <c>start_from</c> began. Without it, its first steps can't be examined.</summary>
+    public Action? StartFromSource { get; init; }
+
+    /// <summary>
+    /// Called on rank 0, on a background thread, when a saved checkpoint has its sample metrics, and again when its evaluation metrics are added.
+    /// A checkpoint that only serves recovery is reported without them.
+    /// A run first calls it for the checkpoints that are already on disk, because an earlier run may not have delivered them.
+    /// </summary>
+    public required Action<WrittenCheckpoint> CheckpointWritten { get; init; }
+
+    /// <summary>Called instead of <see cref="CheckpointWritten"/> if a checkpoint can't get its metrics, because it's gone or damaged.</summary>
+    public Action<CheckpointException> CheckpointUnreadable { get; init; } = _ => { };
+
+    /// <summary>
+    /// Returns true if the run should stop. Called on rank 0 before each update, or before each step that is replayed as a CUDA graph. The other
+    /// ranks get the answer, so all ranks stop after the same step, with a checkpoint.
+    /// </summary>
+    public required Func<bool> StopRequested { get; init; }
+
+    public StepTimer Timer { get; init; } = new();
+
+    /// <summary>
+    /// The run ends early after this step, as if a stop was requested. Must be the same on all ranks. Null to train to the trial's last step.
+    /// </summary>
+    public int? EndsAfter { get; init; }
+}
+
+/// <summary>The result of a run.</summary>
+/// <param name="Step">Number of completed steps. A checkpoint of this step exists.</param>
+/// <param name="Stopped">True if the run ended before the last step because a stop was requested.</param>
+public sealed record TrainingOutcome(int Step, bool Stopped)
+{
+    /// <summary>
+    /// Time that the steps waited for checkpoints: copying the state, a full queue, and the flush at the end. Zero on ranks that write none.
+    /// </summary>
+    public TimeSpan CheckpointWait { get; init; }
+
+    /// <summary>The part of <see cref="CheckpointWait"/> after the last step: the flush at the end.</summary>
+    public TimeSpan CheckpointFlush { get; init; }
+}

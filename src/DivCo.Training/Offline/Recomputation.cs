@@ -1,0 +1,210 @@
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Loop;
+using DivCo.Training.Python;
+
+namespace DivCo.Training.Offline;
+
+/// <summary>
+/// Steps of a trial that one device computes again, on the calling thread. It writes nothing into the trial's folder. After the wanted step, it goes
+/// on to the trial's next report and compares the losses bit for bit. That finds changes which no hash covers, such as one in a row of a Dataset.
+/// </summary>
+/// <param name="replica">A new replica of the trial. The caller disposes it.</param>
+/// <param name="reports">The trial's reports, one for each step, oldest first.</param>
+/// <param name="differs">Gets each reason why the result won't have the trial's bits. It throws unless the user accepts that.</param>
+public sealed class Recomputation(
+    Replica replica,
+    IReadOnlyList<StepReport> reports,
+    Action<string> differs,
+    CancellationToken abort
+)
+{
+    public required string TrialId { get; init; }
+
+    /// <inheritdoc cref="TrainingRun.TrialHash"/>
+    public required string TrialHash { get; init; }
+
+    /// <inheritdoc cref="TrainingRun.Trial"/>
+    public required string Trial { get; init; }
+
+    /// <summary>Called after each step with the share of the steps that is done.</summary>
+    public Action<double> Progress { get; init; } = _ => { };
+
+    /// <summary>Returns the step at which the recomputation of a step ends: that of the next report, or its own if there is none.</summary>
+    public static int FindEnd(IReadOnlyList<StepReport> reports, int step) =>
+        reports.FirstOrDefault(report => report.Step >= step)?.Step ?? step;
+
+    /// <summary>Returns the reasons why this release and a device can't compute the bits that led to a checkpoint.</summary>
+    public static IEnumerable<string> CompareDevice(CheckpointManifest trained, string hardwareClass)
+    {
+        if (!trained.HasCurrentArithmetic)
+        {
+            yield return $"it was trained by a release with other arithmetic (version {trained.Arithmetic}, now {CheckpointManifest.CurrentArithmetic})";
+        }
+
+        if (trained.HardwareClass != hardwareClass)
+        {
+            yield return $"it was trained on another hardware class ({trained.HardwareClass}) than this device has ({hardwareClass})";
+        }
+    }
+
+    /// <summary>Returns true if a checkpoint was trained on other data.</summary>
+    public static bool HasOtherData(CheckpointManifest trained, Dataset? dataset) =>
+        trained.DatasetSha256 != dataset?.Sha256 || trained.PixelsSha256 != dataset?.PixelsSha256;
+
+    /// <summary>Starts from one of the trial's checkpoints. If the data or the step has changed since, takes its tensors as <c>start_from</c> does.</summary>
+    /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
+    public void Load(WrittenCheckpoint checkpoint)
+    {
+        if (HasOtherData(checkpoint.Manifest, replica.Dataset) || !TryLoad(checkpoint))
+        {
+            StartFrom(checkpoint.Path, SourceCheckpoint.OriginOf(checkpoint.Manifest));
+        }
+    }
+
+    /// <summary>Starts from the checkpoint from which the trial has started.</summary>
+    /// <inheritdoc cref="Load" path="/exception"/>
+    public void StartFrom(string folder, string origin) =>
+        replica.StartFrom(new SourceCheckpoint(folder, origin, replica.Config, replica.Dataset));
+
+    /// <summary>Computes the state after a step, and saves it as a checkpoint with the epoch 0.</summary>
+    /// <param name="choose">Called after all comparisons. Returns the folder, and the <see cref="CheckpointManifest.Approximation"/>.</param>
+    /// <exception cref="DivergedException">The state isn't finite, or the trial has diverged before the step.</exception>
+    public WrittenCheckpoint Save(int step, Func<(CheckpointFolder Folder, string? Approximation)> choose)
+    {
+        ICheckpointContent? copy = null;
+        CheckpointFacts? facts = null;
+        try
+        {
+            Run(step, run =>
+            {
+                if (replica.ListNonFinite() is [_, ..] names)
+                {
+                    throw new DivergedException(
+                        $"after step {step}, there is a NaN or an infinity in {CountText.List(names)}; name an earlier step"
+                    );
+                }
+
+                // A proof rehearses the next step, which may be the one that fails.
+                copy = replica.CopyWithoutProof();
+                facts = CheckpointRecorder.Describe(run, copy, replica.History.ListMetrics(), replica.History);
+            });
+            replica.ThrowIfUnreliable();
+            var (folder, approximation) = choose();
+            var marked = facts! with { Epoch = 0, Inexact = approximation is not null, Approximation = approximation };
+            var content = copy!;
+            return folder.Write(step, content.WriteWeights, content.WriteOptimizer, marked);
+        }
+        finally
+        {
+            copy?.Dispose();
+        }
+    }
+
+    /// <summary>Runs the next step of a <see cref="PythonReplica"/> whose child reports to <paramref name="recording"/>, and ends that.</summary>
+    public void Record(StepRecording recording)
+    {
+        try
+        {
+            Run(replica.Step + 1, _ => recording.End(((PythonReplica)replica).Files));
+        }
+        catch (ChildException e) when (e.Fault == ChildFault.Refused && recording.IsInStep)
+        {
+            // The user's process will raise the same error, where a debugger can stop.
+            recording.End(result: null);
+        }
+    }
+
+    private bool TryLoad(WrittenCheckpoint checkpoint)
+    {
+        try
+        {
+            replica.Load(new CheckpointFolder(Path.GetDirectoryName(checkpoint.Path)!), checkpoint.Name, TrialHash);
+            return true;
+        }
+        catch (Exception e) when (e.InnerException is ChildException { Fault: ChildFault.Changed } change)
+        {
+            differs($"its step has changed: {change.Message}");
+            return false;
+        }
+    }
+
+    /// <param name="reached">Called when the replica has the state after <paramref name="step"/>.</param>
+    private void Run(int step, Action<TrainingRun> reached)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(step, replica.Step);
+        var quorum = new Quorum(TrialId, epoch: 1, ["recomputation"], [new Uri("http://localhost")]);
+        using var alone = new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, CancellationToken.None);
+        var run = new TrainingRun
+        {
+            Replica = replica,
+            ActivationMemory = ActivationMemory.OneShard, // the trial may have had many devices
+            Communicator = alone,
+            Checkpoints = new CheckpointFolder(Path.GetTempPath()), // only the training loop writes into these folders
+            SamplesFolder = "",
+            TrialHash = TrialHash,
+            Trial = Trial,
+            Report = _ => { },
+            CheckpointWritten = _ => { },
+            StopRequested = () => false,
+        };
+        using var steps = replica.OpenSteps(run);
+        var first = replica.Step;
+        var end = FindEnd(reports, step);
+        var reported = reports.ToDictionary(report => report.Step);
+        while (replica.Step < step)
+        {
+            ThrowIfTrialHasDiverged();
+            RunStep();
+        }
+
+        reached(run);
+        while (replica.Step < end)
+        {
+            RunStep();
+        }
+
+        void RunStep()
+        {
+            steps.Run(run.StopRequested, abort);
+            if (reported.TryGetValue(replica.Step, out var report))
+            {
+                CompareLosses(report);
+            }
+
+            Progress((double)(replica.Step - first) / (end - first));
+        }
+    }
+
+    /// <summary>A failed trial may have made steps after its last report, unless that report shows its divergence.</summary>
+    private void ThrowIfTrialHasDiverged()
+    {
+        var isAtLastReport = reports is [.., var last] && last.Step == replica.Step;
+        if (isAtLastReport && Divergence.Find(replica, checksState: true) is not null)
+        {
+            throw new DivergedException(
+                $"{TrialId} has diverged and ended at step {replica.Step}; name an earlier step"
+            );
+        }
+    }
+
+    private void CompareLosses(StepReport report)
+    {
+        foreach (var (name, loss) in replica.History.Losses)
+        {
+            if (report.Metrics.TryGetValue(name, out var trained) && !trained.Equals(loss))
+            {
+                differs(
+                    FormattableString.Invariant(
+                        $"its {name} at step {report.Step} was {trained:R}, but is {loss:R} here, so the code, the data, a library or the hardware differs"
+                    )
+                );
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Gan.Paired;
+using DivCo.Training.Gan.Unpaired;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Offline;
+
+/// <summary>The rows of one step, with their random crops and transforms, in a file for <c>Trial.batch</c>. They don't depend on any weights.</summary>
+/// <param name="Names">The name of each row, such as its file.</param>
+/// <param name="Shards">The tensors of each shard in the file. Null if the file comes from <c>torch.save</c>, with a list of the shards.</param>
+public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadOnlyList<TensorEntry>>? Shards)
+{
+    /// <summary>Writes rows of a folder or a pack. Needs neither Python nor libtorch.</summary>
+    /// <param name="step">Counted from 1.</param>
+    /// <exception cref="DatasetException">A row is damaged.</exception>
+    public static StepBatch Write(FileStream file, TrainingConfig config, Dataset dataset, int step)
+    {
+        var source = BatchSource.For(dataset);
+        var rows = ChooseRows(source, config, dataset, step - 1).ToList();
+        var shards = config.Step is null ? 1 : config.DataShards;
+        return new(
+            [.. rows.Select(row => string.Join(" + ", row.Indexes.Select((index, at) => dataset.NameRow(at, index))))],
+            [.. rows.Chunk(rows.Count / shards).Select(WriteShard)]
+        );
+
+        IReadOnlyList<TensorEntry> WriteShard(DrawnRow[] shard)
+        {
+            var values = Array.ConvertAll(shard, row => source.ReadRow(config.Seed, row));
+            List<TensorEntry> entries = [];
+            foreach (var (position, field) in source.Fields.Index())
+            {
+                entries.Add(TensorEntry.For(field, shard.Length, file.Position));
+                Array.ForEach(values, row => file.Write(row[position]));
+            }
+
+            return entries;
+        }
+    }
+
+    /// <summary>Writes rows of a step's own Dataset, which a new child reads.</summary>
+    /// <param name="step">Counted from 1.</param>
+    /// <param name="trained">One of the trial's checkpoints. Null if it has none.</param>
+    /// <param name="differs">Called if the Dataset isn't that of <paramref name="trained"/>.</param>
+    /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
+    public static StepBatch Write(
+        FileStream file,
+        TrainingConfig config,
+        ChildHost host,
+        int step,
+        WrittenCheckpoint? trained,
+        Action<string> differs
+    )
+    {
+        using var python = PythonStep.Open(config, host, loadsData: true, host.Kill);
+        var known = trained is null ? null : PythonStepOutline.Read(trained.Path, trained.Manifest).Rows;
+        if (known is not null && known != python.Definition.Rows?.Fingerprint)
+        {
+            differs("its Dataset has other rows than in the training");
+        }
+
+        using var batches = PythonStepBatches.Create(config, dataset: null, python, host.Loaders);
+        var shards = Enumerable.Range(0, config.DataShards).Select(shard => batches.Get(step - 1, shard)).ToList();
+        var names = python.Child.Call<List<string>>("write_batches", new { Batches = shards }, file.SafeFileHandle);
+        return new(names, Shards: null);
+    }
+
+    /// <param name="step">Number of completed steps.</param>
+    private static IEnumerable<DrawnRow> ChooseRows(
+        BatchSource source,
+        TrainingConfig config,
+        Dataset dataset,
+        int step
+    )
+    {
+        if (config.Step is not null)
+        {
+            return source.DrawRows(config, step);
+        }
+
+        if (config.IsAlternating)
+        {
+            var batches = Enumerable.Range(step * config.DiscriminatorUpdates, config.DiscriminatorUpdates);
+            return batches.SelectMany(batch => source.DrawRows(config, batch));
+        }
+
+        return dataset is ImageDomains domains
+            ? new DomainBatches(config, domains).ListRows(step)
+            : ShardBatch.ListRows(config, (ImagePairs)dataset, step);
+    }
+}

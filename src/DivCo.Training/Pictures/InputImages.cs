@@ -1,0 +1,177 @@
+using DivCo.Protocol;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Data.Packs;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Pictures;
+
+/// <summary>An image that a user wants a trained model to translate.</summary>
+/// <param name="Name">Path of its result below the output folder, without the extension.</param>
+/// <param name="Size">Width and height in the file's header. Null if the file isn't a usable image.</param>
+public sealed record InputImage(string Path, string Name, (int Width, int Height)? Size)
+{
+    /// <summary>Reads the image from the pack at <see cref="Path"/>. Null for an image file.</summary>
+    internal Func<Pixels>? ReadPacked { get; init; }
+}
+
+/// <summary>The files that a user wants a trained model to translate. Only their headers are read in advance.</summary>
+/// <param name="LeftOut">The other files and folders, each with the reason.</param>
+public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList<string> LeftOut)
+{
+    /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too.</summary>
+    /// <param name="side">0 for A, 1 for B. Of a pack with pairs or domains, only these images are listed.</param>
+    /// <exception cref="DatasetException">A path doesn't exist, a pack is damaged, or two results would have the same name.</exception>
+    public static InputImages Find(IReadOnlyList<string> paths, BatchRunner runner, int side = 0)
+    {
+        List<InputImage> packed = [];
+        List<(string Path, string Name)> files = [];
+        List<string> leftOut = [];
+        foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))).Distinct())
+        {
+            if (!Directory.Exists(path) && DatasetCatalog.Exists(path))
+            {
+                packed.AddRange(ListPack(path, paths.Count > 1 ? Path.GetFileNameWithoutExtension(path) : "", side));
+                continue;
+            }
+
+            if (!Directory.Exists(path))
+            {
+                files.Add(
+                    File.Exists(path)
+                        ? (path, Path.GetFileName(path))
+                        : throw new DatasetException($"there is no file or folder {path}")
+                );
+                continue;
+            }
+
+            var root = paths.Count > 1 ? Path.GetFullPath("..", path) : path;
+            foreach (var folder in new FolderTree(path).WithSubfolders())
+            {
+                files.AddRange(folder.Images.Select(file => (file, Path.GetRelativePath(root, file))));
+                leftOut.AddRange(folder.Files.Except(folder.Images).Select(file => $"{file} is not an image"));
+                leftOut.AddRange(
+                    folder.SystemFolders.Select(system => $"{system.Path} is hidden or belongs to the system")
+                );
+                leftOut.AddRange(folder.Fault is null ? [] : [$"{folder.Path} {folder.Fault}"]);
+            }
+        }
+
+        // A result keeps its input's extension if it needs it to be unique: a.jpg and a.png give a.jpg.png and a.png.png.
+        var uses = files
+            .Select(file => Path.ChangeExtension(file.Name, null))
+            .Append(ImageWriter.Grid)
+            .CountBy(name => name)
+            .ToDictionary();
+        List<InputImage> images = [.. runner.Run("listing images", files.Count, number =>
+            {
+                var (path, name) = files[(int)number];
+                var stem = Path.ChangeExtension(name, null);
+                return new InputImage(path, uses[stem] > 1 ? name : stem, ReadSize(path));
+            }), .. packed];
+        return
+            images.GroupBy(image => image.Name).FirstOrDefault(same => same.Count() > 1)?.ToList()
+                is [var one, var other, ..]
+            ? throw new DatasetException(
+                $"the results of {one.Path} and {other.Path} would have the same name; translate them separately"
+            )
+            : new InputImages(images, leftOut);
+    }
+
+    /// <summary>Returns a data set without images, for a model that only translates given ones. With two domains, its first condition is of A, and its last of B.</summary>
+    public static Dataset CreatePlaceholder(TrainingConfig config) =>
+        config.Task == Tasks.Unpaired ? new NoDomains(config.Model) : new NoPairs(config.Model);
+
+    /// <summary>Returns the format of a model's results, or of the images that it translates.</summary>
+    internal static PixelFormat GetFormat(TrainingConfig config, bool ofInputs) =>
+        ofInputs && config.Task == Tasks.Paired
+            ? config.Dataset.InputFormat ?? new(config.Model.InputChannels, PixelFormat.Bytes)
+            : config.Dataset.Format ?? new(config.Model.Channels, PixelFormat.Bytes);
+
+    /// <summary>Returns the format in which a tensor is read and written as an image. Null if it isn't one of the trial's images.</summary>
+    internal static PixelFormat? FindFormat(TensorField field, TrainingConfig config)
+    {
+        if (config.Task == Tasks.Tensors || field is not { IsInteger: false, Shape: [var channels, > 0, > 0] })
+        {
+            return null;
+        }
+
+        var format = GetFormat(config, ofInputs: field.Name == "input");
+        return format.ModelChannels == channels ? format : null;
+    }
+
+    /// <summary>Reads an image as training does.</summary>
+    /// <param name="isScaled">True to bring it to the model's size. If the model was trained on patches, that's the middle patch.</param>
+    /// <exception cref="InvalidDataException">The file isn't a usable image. The message says why.</exception>
+    internal static Pixels Read(InputImage input, PixelFormat format, TrainingConfig config, bool isScaled)
+    {
+        var size = config.Model.ImageSize;
+        var dataset = config.Dataset;
+        var form = new ImageForm(
+            [format],
+            isScaled && !dataset.HasPatches ? size : default(ImageSize?),
+            dataset.Crop ?? true
+        );
+        var image = input.ReadPacked?.Invoke() ?? ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format);
+        image = form.Prepare(image, part: 0).Extend(isScaled ? size : default);
+        return isScaled ? image.Window(Augmentation.None.Window(image.Size, size)) : image;
+    }
+
+    /// <summary>Names each image after its sample: see <see cref="ResultNames"/>.</summary>
+    private static IEnumerable<InputImage> ListPack(string path, string folder, int side)
+    {
+        var pack = DataPack.Map(path, "--input");
+        var rows = pack.Index.Rows;
+        var kind = pack.Index.Description.Kind;
+        if (kind == DatasetKind.Tensors)
+        {
+            throw new DatasetException($"--input: {path} has named tensors, but this model needs images.");
+        }
+
+        var names = ResultNames.Choose(pack.Index.Description.RowNames ?? new string[rows.Length]);
+        return from number in Enumerable.Range(0, rows.Length)
+            let row = rows[number]
+            where kind != DatasetKind.ImageDomains || row.Label == side
+            let size = row.Size.Multiply(pack.Index.Description.ScaleOf(side))
+            select new InputImage(path, Path.Combine(folder, names[number]), (size.Width, size.Height))
+            {
+                ReadPacked = () => DataPack.Read(pack, number, kind == DatasetKind.ImagePairs ? side : 0),
+            };
+    }
+
+    private static (int Width, int Height)? ReadSize(string path) =>
+        ImageScan.HasContent(path)
+        && ImageDecoder.SizeOf(path) is var (width, height)
+        && (long)width * height <= ImageLimits.MaxPixels
+            ? (width, height)
+            : null;
+
+    private sealed class NoPairs(ModelConfig model) : ImagePairs("input", model.Channels, model.ImageSize, sha256: "")
+    {
+        public override int Count => 2;
+
+        public override int InputChannels => model.InputChannels;
+
+        private protected override void Copy(
+            int index,
+            Augmentation augmentation,
+            Span<float> input,
+            Span<float> target
+        ) { }
+    }
+
+    private sealed class NoDomains(ModelConfig model)
+        : ImageDomains("input", model.Channels, model.ImageSize, sha256: "")
+    {
+        public override int CountA => 2;
+
+        public override int CountB => 2;
+
+        public override IReadOnlyList<string> DomainNames => ["A", "B"];
+
+        private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) { }
+    }
+}

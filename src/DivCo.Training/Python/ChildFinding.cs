@@ -1,0 +1,32 @@
+using DivCo.Training.Diagnosis;
+
+namespace DivCo.Training.Python;
+
+/// <summary>A <see cref="Fault"/> as a child describes it. Its texts may have any length.</summary>
+internal sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin)
+{
+    private const int MaxLetters = 240,
+        MaxPlaces = 3,
+        MaxTerms = 20;
+
+    /// <summary>Returns a child's text as one short line.</summary>
+    public static string Clean(string text)
+    {
+        var line = string.Concat(text.Take(MaxLetters).Select(letter => char.IsControl(letter) ? ' ' : letter));
+        return text.Length > MaxLetters ? $"{line}..." : line;
+    }
+
+    public Fault ToFault() =>
+        new(
+            Clean(Target),
+            [.. Terms.Take(MaxTerms).Select(Clean)],
+            Origin is null
+                ? null
+                : new(
+                    Origin.Kind,
+                    Clean(Origin.Event),
+                    Origin.IsBackward,
+                    [.. Origin.Places.Take(MaxPlaces).Select(Clean)]
+                )
+        );
+}

@@ -1,0 +1,226 @@
+using System.Diagnostics;
+using System.Net;
+using System.Runtime.InteropServices;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Shards;
+using DivCo.Training.Children;
+using DivCo.Training.Loop;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// The route on which the children of one quorum add up their sums themselves, with <c>divco/_child/training/direct_route.py</c>. After each task, the ranks share
+/// its outcome over gRPC. So all of them leave the route together, and a lost server never counts as a fault of the route.
+/// </summary>
+/// <remarks>The caller must have borrowed the child. All ranks must make the same calls.</remarks>
+internal sealed class DirectRoute(
+    PythonState state,
+    Communicator communicator,
+    RankMessages messages,
+    RouteSettings settings
+)
+{
+    /// <summary>Number of elements in the proof. Libraries send small messages in another way, and a prime gives the ranks unequal parts.</summary>
+    private const int ProofLength = 1_000_003;
+
+    private const double PollSeconds = 0.1;
+
+    /// <summary>True from the proof to the first fault.</summary>
+    public bool IsOpen { get; private set; }
+
+    private PythonChild Child => state.Python.Child;
+
+    private int Shards => state.Config.DataShards;
+
+    /// <summary>Ends the child's group of an earlier quorum. Then forms a new one and proves it, if the ranks choose this route.</summary>
+    public void Open()
+    {
+        Child.Call("close_route", new { });
+        if (communicator.Size == 1)
+        {
+            return;
+        }
+
+        var machine = settings.WantsDirect ? IdentifyMachine() : "";
+        var offer = new RouteOffer(settings.WantsDirect, settings.MayLeaveMachine, machine);
+        var choice = RouteChoice.Choose(messages.Gather(offer));
+        if (choice.Remark is { } remark && communicator.Rank == 0)
+        {
+            settings.Remark(remark);
+        }
+
+        IsOpen = choice.IsDirect && TryConnect(choice.IsLocal) && TryProve();
+        if (IsOpen)
+        {
+            settings.Proved();
+        }
+    }
+
+    /// <summary>Leaves the total of the computed update in each child.</summary>
+    /// <returns>False after a fault. The sums are then spoiled, so the children must compute them again.</returns>
+    public bool TryAddUp()
+    {
+        var operation = messages.Next(Operation.GradientNumber);
+        IsOpen = Share("an exchange", Run(operation, "exchange", new { })) is not null;
+        return IsOpen;
+    }
+
+    /// <summary>Names the running kernel and the network namespace, because containers on one machine don't share their loopback address.</summary>
+    private static string IdentifyMachine() =>
+        File.ReadAllText("/proc/sys/kernel/random/boot_id") + new FileInfo("/proc/self/ns/net").LinkTarget;
+
+    /// <summary>Fills a vector with numbers whose sum depends on the order of the additions. Their sizes reach from subnormal to 2.</summary>
+    private static void FillPattern(Span<float> vector, TreeNode node)
+    {
+        const int SignAndFraction = unchecked((int)0x807F_FFFF);
+        for (var i = 0; i < vector.Length; i++)
+        {
+            var exponent = (i % 128) << 23;
+            vector[i] = BitConverter.Int32BitsToSingle((HashCode.Combine(node.Start, i) & SignAndFraction) | exponent);
+        }
+    }
+
+    private TreeNode[] ListNodes(int rank) => ReductionTree.Decompose(ShardRanges.For(Shards, communicator.Size, rank));
+
+    private bool TryConnect(bool isLocal)
+    {
+        var nodes = Enumerable.Range(0, communicator.Size).Select(ListNodes).ToList();
+        var pairs = new ReductionTree<object>((left, right) => new[] { left, right });
+        foreach (var (number, node) in nodes.SelectMany(own => own).Index())
+        {
+            pairs.Put(node, number);
+        }
+
+        var membership = new
+        {
+            communicator.Rank,
+            Hosts = communicator.Quorum.Addresses.Select(one => isLocal ? $"{IPAddress.Loopback}" : one.IdnHost),
+            IsLocal = isLocal,
+            Counts = nodes.Select(own => own.Length),
+            Pairs = pairs.Root(Shards),
+            Seconds = 2 * settings.Deadline.TotalSeconds,
+        };
+        return Share("its start", Run(messages.Next(), "open_route", membership)) is { } first
+            && Share("its start", Run(messages.Next(), "connect_route", new { first.Port })) is not null;
+    }
+
+    /// <summary>Adds up a pattern on both routes, and compares the bits.</summary>
+    private bool TryProve()
+    {
+        var nodes = ListNodes(communicator.Rank);
+        using var file = new SharedFile((long)nodes.Length * ProofLength * sizeof(float));
+        using var mapped = file.Map(0, nodes.Length * ProofLength);
+        List<(TreeNode Node, Memory<float> Sum)> sums =
+        [
+            .. nodes.Select((node, slot) => (node, mapped.Memory.Slice(slot * ProofLength, ProofLength))),
+        ];
+        sums.ForEach(own => FillPattern(own.Sum.Span, own.Node));
+        var expected = new float[ProofLength];
+        communicator.AllReduce<float>(messages.Next(), sums, Shards, expected);
+
+        var task = Run(messages.Next(), "prove_route", new { Length = ProofLength }, file.Handle);
+        var found = MemoryMarshal.AsBytes(sums[0].Sum.Span);
+        if (task.Fault is null && !found.SequenceEqual(MemoryMarshal.AsBytes(expected.AsSpan())))
+        {
+            task = task with { Fault = "its sum has other bits than that of gRPC" };
+        }
+
+        return Share("its proof", task) is not null;
+    }
+
+    /// <summary>Starts a task in the child, and waits for its end or the deadline. Closes the child's route unless the task succeeds.</summary>
+    private RouteTask Run(Operation operation, string kind, object fields, params SafeFileHandle[] files)
+    {
+        var start = Stopwatch.GetTimestamp();
+        var task = new RouteTask(IsDone: false);
+        var polls = 0; // unlike the clock, they don't count while the job is suspended
+        try
+        {
+            communicator.Supervise(operation, () => Guard(() => Child.Call(kind, fields, files)), HasEnded);
+        }
+        catch (Exception e) when (e is PeerLostException or OperationCanceledException)
+        {
+            Close();
+            throw;
+        }
+
+        var seconds = Stopwatch.GetElapsedTime(start).TotalSeconds;
+        var fault = task.IsDone ? task.Fault : $"it didn't end within {settings.Deadline.TotalSeconds:0} s";
+        if (fault is null)
+        {
+            return task with { Seconds = seconds };
+        }
+
+        Close();
+        return task with { Seconds = seconds, Fault = ChildFinding.Clean(fault) };
+
+        bool HasEnded()
+        {
+            Guard(() => task = Child.Call<RouteTask>("poll_route", new { Seconds = PollSeconds }));
+            polls++;
+            return task.IsDone || polls * PollSeconds > settings.Deadline.TotalSeconds;
+        }
+    }
+
+    /// <summary>Shares the outcome of a task with all ranks, and returns that of rank 0. Null if any rank had a fault.</summary>
+    private RouteTask? Share(string activity, RouteTask own)
+    {
+        var all = messages.Gather(own);
+        if (Array.TrueForAll(all, task => task.Fault is null))
+        {
+            return all[0];
+        }
+
+        // The earliest fault has probably caused the others.
+        var (rank, first) = all.Index().Where(one => one.Item.Fault is not null).MinBy(one => one.Item.Seconds);
+        settings.Failed($"{communicator.Quorum.Members[rank]}, in {activity}: {first.Fault}");
+        Close();
+        return null;
+    }
+
+    private void Close() => Guard(() => Child.Call("close_route", new { }));
+
+    /// <summary>Sends a message that the child should answer at once. If it dies or hangs instead, the route gets the blame, so that can't repeat.</summary>
+    private void Guard(Action call)
+    {
+        var seconds = 0;
+        using var watch = new Timer(_ => Tick(), null, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
+        try
+        {
+            call();
+        }
+        catch (ChildException e) when (Volatile.Read(ref seconds) >= settings.Deadline.TotalSeconds)
+        {
+            var hang = $"the step's Python didn't answer for {settings.Deadline.TotalSeconds:0} s";
+            settings.Failed($"{communicator.Device}: {hang}");
+            throw new ChildException(ChildFault.Crash, hang, e);
+        }
+        catch (ChildException e)
+        {
+            settings.Failed($"{communicator.Device}: {ChildFinding.Clean(e.Message.Split('\n')[0])}");
+            if (e.Fault == ChildFault.Refused)
+            {
+                // A refusal would end the trial, but no code of the user has run.
+                throw new ChildException(ChildFault.Crash, e.Message, e);
+            }
+
+            throw;
+        }
+
+        // A suspended job misses its ticks, so it keeps its children when it resumes.
+        void Tick()
+        {
+            if (Interlocked.Increment(ref seconds) >= settings.Deadline.TotalSeconds)
+            {
+                Child.Kill();
+            }
+        }
+    }
+
+    /// <param name="Fault">Null unless the task has failed.</param>
+    /// <param name="Port">The port at which the ranks meet. Only the first task of rank 0 has one.</param>
+    /// <param name="Seconds">The time until the server saw the task end.</param>
+    private sealed record RouteTask(bool IsDone, string? Fault = null, int? Port = null, double Seconds = 0);
+}

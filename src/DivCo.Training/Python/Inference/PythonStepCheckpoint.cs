@@ -1,0 +1,35 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+
+namespace DivCo.Training.Python;
+
+/// <summary>A state of a Python step from which to make samples, with its verified weights in memory.</summary>
+/// <param name="Step">Number of completed steps.</param>
+/// <param name="Frozen">The checksums of the tensors that <paramref name="Weights"/> leaves out.</param>
+/// <param name="OpenOptimizer">Returns the file with the extra state. It may throw a <see cref="CheckpointException"/>.</param>
+internal sealed record PythonStepCheckpoint(
+    int Step,
+    IReadOnlyDictionary<string, string> Frozen,
+    TensorFile Weights,
+    Func<TensorFile> OpenOptimizer
+) : IDisposable
+{
+    /// <exception cref="CheckpointException">A file is missing or damaged.</exception>
+    public static PythonStepCheckpoint Read(string folder, CheckpointManifest manifest) =>
+        new(
+            manifest.Step,
+            PythonStepOutline.Read(folder, manifest).Frozen,
+            TensorFile.Read(folder, CheckpointReader.WeightsFile, manifest),
+            () => TensorFile.Read(folder, CheckpointReader.OptimizerFile, manifest)
+        );
+
+    /// <summary>Returns the current state of a training. It must not change before the result is disposed.</summary>
+    public static PythonStepCheckpoint Share(PythonState state)
+    {
+        var frozen = state.ListFrozen();
+        var files = state.Files;
+        return new(state.Step, frozen, files.Weights.Share(), files.Optimizer.Share);
+    }
+
+    public void Dispose() => Weights.Dispose();
+}

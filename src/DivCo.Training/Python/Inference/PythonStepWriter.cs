@@ -1,0 +1,88 @@
+using DivCo.Protocol;
+using DivCo.Training.Data;
+using DivCo.Training.Gan;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// Writes the samples of a user's step, with a folder for each tensor and an overview picture. Images get the format of the training images,
+/// sounds become WAV files, and other tensors become NumPy arrays. It never replaces a file.
+/// </summary>
+/// <param name="outputs">Names of the samples to write.</param>
+/// <param name="draws">Number of samples for each row.</param>
+public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<string> outputs, int draws)
+{
+    /// <summary>Makes the samples instead of the step, if rows have other sizes than in the training.</summary>
+    public Sampler? Tiled { get; init; }
+
+    /// <summary>Number of sounds so far that had values outside [-1, 1], which their files can't hold.</summary>
+    public int ClippedSounds { get; private set; }
+
+    /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
+    /// <param name="series">Lists of rows. All lists get the same random numbers.</param>
+    /// <param name="progress">Gets the activity, and the share of it that is done.</param>
+    public long Write(
+        IReadOnlyList<IReadOnlyList<DataRow>> series,
+        ulong seed,
+        string folder,
+        Action<string, double> progress
+    )
+    {
+        var picture = new SamplePicture(step.Config, step.Probe.SampleRates, series.SelectMany(rows => rows));
+        var request = new SampleRequest(seed, SampleRequest.Shown) { Names = outputs };
+        var files = 0L;
+        var earlierRows = 0;
+        foreach (var rows in series)
+        {
+            var wanted =
+                from draw in Enumerable.Range(0, draws)
+                from row in rows.Index()
+                select new Draw(row.Item, row.Index, draw);
+            var position = 0L;
+            foreach (var sample in (Tiled ?? step).Sample(wanted, request))
+            {
+                progress("generating samples", (double)position / rows.Count / draws);
+                var (draw, row) = Math.DivRem(position++, rows.Count);
+                files += WriteSample(sample.Tensors, rows[(int)row], draw, folder);
+                picture.AddDraw(earlierRows + (int)row, sample.Tensors);
+            }
+
+            earlierRows += rows.Count;
+        }
+
+        ImageWriter.Create(Path.Combine(folder, $"{ImageWriter.Grid}.png"), picture.EncodePng());
+        return files;
+    }
+
+    private int WriteSample(IReadOnlyList<RowTensor> tensors, DataRow row, long draw, string folder)
+    {
+        var digits = $"{draw}".PadLeft(Math.Max(4, $"{draws - 1}".Length), '0');
+        var name = draws == 1 ? row.Name : $"{row.Name}-{digits}";
+        foreach (var tensor in tensors)
+        {
+            var (ending, bytes) = Encode(tensor);
+            ImageWriter.Create(FolderBounds.Resolve(folder, $"{tensor.Field.Name}/{name}{ending}"), bytes);
+        }
+
+        return tensors.Count;
+    }
+
+    private (string Ending, byte[] Bytes) Encode(RowTensor tensor)
+    {
+        var shape = tensor.Field.Shape;
+        if (InputImages.FindFormat(tensor.Field, step.Config) is { } format)
+        {
+            return ResultFile.Encode(Pixels.FromValues(tensor.ToFloats(), new((int)shape[1], (int)shape[2]), format));
+        }
+
+        if (Sound.Find(tensor, step.Probe.SampleRates) is { } sound)
+        {
+            ClippedSounds += Array.TrueForAll(sound.Values, value => Math.Abs(value) <= 1) ? 0 : 1;
+            return (WavFile.Ending, WavFile.Encode(sound));
+        }
+
+        return (".npy", ResultFile.EncodeArray(tensor.Field.IsInteger ? "i8" : "f4", shape, tensor.Bytes));
+    }
+}

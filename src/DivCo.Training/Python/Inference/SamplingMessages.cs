@@ -1,0 +1,341 @@
+using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The messages of <c>divco/_child/evaluation/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
+/// <remarks>Every method may throw a <see cref="ChildException"/>.</remarks>
+internal sealed class SamplingMessages(PythonChild child) : IDisposable
+{
+    private const string Floats = "F32";
+    private const string Integers = "I64";
+    private const int MaxRank = 8;
+
+    private readonly SharedFile _rows = new();
+    private readonly SharedFile _results = new();
+    private long _packedBytes;
+    private int _packedRows;
+
+    /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
+    /// <param name="checkpoint">Null for a check before the training.</param>
+    public bool Begin(PythonStepCheckpoint? checkpoint)
+    {
+        var request = new
+        {
+            checkpoint?.Weights.Entries,
+            checkpoint?.Frozen,
+            Step = checkpoint?.Step ?? 0,
+        };
+        return child
+            .Call<Begun>("begin_sampling", request, checkpoint is null ? [] : [checkpoint.Weights.File.Handle])
+            .HasExtraState;
+    }
+
+    /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
+    public void LoadExtraState(PythonStepCheckpoint checkpoint)
+    {
+        using var optimizer = checkpoint.OpenOptimizer();
+        child.Call("load_extra_state", new { optimizer.Entries }, optimizer.File.Handle);
+    }
+
+    /// <summary>Fails if the results of <c>measure</c> since <see cref="Begin"/> have depended on earlier rows.</summary>
+    /// <param name="isThorough">True to repeat more than two rows.</param>
+    public void CheckMeasures(bool isThorough) => child.Call("check_measures", new { IsThorough = isThorough });
+
+    public void End() => child.Call("end_sampling", new { });
+
+    /// <param name="rows">The most rows in a batch, unless the child finds that it must be 1.</param>
+    /// <param name="measures">True to call <c>measure</c> too.</param>
+    public SampleProbe Probe(DataRow row, int rows, bool measures)
+    {
+        var request = new
+        {
+            Batch = WriteBatch([row], later: [], blanks: []),
+            Count = rows,
+            Measures = measures,
+        };
+        var found = child.Call<Probed>("probe_sample", request, _rows.Handle);
+        if (found.Rows != 1 && found.Rows != rows)
+        {
+            throw child.Reject($"it asks for batches of {found.Rows} rows");
+        }
+
+        SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measure?.Names ?? []);
+        var probe = new SampleProbe(
+            [.. found.Batch.Select(ToField)],
+            [.. found.Outputs.Select(ToField)],
+            found.Inputs,
+            found.Sized,
+            found.IsRandom,
+            found.Measure is { } measure ? measure with { Accumulator = Clean(measure.Accumulator) } : null,
+            found.Rows
+        );
+        TensorField[] fields = [.. probe.Batch, .. probe.Outputs];
+        var rates = Sound.ResolveRates(found.SampleRate, found.SampleRates, fields, areComplete: measures);
+        return probe with { SampleRates = rates, Passes = found.Passes };
+    }
+
+    /// <summary>Returns rows of the step's own Dataset. It needs no <see cref="Begin"/>.</summary>
+    /// <param name="names">The tensors to return. Null for all.</param>
+    public List<IReadOnlyList<RowTensor>> ReadRows(
+        IReadOnlyList<int> indexes,
+        bool isHeldOut,
+        IReadOnlyList<string>? names
+    )
+    {
+        var fields = new
+        {
+            Rows = indexes,
+            IsHeldOut = isHeldOut,
+            Names = names,
+        };
+        return Call("read_rows", fields, indexes.Count).ConvertAll(row => row.Tensors);
+    }
+
+    /// <summary>Returns the samples of a batch's rows.</summary>
+    /// <param name="blanks">Tensors of zeros for rows that lack them.</param>
+    public List<SampleResult> Sample(SampleBatch batch, SampleRequest request, IReadOnlyList<TensorField> blanks)
+    {
+        var fields = new
+        {
+            Batch = WriteBatch(batch.Rows, batch.Later, blanks),
+            batch.Count,
+            request.Seed,
+            request.Series,
+            batch.First,
+            Measured = Math.Clamp(request.Measured - batch.First, 0, batch.Count),
+            request.Names,
+        };
+        var samples = Call("sample", fields, batch.Count);
+        foreach (var sample in samples)
+        {
+            SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], measures: []);
+        }
+
+        return samples;
+    }
+
+    /// <summary>Calls <c>sample</c> with one row. An exception of the user's code doesn't end the child.</summary>
+    public SizeTest TestSample(DataRow row)
+    {
+        var request = new { Batch = WriteBatch([row], later: [], blanks: []) };
+        var test = child.Call<Tested>("test_sample", request, _rows.Handle);
+        return new([.. test.Outputs.Select(ToField)], Clean(test.Failure), test.Largest, test.Attended);
+    }
+
+    /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
+    /// <param name="isTest">True to return an exception of the user's code as the failure, instead of ending the child.</param>
+    public (Measures Measures, string? Failure) Measure(
+        DataRow row,
+        IReadOnlyList<RowTensor> sample,
+        int position,
+        bool isTest
+    )
+    {
+        var request = new
+        {
+            Batch = WriteBatch([row], later: [], blanks: []),
+            Sample = WriteTensors(_results, [sample]),
+            Position = position,
+            IsTest = isTest,
+        };
+        var answer = child.Call<Measured>("measure_sample", request, _rows.Handle, _results.Handle);
+        return (isTest ? Measures.None : ReadMeasures(answer.Measures), Clean(answer.Failure));
+    }
+
+    /// <inheritdoc cref="Sampler.Reduce"/>
+    public Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows)
+    {
+        using var file = new SharedFile();
+        var offset = 0L;
+        foreach (var row in rows)
+        {
+            file.Write(offset, row.Packed);
+            offset += row.Packed.Length;
+        }
+
+        var request = new { Lengths = rows.Select(row => row.Packed.Length) };
+        var metrics = child.Call<Dictionary<string, double[]>>("reduce_measures", request, file.Handle);
+        return metrics.Values.All(values => values is not null && (values.Length == 1 || values.Length == rows.Count))
+            ? metrics
+            : throw child.Reject("its answer to reduce_measures doesn't fit the rows");
+    }
+
+    /// <inheritdoc cref="Sampler.Describe"/>
+    public (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
+    {
+        var bytes = MemoryMarshal.AsBytes(images.AsSpan());
+        var count = bytes.Length / field.Bytes;
+        _rows.Write(0, bytes);
+        var fields = new
+        {
+            Images = new TensorEntry(field.Name, Floats, [count, .. field.Shape]) { Offset = 0 },
+            WeightsFolder = arePhotos ? AppContext.BaseDirectory : null,
+        };
+        var rows = Call("describe_images", fields, count);
+        if (!rows.TrueForAll(row => row.Tensors is [{ Bytes.Length: > 0 }, { Bytes.Length: > 0 }]))
+        {
+            throw child.Reject("an image has no features or no layout");
+        }
+
+        return [.. rows.Select(row => (row.Tensors[0].ToFloats(), row.Tensors[1].ToFloats()))];
+    }
+
+    public void Dispose()
+    {
+        _rows.Dispose();
+        _results.Dispose();
+    }
+
+    private static int[] ListIndexes(IReadOnlyList<DataRow> rows) => [.. rows.Select(row => row.Place!.Value.Index)];
+
+    private static string? Clean(string? failure) => failure is null ? null : ChildFinding.Clean(failure);
+
+    /// <summary>Writes rows with equal forms as a batch.</summary>
+    private static List<TensorEntry> WriteTensors(SharedFile file, IReadOnlyList<RowTensor>[] rows)
+    {
+        List<TensorEntry> entries = [];
+        var offset = 0L;
+        foreach (var (position, (field, _)) in rows[0].Index())
+        {
+            entries.Add(TensorEntry.For(field, rows.Length, offset));
+            foreach (var bytes in rows.Select(row => row[position].Bytes))
+            {
+                file.Write(offset, bytes);
+                offset += bytes.Length;
+            }
+        }
+
+        return entries;
+    }
+
+    /// <summary>Returns a batch as messages name it. The tensors of the server's rows go into the file.</summary>
+    private object WriteBatch(
+        DataRow[] rows,
+        IEnumerable<IReadOnlyList<DataRow>> later,
+        IReadOnlyList<TensorField> blanks
+    )
+    {
+        if (rows[0].Place is { } place)
+        {
+            return new
+            {
+                Rows = ListIndexes(rows),
+                place.IsHeldOut,
+                Later = later.Select(ListIndexes),
+                Parts = rows[0].IsCut ? WriteTensors(_rows, [rows.Single().Read()]) : null,
+            };
+        }
+
+        // A row is often in a batch several times, and reading it may decode an image.
+        var read = rows.Distinct().ToDictionary(row => row, ReadRow);
+        return new { Tensors = WriteTensors(_rows, [.. rows.Select(row => read[row])]), Size = rows.Length };
+
+        List<RowTensor> ReadRow(DataRow row) =>
+            [.. row.Read().UnionBy(blanks.Select(RowTensor.CreateZeros), tensor => tensor.Field.Name)];
+    }
+
+    private List<SampleResult> Call(string kind, object fields, int rows)
+    {
+        var answers = child.Call<List<AnsweredRow>>(kind, fields, _rows.Handle, _results.Handle);
+        if (answers.Count != rows)
+        {
+            throw child.Reject($"its answer to {kind} doesn't fit the rows");
+        }
+
+        var bytes = answers.SelectMany(answer => answer.Tensors).Sum(entry => (long)ToField(entry).Bytes);
+        if (bytes > _results.Length)
+        {
+            throw child.Reject($"its answer to {kind} has more bytes than its file");
+        }
+
+        return answers.ConvertAll(answer => new SampleResult(
+            [.. answer.Tensors.Select(ReadTensor)],
+            ReadMeasures(answer.Measures)
+        ));
+    }
+
+    private Measures ReadMeasures(AnsweredMeasures answer)
+    {
+        SampleProbe.CheckNames(samples: [], [.. answer.Numbers.Keys]);
+        if (answer.Bytes == 0)
+        {
+            return new(answer.Numbers, Packed: []);
+        }
+
+        if (answer.Bytes < 0 || answer.Offset < 0 || answer.Offset > _results.Length - answer.Bytes)
+        {
+            throw child.Reject("the results of measure lie outside their file");
+        }
+
+        _packedRows++;
+        Measures.CheckBytes((double)_packedBytes + answer.Bytes, _packedRows);
+        _packedBytes += answer.Bytes;
+        var packed = new byte[answer.Bytes];
+        _results.Read(answer.Offset, packed);
+        return new(answer.Numbers, packed);
+    }
+
+    private RowTensor ReadTensor(TensorEntry entry)
+    {
+        var tensor = RowTensor.CreateZeros(ToField(entry));
+        if (entry.Offset is not (>= 0 and var offset) || offset > _results.Length - tensor.Bytes.Length)
+        {
+            throw child.Reject("a tensor lies outside its file");
+        }
+
+        _results.Read(offset, tensor.Bytes);
+        return tensor;
+    }
+
+    private TensorField ToField(TensorEntry entry)
+    {
+        if (entry.Dtype is not (Floats or Integers) || entry.Shape.Any(side => side < 0))
+        {
+            throw child.Reject("a tensor has an impossible type or shape");
+        }
+
+        var bytes = entry.Shape.Aggregate(entry.Dtype == Integers ? 8.0 : 4.0, (product, side) =>
+            product * Math.Max(1, side)
+        );
+        return entry.Shape.Count <= MaxRank && bytes <= Array.MaxLength
+            ? new(entry.Name, [.. entry.Shape], entry.Dtype == Integers)
+            : throw new ChildException(
+                ChildFault.Refused,
+                $"one row of {Violation.Shorten(entry.Name)} has {entry.Shape.Count} axes and {bytes:N0} bytes; samples and their data may have {MaxRank} axes and 2 GiB"
+            );
+    }
+
+    private sealed record Begun(bool HasExtraState);
+
+    private sealed record Probed(
+        IReadOnlyList<TensorEntry> Batch,
+        IReadOnlyList<TensorEntry> Outputs,
+        IReadOnlyList<string> Inputs,
+        IReadOnlyList<string> Sized,
+        bool IsRandom,
+        MeasureProbe? Measure,
+        int Rows,
+        int? Passes,
+        double? SampleRate,
+        IReadOnlyDictionary<string, double> SampleRates
+    );
+
+    private sealed record Tested(
+        IReadOnlyList<TensorEntry> Outputs,
+        string? Failure,
+        long Largest,
+        IReadOnlyList<long> Attended
+    );
+
+    private sealed record AnsweredMeasures(IReadOnlyDictionary<string, double> Numbers, long Offset, long Bytes);
+
+    private sealed record Measured(AnsweredMeasures Measures, string? Failure);
+
+    private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, AnsweredMeasures Measures);
+}

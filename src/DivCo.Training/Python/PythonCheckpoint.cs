@@ -1,0 +1,31 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The facts that decide whether another trial of the same Python step can continue from a checkpoint. Reading them runs no code.</summary>
+/// <param name="HasProof">False if nothing would show that the step's files or libraries have changed.</param>
+public sealed record PythonCheckpoint(bool HasProof, TrainedNetworks Networks)
+{
+    /// <exception cref="CheckpointException">The checkpoint's step.json is missing or damaged.</exception>
+    public static PythonCheckpoint Read(WrittenCheckpoint checkpoint)
+    {
+        var outline = PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest);
+        var defaults = outline.Defaults.ToDictionary(one => one.Key, one => PythonStepDefinition.ToValue(one.Value));
+        foreach (var (path, value) in defaults)
+        {
+            if (ParameterPath.Find(path) is null || TrialRules.FindError(path, value) is not null)
+            {
+                throw new CheckpointException(
+                    CheckpointFault.Damaged,
+                    checkpoint.Path,
+                    $"has an impossible default for {Violation.Shorten(path)}"
+                );
+            }
+        }
+
+        return new(outline.Proof is not null, new(outline.Starts, ParameterPath.With(new TrialSpec(), defaults)));
+    }
+}

@@ -1,0 +1,316 @@
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
+using DivCo.Training.Evaluation;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Sampling;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The replica of a user's step. Its tensors are in a child Python, which runs the user's code with the user's PyTorch.</summary>
+/// <remarks>Every member may throw a <see cref="ChildException"/>. The replica must then be discarded, unless <see cref="TryPark"/> succeeds.</remarks>
+public sealed class PythonReplica : Replica
+{
+    private readonly ChildHost _host;
+    private PythonState _state;
+
+    /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses each update once.</summary>
+    /// <param name="dataset">Null if the step has its own Dataset.</param>
+    /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
+    /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
+    public PythonReplica(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
+        : base(config)
+    {
+        Dataset = dataset;
+        _host = host;
+        _state = new PythonState(config, dataset, host, cancel);
+    }
+
+    public override Dataset? Dataset { get; }
+
+    public override string HardwareClass => _host.HardwareClass;
+
+    public override long Updates => _state.Updates;
+
+    /// <summary>Lines that say how the step is trained: the rows of a shard, the terms with their weights, the frozen networks and the buffers.</summary>
+    public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
+
+    /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
+    public IReadOnlyList<string> Warnings => [.. _state.Data.Warnings, .. _state.Probe.Warnings];
+
+    /// <inheritdoc cref="PythonStepData.Survey"/>
+    public DataSurvey? Survey => _state.Data.Survey;
+
+    /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
+    public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(PythonStepLosses.NameMetric)];
+
+    /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
+    public string Versions => _state.Definition.DescribeVersions();
+
+    /// <inheritdoc cref="PythonChild.PeakBytes"/>
+    public long PeakChildBytes => Python.Child.PeakBytes;
+
+    /// <summary>The step in its child, for samples.</summary>
+    internal PythonStep Python => _state.Python;
+
+    /// <inheritdoc cref="PythonState.Files"/>
+    internal StateFiles Files => _state.Files;
+
+    internal override TrainingHistory History
+    {
+        get => _state.History;
+        set => _state.History = value;
+    }
+
+    internal override SkipHistory KnownSkips => _state.KnownSkips;
+
+    /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before a method that could change those.</summary>
+    internal override int ResultsBacklog =>
+        _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits ? 0 : base.ResultsBacklog;
+
+    private protected override int UpdatesPerStep => PythonStepFields.MaxUpdates;
+
+    private protected override long TensorBytes => _state.Files.Bytes;
+
+    /// <summary>
+    /// Keeps the state after a <see cref="ChildFault.Shortage"/> or a bad row, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
+    /// without a proof.
+    /// </summary>
+    /// <returns>False if the state is lost, because the memory ran out while it changed.</returns>
+    public bool TryPark()
+    {
+        EndResults();
+        return _state.TryPark();
+    }
+
+    /// <summary>Gives a parked state to a new child. Does nothing if the replica has a child.</summary>
+    public void Restart(CancellationToken cancel)
+    {
+        if (_state.IsParked)
+        {
+            var next = new PythonState(Config, Dataset, _host, cancel);
+            using var parked = _state;
+            _state = next;
+            next.Load(parked.Files.Share(), parked.Updates, parked.History);
+        }
+    }
+
+    public override string Sha256() => _state.Files.Sha256(Updates);
+
+    /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> before the training. The state stays the same.</summary>
+    /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>
+    /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
+    /// <exception cref="DatasetException">The first row is damaged.</exception>
+    public SampleCheck CheckSamples(Dataset? heldOut, CancellationToken cancel)
+    {
+        var (training, test) = OpenRows(heldOut);
+        var example = (test ?? training).Get(0);
+        return PythonStepSampler.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step =>
+            SampleCheck.Create(Config, step, training, test, cancel)
+        );
+    }
+
+    internal override IStepRunner OpenSteps(TrainingRun run) =>
+        new PythonStepRunner(_state, run.Communicator, run.Route);
+
+    internal override void Audit(CancellationToken abort) => _state.Audit(abort);
+
+    internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
+
+    internal override byte[] ComputeChecksum() => _state.ComputeChecksum();
+
+    internal override IReadOnlyList<string> NameRows(int step, Deadline deadline)
+    {
+        if (Dataset is not null)
+        {
+            return base.NameRows(step, deadline);
+        }
+
+        using var loan = Python.Borrow(deadline.Abort);
+        int[] steps = [.. Enumerable.Repeat(step - 1, Config.BatchSize / Config.DataShards)];
+        var request = new
+        {
+            Batches = Enumerable.Range(0, Config.DataShards).Select(shard => _state.Batches.Mix(shard, steps)).ToList(),
+            Seconds = deadline.Left.TotalSeconds,
+        };
+        var names = Python.Child.Call<List<string>>("name_rows", request);
+        return [.. names.Take(Config.BatchSize).Select(ChildFinding.Clean)];
+    }
+
+    internal override Finding Examine(SkippedUpdate skip, Deadline deadline)
+    {
+        using var loan = Python.Borrow(deadline.Abort);
+        return new PythonStepExperiments(_state, skip, deadline).Run();
+    }
+
+    /// <remarks>The child keeps tracing its optimizers afterwards, so the replica must be discarded.</remarks>
+    internal override Finding? WatchStep(Action runStep)
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        Python.Child.Call("watch_state", new { });
+        runStep();
+        var watched = Python.Child.Call<WatchedState>("read_watched_state", new { });
+        var cause = watched.IsAfter ? FaultCause.After : FaultCause.Optimizer;
+        return watched.Fault is { } fault
+            ? new Finding(Step, ChildFinding.Clean(watched.Update), cause) { Fault = fault.ToFault() }
+            : null;
+    }
+
+    internal override IReadOnlyDictionary<string, double> ListRates()
+    {
+        Dictionary<string, double> rates = [];
+        foreach (var (network, optimizer) in _state.Schedule.Optimizers)
+        {
+            if (!_state.Definition.OwnOptimizers.Contains(network))
+            {
+                rates[$"optimizers.{network}.lr"] = optimizer.LearningRate;
+                continue;
+            }
+
+            var place = $"the learning rate of {network} in create_optimizers";
+            rates[place] = _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN);
+        }
+
+        return rates;
+    }
+
+    internal override ICheckpointContent Copy() => Copy(proves: true);
+
+    internal override ICheckpointContent CopyWithoutProof() => Copy(proves: false);
+
+    internal override (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut)
+    {
+        return Dataset is null ? (Find(areHeldOut: false)!, Find(areHeldOut: true)) : base.OpenRows(heldOut);
+
+        DataRows? Find(bool areHeldOut) => DataRows.Find(() => Python, areHeldOut, Config, _host.Kill);
+    }
+
+    /// <remarks>The training waits for its child during this call.</remarks>
+    internal override T UseSampler<T>(
+        WrittenCheckpoint? checkpoint,
+        DataRow example,
+        Func<Sampler, T> use,
+        CancellationToken abort
+    )
+    {
+        using var files = checkpoint is null
+            ? PythonStepCheckpoint.Share(_state)
+            : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
+        return PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use);
+    }
+
+    private protected override void ResetTensors()
+    {
+        if (!_state.IsInitial)
+        {
+            EndResults();
+            _state.Dispose();
+            _state = new PythonState(Config, Dataset, _host, CancellationToken.None);
+        }
+    }
+
+    private protected override void LoadTensors(
+        CheckpointFolder checkpoints,
+        string path,
+        CheckpointManifest manifest,
+        TrainingHistory history
+    )
+    {
+        var folder = Path.GetFullPath(path, checkpoints.Root);
+        var outline = PythonStepOutline.Read(folder, manifest);
+        using var files = StateFiles.Read(folder, manifest);
+
+        // A child that has trained further may have changed tensors that this checkpoint leaves out.
+        ResetTensors();
+        string? change;
+        try
+        {
+            _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, history);
+            var mustProve = outline.Proof is not null && ComputesAlike(manifest);
+            change = mustProve ? outline.FindChange(_state.Definition, _state.Prove(outline.IsLast)) : null;
+        }
+        catch (ChildException e) when (e.Fault == ChildFault.Changed)
+        {
+            change = e.Message;
+        }
+
+        if (change is not null)
+        {
+            var versions = outline.CompareVersions(_state.Definition).ToList();
+            var causes = versions.DefaultIfEmpty("a file that the step reads may have changed");
+            var cause = new ChildException(ChildFault.Changed, $"{change} ({string.Join("; ", causes)})");
+            var problem = $"the trial can't continue exactly from step {manifest.Step}: {cause.Message}";
+
+            // A checkpoint that was copied from an earlier trial has the epoch 0. The trial then starts over by itself.
+            if (manifest.Epoch == 0)
+            {
+                throw new TrainingConfigException(problem, cause);
+            }
+
+            var message =
+                $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
+                + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
+            throw versions.Count > 0
+                ? ChildException.Missing(message, cause)
+                : new TrainingConfigException(message, cause);
+        }
+    }
+
+    private protected override string TakeTensors(SourceCheckpoint source) => source.CopyTo(_state);
+
+    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Files.Encode();
+
+    private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
+    {
+        using var files = StateFiles.Read(transfer.Source, Math.Min(transfer.Bytes, HostMemory.Bytes));
+        var trailer = transfer.ReadTrailer(files.Bytes);
+        if (files.Sha256(transfer.Updates) is var actual && actual != transfer.Sha256)
+        {
+            throw new InvalidDataException(
+                $"The state has SHA-256 {actual}, but {transfer.Sha256} was announced: it was damaged in transit."
+            );
+        }
+
+        _state.Load(files.Share(), transfer.Updates, trailer.History);
+        return trailer;
+    }
+
+    private protected override void FreeDevice() => _state.Dispose();
+
+    private Content Copy(bool proves)
+    {
+        var (files, outline) = _state.Copy(proves);
+        return new Content(Step, files, outline);
+    }
+
+    private string DescribeShards()
+    {
+        var rows = CountText.Format(Config.BatchSize / Config.DataShards, "row");
+        return Config.DataShards == 1
+            ? $"each update sees the whole batch of {rows}"
+            : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
+    }
+
+    /// <param name="Fault">Null while the state is finite.</param>
+    /// <param name="IsAfter">True if a method that follows the update has spoiled the state.</param>
+    private sealed record WatchedState(ChildFinding? Fault, string Update, bool IsAfter);
+
+    private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
+    {
+        public int Step => step;
+
+        public IReadOnlyDictionary<string, ReadOnlyMemory<byte>> Files { get; } =
+            new Dictionary<string, ReadOnlyMemory<byte>> { [CheckpointReader.StepFile] = outline.Encode() };
+
+        public void WriteWeights(Stream destination) => files.Weights.Write(destination);
+
+        public void WriteOptimizer(Stream destination) => files.Optimizer.Write(destination);
+
+        public void Dispose() => files.Dispose();
+    }
+}

@@ -1,0 +1,459 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// The trained state of a user's step. Its tensors are in a child, and its number of updates and its history are here. After a
+/// <see cref="ChildException"/>, it must be discarded.
+/// </summary>
+internal sealed class PythonState : IDisposable
+{
+    /// <summary>The updates whose numbers are still on the GPU, oldest first.</summary>
+    private readonly List<PendingUpdate> _pending = [];
+    private readonly List<IDisposable> _owned = [];
+    private TrainingHistory _history = TrainingHistory.Empty;
+
+    /// <summary>The current state as files. Null if nobody has needed them since the last update.</summary>
+    private StateFiles? _files;
+
+    /// <summary>Null unless the child has written <see cref="_files"/>.</summary>
+    private ListedState? _listed;
+
+    /// <summary>Null unless the child has inspected the current state.</summary>
+    private InspectedState? _inspected;
+
+    /// <summary>Null unless the current state has passed an audit.</summary>
+    private IReadOnlyDictionary<string, string>? _proof;
+
+    /// <summary>Creates the step in a new child, and rehearses each update once.</summary>
+    /// <param name="dataset">Null if the step has its own Dataset.</param>
+    /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
+    public PythonState(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
+    {
+        Config = config;
+        try
+        {
+            Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
+            using var onCancel = cancel.Register(Python.Child.Kill);
+            Data = PythonStepData.Check(Python, config, dataset, host.Survey);
+            Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
+            Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
+            Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
+            Configure();
+            var request = new
+            {
+                Updates = Schedule.PlanProbe(),
+                Batch = Batches.Get(step: 0, shard: 0),
+                Steps = config.Steps - StartFields.GetFirstStep(config.Spec),
+            };
+            Probe = Python.Child.Call<ProbeResult>("probe", request);
+            Definition.CheckWeights(config.Spec, Probe.Terms);
+        }
+        catch
+        {
+            Dispose();
+            cancel.ThrowIfCancellationRequested();
+            throw;
+        }
+    }
+
+    public TrainingConfig Config { get; }
+
+    public PythonStep Python { get; }
+
+    public PythonStepDefinition Definition => Python.Definition;
+
+    public PythonStepData Data { get; }
+
+    public PythonStepSchedule Schedule { get; private set; }
+
+    public PythonStepBatches Batches { get; }
+
+    public PythonStepSums Sums { get; }
+
+    public ProbeResult Probe { get; }
+
+    /// <summary>True until the state is trained or replaced.</summary>
+    public bool IsInitial { get; private set; } = true;
+
+    /// <summary>True if the child has ended, and only <see cref="Files"/> have the state.</summary>
+    public bool IsParked { get; private set; }
+
+    /// <summary>Position in the trial. Each step counts as <see cref="PythonStepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
+    public long Updates { get; private set; }
+
+    /// <summary>Number of completed steps.</summary>
+    public int Step => (int)(Updates / PythonStepFields.MaxUpdates);
+
+    /// <summary>Position of the next update within its step. 0 between two steps.</summary>
+    public int Next => (int)(Updates % PythonStepFields.MaxUpdates);
+
+    /// <summary>Positions of the updates that the current step still has to run.</summary>
+    public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
+
+    /// <summary>The numbers of all updates so far. Reading them may wait for the child.</summary>
+    public TrainingHistory History
+    {
+        get
+        {
+            if (_pending.Count > 0)
+            {
+                using var loan = Python.Borrow(CancellationToken.None);
+                ReadPendingRecords();
+            }
+
+            return _history with
+            {
+                Timeline = Schedule.Describe(Config.Steps),
+            };
+        }
+        set => _history = value;
+    }
+
+    /// <inheritdoc cref="Replica.KnownSkips"/>
+    public SkipHistory KnownSkips => _history.Skips;
+
+    /// <summary>The latest norms and rates that are known without waiting for the child, by metric name.</summary>
+    public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
+
+    /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
+    public StateFiles Files => _files ?? Save();
+
+    private bool IsLast => Step >= Config.Steps;
+
+    /// <summary>Returns the checksums of the tensors that <see cref="Files"/> leave out.</summary>
+    public IReadOnlyDictionary<string, string> ListFrozen()
+    {
+        _ = _listed is null ? Save() : Files;
+        return _listed!.Frozen;
+    }
+
+    /// <inheritdoc cref="Replica.ListNonFinite"/>
+    public IReadOnlyList<string> ListNonFinite() => _listed?.NonFinite ?? Inspect().NonFinite;
+
+    /// <inheritdoc cref="Replica.ComputeChecksum"/>
+    /// <remarks>The hash gives the child's text a fixed length.</remarks>
+    public byte[] ComputeChecksum() => SHA256.HashData(Encoding.UTF8.GetBytes(Inspect().Checksum));
+
+    /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
+    public byte[] ComputeFingerprint()
+    {
+        var bits = Config.Step!.IsExact ? new { Definition.Rows, Probe.Proof } : null;
+        return SHA256.HashData(
+            JsonSerializer.SerializeToUtf8Bytes(
+                new
+                {
+                    Definition.Updates,
+                    Definition.Rows?.Count,
+                    bits,
+                }
+            )
+        );
+    }
+
+    /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
+    /// <param name="shards">The losses of all shards. Null if only the child has them.</param>
+    /// <param name="record">The child's numbers. Null if they are still on its GPU.</param>
+    public void Commit(IReadOnlyList<IReadOnlyDictionary<string, double>>? shards, ChildRecord? record)
+    {
+        _pending.Add(new(Step + 1, Definition.Updates[Remaining.First()], shards));
+        if (record is not null)
+        {
+            AddRecords([record]);
+        }
+
+        Forget();
+        Updates += Remaining.Skip(1).FirstOrDefault(PythonStepFields.MaxUpdates) - Next;
+    }
+
+    /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
+    /// <exception cref="ChildException">It wouldn't. The message names the cause.</exception>
+    public void Audit(CancellationToken abort)
+    {
+        if (Config.Step!.IsExact)
+        {
+            _proof ??= Rehearse("audit", IsLast, abort);
+        }
+    }
+
+    /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
+    /// <param name="isLast">See <see cref="PythonStepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
+    public IReadOnlyDictionary<string, string> Prove(bool isLast) => Rehearse("prove", isLast, CancellationToken.None);
+
+    /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
+    /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
+    public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
+    {
+        var proof = proves && Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
+        var files = _listed is null ? Save() : Files;
+        var outline = new PythonStepOutline(
+            _listed!.Frozen,
+            _listed.Keys,
+            Definition.Versions,
+            Definition.Rows?.Fingerprint,
+            proof
+        )
+        {
+            IsLast = IsLast,
+            Row = Probe.Row,
+            Starts = Definition.ListStarts(),
+            Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
+        };
+        return (files.Share(), outline);
+    }
+
+    /// <summary>Copies the state to the host and ends the child, after it has run out of memory or met a bad row. Returns false if the state is lost.</summary>
+    public bool TryPark()
+    {
+        if (!Python.Child.TryForgetFailure())
+        {
+            return false;
+        }
+
+        try
+        {
+            _ = _listed is null ? Save() : Files;
+        }
+        catch (ChildException)
+        {
+            return false;
+        }
+
+        Python.Child.Dispose();
+        IsParked = true;
+        return true;
+    }
+
+    /// <summary>Replaces the state with verified files, and takes them over.</summary>
+    public void Load(StateFiles files, long updates, TrainingHistory history)
+    {
+        SetProgress(updates, history);
+        _files = files;
+        using var loan = Python.Borrow(CancellationToken.None);
+        var request = new
+        {
+            Entries = new[] { files.Weights.Entries, files.Optimizer.Entries },
+            history.Timeline.Starts,
+        };
+        Python.Child.Call("load", request, files.Weights.File.Handle, files.Optimizer.File.Handle);
+    }
+
+    /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
+    public List<TensorShape> ListTensors(StateFiles source)
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        var request = new { source.Optimizer.Entries };
+        var tensors = Python.Child.Call<List<TensorShape>>("list_tensors", request, source.Optimizer.File.Handle);
+        var isValid =
+            tensors.TrueForAll(one => one.Network is null || Schedule.Optimizers.ContainsKey(one.Network))
+            && tensors.DistinctBy(one => one.Name).Count() == tensors.Count;
+        return isValid ? tensors : throw Python.Child.Reject("its tensors have unknown networks, or equal names");
+    }
+
+    /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
+    /// <param name="step">The checkpoint's step.</param>
+    /// <returns>The networks whose own schedulers start again.</returns>
+    public List<string> StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
+    {
+        SetProgress((long)step * PythonStepFields.MaxUpdates, history);
+        using var loan = Python.Borrow(CancellationToken.None);
+        var request = new
+        {
+            Entries = new[] { source.Weights.Entries, source.Optimizer.Entries },
+            Source = new
+            {
+                Step = step,
+                Taken = taken.Rows,
+                taken.New,
+                taken.IsFork,
+            },
+            history.Timeline.Starts,
+        };
+        var restarted = Python.Child.Call<List<string>>(
+            "start_from",
+            request,
+            source.Weights.File.Handle,
+            source.Optimizer.File.Handle
+        );
+        return [.. Definition.OwnOptimizers.Intersect(restarted)];
+    }
+
+    public void Dispose()
+    {
+        Forget();
+        _owned.ForEach(owned => owned.Dispose());
+        _owned.Clear();
+    }
+
+    private T Own<T>(T owned)
+        where T : IDisposable
+    {
+        _owned.Add(owned);
+        return owned;
+    }
+
+    private void Configure()
+    {
+        var optimizers = Schedule.Optimizers.ToDictionary(
+            network => network.Key,
+            network => new
+            {
+                network.Value.DecouplesDecay,
+                network.Value.Beta1,
+                network.Value.Beta2,
+                network.Value.Epsilon,
+                network.Value.WeightDecay,
+                Clip = network.Value.ClipNorm,
+                HasAverage = network.Value.Average > 0,
+            }
+        );
+        var request = new
+        {
+            Sums.SlotLength,
+            Weights = Python.Settings.ListWeights(),
+            Optimizers = optimizers,
+        };
+        Python.Child.Call("configure", request, Sums.File.Handle, Batches.File.Handle);
+    }
+
+    private Dictionary<string, string> Rehearse(string kind, bool isLast, CancellationToken abort)
+    {
+        var plan = Schedule.PlanRehearsal(Step, isLast);
+        var request = new
+        {
+            plan.Updates,
+            plan.Decays,
+            Batch = Batches.Get(plan.Step, shard: 0),
+        };
+        using var loan = Python.Borrow(abort);
+        return Python.Child.Call<Dictionary<string, string>>(kind, request);
+    }
+
+    private InspectedState Inspect()
+    {
+        if (_inspected is null)
+        {
+            using var loan = Python.Borrow(CancellationToken.None);
+            _inspected = Python.Child.Call<InspectedState>("inspect_state", new { });
+        }
+
+        return _inspected;
+    }
+
+    private StateFiles Save()
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        ReadPendingRecords();
+        var listed = Python.Child.Call<ListedState>("list_state", new { });
+        _files?.Dispose();
+        _files = StateFiles.Create(() => CreateFile(listed.Weights), () => CreateFile(listed.Optimizer));
+        var offsets = new[] { _files.Weights, _files.Optimizer }.Select(file =>
+            file.Entries.ToDictionary(entry => entry.Name, entry => entry.Offset)
+        );
+        Python.Child.Call(
+            "write_state",
+            new { Offsets = offsets },
+            _files.Weights.File.Handle,
+            _files.Optimizer.File.Handle
+        );
+        _listed = listed;
+        return _files;
+
+        static TensorFile CreateFile(IReadOnlyList<TensorEntry> tensors)
+        {
+            try
+            {
+                return TensorFile.Create(tensors);
+            }
+            catch (Exception e) when (e is InvalidDataException or ArgumentException)
+            {
+                throw new ChildException(ChildFault.Refused, $"a checkpoint can't hold the step: {e.Message}", e);
+            }
+        }
+    }
+
+    private void ReadPendingRecords()
+    {
+        if (_pending.Count > 0)
+        {
+            AddRecords(Python.Child.Call<List<ChildRecord>>("read_records", new { }));
+        }
+    }
+
+    private void AddRecords(List<ChildRecord> records)
+    {
+        if (records.Count != _pending.Count)
+        {
+            throw Python.Child.Reject($"it has the numbers of {records.Count} updates instead of {_pending.Count}");
+        }
+
+        var updates = _pending.Zip(records, (pending, record) =>
+            record.ToRecord(pending.Step, pending.Update, pending.Shards)
+        );
+        var mainLoss = Probe.Curves.Select(PythonStepLosses.NameMetric).FirstOrDefault();
+        var history = _history.Add([.. updates], mainLoss);
+        PythonStepLosses.CheckCount(history.Losses.Count);
+        _history = history;
+        _pending.Clear();
+    }
+
+    private void SetProgress(long updates, TrainingHistory history)
+    {
+        Forget();
+        _pending.Clear();
+        _history = history;
+        Schedule = new PythonStepSchedule(Definition, Python.Settings, history.Timeline);
+        Updates = updates;
+    }
+
+    /// <summary>Drops all that describes the state before a change.</summary>
+    private void Forget()
+    {
+        IsInitial = false;
+        _files?.Dispose();
+        _files = null;
+        _listed = null;
+        _inspected = null;
+        _proof = null;
+    }
+
+    private sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
+
+    private sealed record ListedState(
+        IReadOnlyList<TensorEntry> Weights,
+        IReadOnlyList<TensorEntry> Optimizer,
+        IReadOnlyDictionary<string, string> Frozen,
+        IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
+        IReadOnlyList<string> NonFinite
+    );
+
+    /// <param name="Step">The update's step, counted from 1.</param>
+    /// <param name="Shards">The losses of all shards. Null if only the child has them.</param>
+    private sealed record PendingUpdate(
+        int Step,
+        UpdateDefinition Update,
+        IReadOnlyList<IReadOnlyDictionary<string, double>>? Shards
+    );
+}
+
+/// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
+/// <param name="Terms">The terms with a gradient, by update.</param>
+/// <param name="Curves">Names of the updates and all terms, without the prefix that they have as metrics.</param>
+/// <param name="Summary">Lines that say how the step is trained.</param>
+/// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
+/// <param name="Proof">Checksums of the rehearsal.</param>
+internal sealed record ProbeResult(
+    IReadOnlyDictionary<string, IReadOnlyList<string>> Terms,
+    IReadOnlyList<string> Curves,
+    IReadOnlyList<string> Summary,
+    IReadOnlyList<string> Warnings,
+    IReadOnlyDictionary<string, string> Proof,
+    IReadOnlyList<TensorEntry> Row
+);

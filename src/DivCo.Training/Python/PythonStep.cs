@@ -1,0 +1,108 @@
+using System.Text.Json;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+using Google.Protobuf;
+
+namespace DivCo.Training.Python;
+
+/// <summary>A user's step in a child process, as its constructor has created it for a trial.</summary>
+internal sealed class PythonStep : IDisposable
+{
+    private readonly SemaphoreSlim _next = new(1);
+    private readonly SemaphoreSlim _user = new(1);
+    private volatile Thread? _borrower;
+
+    private PythonStep(PythonChild child, PythonStepDefinition definition, PythonStepSettings settings)
+    {
+        Child = child;
+        Definition = definition;
+        Settings = settings;
+    }
+
+    /// <summary>The child. If several threads use the step, each must <see cref="Borrow"/> it first.</summary>
+    public PythonChild Child { get; }
+
+    public PythonStepDefinition Definition { get; }
+
+    public PythonStepSettings Settings { get; }
+
+    /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
+    /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
+    /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
+    /// <exception cref="TrainingConfigException">The trial's settings don't fit the step.</exception>
+    /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
+    public static PythonStep Open(TrainingConfig config, ChildHost host, bool loadsData, CancellationToken cancel)
+    {
+        var child = PythonChild.Start(host, cancel);
+        try
+        {
+            using var onCancel = cancel.Register(child.Kill);
+            using var stored = StoredFile.OpenRead(config.Step!.File);
+            using var bundle = SharedFile.CopyFrom(stored, stored.Length);
+            var request = new
+            {
+                Arguments = config.Step.Arguments.ToDictionary(
+                    argument => argument.Key,
+                    argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
+                ),
+                Numbers = PythonStepSettings.ListNumbers(config.Spec),
+                config.Seed,
+                Shards = config.DataShards,
+                config.Precision,
+                config.Step.IsExact,
+                Device = host.Gpu is null ? "cpu" : "cuda",
+                Loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : (int?)null,
+            };
+            var definition = child.Call<PythonStepDefinition>("open", request, bundle.Handle);
+            return new(child, definition, definition.ReadSettings(config));
+        }
+        catch
+        {
+            child.Dispose();
+            cancel.ThrowIfCancellationRequested();
+            throw;
+        }
+    }
+
+    /// <summary>Waits until no other thread uses the child, and reserves it until the result is disposed. Waiting threads take turns.</summary>
+    /// <remarks>A thread that has borrowed the child may borrow it again.</remarks>
+    public IDisposable Borrow(CancellationToken cancel)
+    {
+        if (_borrower == Thread.CurrentThread)
+        {
+            return new Loan(lender: null);
+        }
+
+        _next.Wait(cancel);
+        try
+        {
+            _user.Wait(cancel);
+            _borrower = Thread.CurrentThread;
+            return new Loan(this);
+        }
+        finally
+        {
+            _next.Release();
+        }
+    }
+
+    public void Dispose()
+    {
+        Child.Dispose();
+        _next.Dispose();
+        _user.Dispose();
+    }
+
+    private void TakeBack()
+    {
+        _borrower = null;
+        _user.Release();
+    }
+
+    /// <param name="lender">Null if an outer loan gives the child back.</param>
+    private sealed class Loan(PythonStep? lender) : IDisposable
+    {
+        public void Dispose() => lender?.TakeBack();
+    }
+}

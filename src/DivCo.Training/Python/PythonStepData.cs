@@ -1,0 +1,94 @@
+using DivCo.Protocol;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The check of a step's data. It comes before the first update, whose errors would say less.</summary>
+/// <param name="Survey">A sample of the step's own Dataset. Null if the server has the data, or if the host wants no report.</param>
+/// <param name="Warnings">Lines about values that don't quite fit the step's attribute <c>ranges</c>.</param>
+public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Warnings)
+{
+    private const string BadRowAdvice = "; mend the data, and the trial can go on from its last checkpoint";
+
+    /// <summary>Returns the reason of a trial that has failed at a row of its Dataset. Its first line ends with the way to go on.</summary>
+    public static string DescribeBadRow(ChildException error)
+    {
+        var lines = error.Message.Split('\n');
+        lines[0] += BadRowAdvice;
+        return string.Join('\n', lines);
+    }
+
+    /// <summary>Returns true if a trial's reason comes from <see cref="DescribeBadRow"/>.</summary>
+    public static bool IsBadRow(string reason) => reason.Contains(BadRowAdvice, StringComparison.Ordinal);
+
+    /// <summary>Checks the own Dataset of a trial's step in a new child, which trains nothing.</summary>
+    /// <inheritdoc cref="Check(PythonStep, TrainingConfig, Dataset?, SurveyLimit?)" path="/exception"/>
+    public static PythonStepData Check(TrainingConfig config, ChildHost host, CancellationToken cancel)
+    {
+        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
+        return Check(step, config, dataset: null, host.Survey);
+    }
+
+    /// <param name="dataset">Null if the step has its own Dataset.</param>
+    /// <param name="limit">Null to check only the ranges.</param>
+    /// <exception cref="ChildException">The child has failed, or rows of its Dataset can't be used.</exception>
+    /// <exception cref="TrainingConfigException">Values aren't in the step's ranges. The message has a line for each tensor.</exception>
+    internal static PythonStepData Check(PythonStep step, TrainingConfig config, Dataset? dataset, SurveyLimit? limit)
+    {
+        var survey = dataset is null && limit is not null ? Read(step, limit) : null;
+        if (survey?.FindBadRows(config.BatchSize / config.DataShards) is { } badRows)
+        {
+            throw new ChildException(ChildFault.Refused, badRows) { IsBadRow = true };
+        }
+
+        return new(survey, step.Definition.Ranges.Count == 0 ? [] : CheckRanges(step, dataset));
+    }
+
+    private static DataSurvey Read(PythonStep step, SurveyLimit limit) =>
+        step.Child.Call<DataSurvey>("survey_rows", limit);
+
+    /// <returns>The warnings.</returns>
+    private static List<string> CheckRanges(PythonStep step, Dataset? dataset)
+    {
+        var own = dataset is null ? Read(step, SurveyLimit.Ranges) : null;
+        var training = own?.Training ?? SplitSurvey.Create(dataset!, SurveyLimit.Ranges.Rows);
+        var name = Violation.Shorten(step.Definition.Name);
+        List<string> errors = [];
+        List<string> warnings = [];
+        foreach (var (tensor, limits) in step.Definition.Ranges)
+        {
+            var range =
+                limits is [var low, var high] && low < high
+                    ? new ValueRange(low, high)
+                    : throw step.Child.Reject("its ranges are impossible");
+            if (training.Tensors.FirstOrDefault(one => one.Name == tensor) is not { } trained)
+            {
+                warnings.Add(
+                    $"{name}.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check"
+                );
+                continue;
+            }
+
+            // The held-out rows often have transforms of their own.
+            var heldOut = own?.HeldOut?.Tensors.FirstOrDefault(one => one.Name == tensor);
+            if (range.FindError(trained, dataset) is { } error)
+            {
+                errors.Add($"{name} {error}");
+            }
+            else if (heldOut is not null && range.FindError(heldOut, dataset) is { } heldOutError)
+            {
+                errors.Add($"in the held-out rows, {name} {heldOutError}");
+            }
+            else if (range.FindWarning(trained) is { } warning)
+            {
+                warnings.Add($"{name} {warning}");
+            }
+        }
+
+        const string WayOut = "If the values are right as they are, remove that check: step.ranges = {}";
+        var lines = errors.ConvertAll(error => $"trial.{PythonStepFields.Path}: {error}. {WayOut}.");
+        return lines.Count == 0 ? warnings : throw new TrainingConfigException(string.Join('\n', lines));
+    }
+}

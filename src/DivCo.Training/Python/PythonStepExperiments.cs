@@ -1,0 +1,69 @@
+using DivCo.Training.Diagnosis;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The experiments on a skipped update of a user's step. The caller has borrowed the child.</summary>
+/// <remarks>The mean of finite shards is finite, so the child computes one shard at a time, and each only once.</remarks>
+internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate skip, Deadline deadline)
+    : SkipExperiments(skip, state.KnownSkips, state.Config, deadline)
+{
+    private readonly Dictionary<string, bool> _outcomes = [];
+
+    /// <summary>The shard that has failed last.</summary>
+    private int _suspect;
+
+    protected override bool HasTrained =>
+        base.HasTrained || state.Definition.Updates[state.Schedule.ListDue(Skip.Step - 1).First()].Name != Skip.Update;
+
+    private int ShardRows => state.Config.BatchSize / state.Config.DataShards;
+
+    protected override bool IsDue(int step) =>
+        state.Definition.Updates.Any(update => update.Name == Skip.Update && update.IsDue(step - 1));
+
+    protected override bool Fails(int step, IReadOnlyList<int> sources)
+    {
+        foreach (var (shard, own) in sources.Chunk(ShardRows).Index())
+        {
+            var key = $"{step} {shard} {string.Join(' ', own)}";
+            if (!_outcomes.TryGetValue(key, out var fails))
+            {
+                _outcomes[key] = fails = Compute(step, shard, own, traces: false) is not null;
+            }
+
+            if (fails)
+            {
+                _suspect = shard;
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    protected override Fault Trace() =>
+        Compute(Skip.Step, _suspect, [.. Enumerable.Repeat(Skip.Step, ShardRows)], traces: true)?.ToFault()
+        ?? throw new ExaminationException(
+            "the update is finite if its operators run one by one, without torch.compile"
+        );
+
+    private ChildFinding? Compute(int step, int shard, int[] sources, bool traces)
+    {
+        Deadline.Check();
+        var request = new
+        {
+            Step = step - 1,
+            Skip.Update,
+            Shard = shard,
+            Batch = state.Batches.Mix(shard, [.. sources.Select(source => source - 1)]),
+            Seconds = traces ? Deadline.Left.TotalSeconds : (double?)null,
+        };
+        var answer = state.Python.Child.Call<Answer>("examine", request);
+        return answer.Obstacle is { } obstacle
+            ? throw new ExaminationException(ChildFinding.Clean(obstacle))
+            : answer.Fault;
+    }
+
+    /// <param name="Fault">Null if the shard is finite.</param>
+    /// <param name="Obstacle">Null unless the user's code has raised an exception, or the time is up.</param>
+    private sealed record Answer(ChildFinding? Fault, string? Obstacle);
+}

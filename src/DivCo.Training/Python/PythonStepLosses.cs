@@ -1,0 +1,42 @@
+using DivCo.Protocol;
+using DivCo.Training.Children;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The losses of a user's step. Its updates may return other terms in each step, and on each shard.</summary>
+internal static class PythonStepLosses
+{
+    /// <summary>The most curves that a step may have, for its updates and their terms together.</summary>
+    public const int MaxCurves = 64;
+
+    /// <summary>Returns the losses of an update, by metric name. Each is the mean over the shards that have it, added in their order.</summary>
+    /// <param name="shards">The values of each shard, by the names of their curves.</param>
+    /// <inheritdoc cref="NameMetric" path="/exception"/>
+    public static Dictionary<string, double> Average(IEnumerable<IReadOnlyDictionary<string, double>> shards) =>
+        shards
+            .SelectMany(values => values)
+            .GroupBy(value => value.Key, value => value.Value)
+            .ToDictionary(curve => NameMetric(curve.Key), curve => curve.Average());
+
+    /// <exception cref="ChildException">The step has too many curves.</exception>
+    public static void CheckCount(int curves)
+    {
+        if (curves > MaxCurves)
+        {
+            throw new ChildException(
+                ChildFault.Refused,
+                $"the step has {curves} updates and terms; return fewer, so that at most {MaxCurves} are left"
+            );
+        }
+    }
+
+    /// <exception cref="ChildException">A metric can't have this name.</exception>
+    public static string NameMetric(string curve) =>
+        PythonStepFields.IsMetric(MetricNames.LossPrefix + curve)
+            ? MetricNames.LossPrefix + curve
+            : throw new ChildException(
+                ChildFault.Refused,
+                $"'{Violation.Shorten(curve)}' can't name a term; use at most {PythonStepFields.MaxNameLength} characters, and no control characters"
+            );
+}

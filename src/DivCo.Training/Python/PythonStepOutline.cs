@@ -1,0 +1,89 @@
+using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The content of <c>step.json</c> in the checkpoint of a user's step. It says what the step was like, and runs no code.</summary>
+/// <param name="Frozen">The checksum of each tensor that the checkpoint leaves out, because the step's code creates it.</param>
+/// <param name="Keys">The keys that a tensor has in the module's state_dict. A tensor whose only key is its name isn't listed.</param>
+/// <param name="Versions">The versions of Python, PyTorch and the step's libraries.</param>
+/// <param name="Rows">The fingerprint of the step's own Dataset. Null if the server has the data.</param>
+/// <param name="Proof">
+/// Checksums of a rehearsal of the next step: its rows, the gradients of each update, and the state after it. Null if the trial isn't exact,
+/// or if the checkpoint was recomputed.
+/// </param>
+internal sealed record PythonStepOutline(
+    IReadOnlyDictionary<string, string> Frozen,
+    IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
+    IReadOnlyDictionary<string, string> Versions,
+    string? Rows,
+    IReadOnlyDictionary<string, string>? Proof
+)
+{
+    private const int MaxBytes = 64 << 20;
+
+    private static readonly JsonSerializerOptions _json = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        WriteIndented = true,
+        NewLine = "\n",
+        TypeInfoResolver = UntrustedJson.WithoutNulls,
+    };
+
+    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
+    public bool IsLast { get; init; }
+
+    /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
+    public IReadOnlyList<TensorEntry> Row { get; init; } = [];
+
+    /// <summary>The step of each network's first update.</summary>
+    public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
+
+    /// <summary>The step's own values below <c>optimizers</c>, by the paths of their fields.</summary>
+    public IReadOnlyDictionary<string, JsonElement> Defaults { get; init; } = new Dictionary<string, JsonElement>();
+
+    /// <summary>Reads and verifies the file of a checkpoint.</summary>
+    /// <exception cref="CheckpointException">The file is missing or damaged.</exception>
+    public static PythonStepOutline Read(string folder, CheckpointManifest manifest)
+    {
+        if (manifest.Files.GetValueOrDefault(CheckpointReader.StepFile) is not { Bytes: <= MaxBytes })
+        {
+            throw new CheckpointException(CheckpointFault.Foreign, folder, "isn't the checkpoint of a step in Python");
+        }
+
+        return CheckpointReader.ReadFile(folder, CheckpointReader.StepFile, manifest, (file, length) =>
+        {
+            var bytes = new byte[length];
+            file.ReadExactly(bytes);
+            return UntrustedJson.Parse<PythonStepOutline>(bytes, _json);
+        });
+    }
+
+    public byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
+
+    /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
+    /// <param name="proof">The child's rehearsal from this checkpoint.</param>
+    public string? FindChange(PythonStepDefinition step, IReadOnlyDictionary<string, string> proof)
+    {
+        var part = Proof!.Keys.Union(proof.Keys).FirstOrDefault(IsDifferent);
+        return part switch
+        {
+            _ when step.Rows?.Fingerprint != Rows => "the Dataset has other rows",
+            null => null,
+            "rows" => "the next step gets other rows",
+            "state" => "the optimizers, or the methods with @divco.after, compute other values",
+            _ => $"the {part} computes other gradients",
+        };
+
+        bool IsDifferent(string name) => Proof.GetValueOrDefault(name) != proof.GetValueOrDefault(name);
+    }
+
+    /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>
+    public IEnumerable<string> CompareVersions(PythonStepDefinition step) =>
+        from version in Versions
+        let now = step.Versions.GetValueOrDefault(version.Key, "missing")
+        where now != version.Value
+        select $"{version.Key} was {version.Value}, and is {now}";
+}

@@ -1,0 +1,193 @@
+using System.Diagnostics;
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Shards;
+using DivCo.Training.Children;
+using DivCo.Training.Loop;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// Runs the steps of one rank in a child Python. For each update, the child adds up this rank's shards, the ranks add up their sums, and the child
+/// applies the total. Only the last message changes the state, so an interrupted update can be repeated.
+/// </summary>
+internal sealed class PythonStepRunner : IStepRunner
+{
+    private readonly PythonState _state;
+    private readonly Communicator _communicator;
+    private readonly RouteSettings _settings;
+    private readonly RankMessages _messages;
+    private readonly DirectRoute _direct;
+    private readonly int[] _shards;
+    private readonly TreeNode[] _nodes;
+
+    /// <summary>False if this rank has all shards. A GPU then keeps its sums and its losses, and never waits.</summary>
+    private readonly bool _shares;
+    private bool _hasBegun;
+    private bool _mayAdvise;
+    private TimeSpan _updateTime;
+    private TimeSpan _grpcTime;
+    private TimeSpan _loaderWait;
+
+    public PythonStepRunner(PythonState state, Communicator communicator, RouteSettings settings)
+    {
+        _state = state;
+        _communicator = communicator;
+        _settings = settings;
+        _messages = new(state, communicator);
+        _direct = new(state, communicator, _messages, settings);
+        _mayAdvise = settings.Advises && communicator.Rank == 0;
+        var range = ShardRanges.For(state.Config.DataShards, communicator.Size, communicator.Rank);
+        _shards = [.. Enumerable.Range(range.Start, range.Count)];
+        _nodes = ReductionTree.Decompose(range);
+        _shares = communicator is not { Size: 1, Kill: null };
+    }
+
+    public TimeSpan DataWait => _state.Batches.Waited + _loaderWait;
+
+    public TimeSpan HiddenExchange => TimeSpan.Zero;
+
+    private PythonChild Child => _state.Python.Child;
+
+    /// <inheritdoc/>
+    /// <exception cref="ChildException">The child has failed, or an audit has.</exception>
+    public bool Run(Func<bool> stopRequested, CancellationToken abort)
+    {
+        Begin(abort);
+        var step = _state.Step;
+        if (_state.Next == 0 && _state.Schedule.IsAudited(step))
+        {
+            _state.Audit(abort);
+        }
+
+        var batches = _shards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));
+        var later = _state.Batches.Prefetch(step, _shards);
+        bool stop;
+        do
+        {
+            using var loan = _state.Python.Borrow(abort);
+            var start = Stopwatch.GetTimestamp();
+            stop = RunUpdate(batches, later, stopRequested);
+            _updateTime += Stopwatch.GetElapsedTime(start);
+            later = null;
+        } while (_state.Next != 0);
+        return stop;
+    }
+
+    public void Dispose() { }
+
+    /// <summary>Compares the workers and chooses their route, before the first step.</summary>
+    private void Begin(CancellationToken abort)
+    {
+        if (_hasBegun)
+        {
+            return;
+        }
+
+        _hasBegun = true;
+        CompareWorkers();
+        using var loan = _state.Python.Borrow(abort);
+        _direct.Open();
+    }
+
+    /// <summary>Checks that all ranks have created the same step, and compute the same bits with it.</summary>
+    private void CompareWorkers()
+    {
+        if (_communicator.Size == 1)
+        {
+            return;
+        }
+
+        var own = _state.ComputeFingerprint();
+        var all = _messages.Gather(own);
+        if (_communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)
+        {
+            throw new ChildException(
+                ChildFault.Refused,
+                $"{string.Join(", ", others)} and {_communicator.Device} compute different bits from the step's initial weights and first rows. "
+                    + $"Give all workers the same files and libraries ({_communicator.Device} has {_state.Definition.DescribeVersions()}), "
+                    + "and draw initial weights from PyTorch's generator"
+            );
+        }
+    }
+
+    /// <returns>True if rank 0 wants all ranks to stop after this step.</returns>
+    private bool RunUpdate(Dictionary<int, object> batches, IReadOnlyList<object>? later, Func<bool> stopRequested)
+    {
+        var step = _state.Step;
+        var number = _state.Updates;
+        var update = _state.Definition.Updates[_state.Remaining.First()];
+
+        // 1. Compute this rank's shards.
+        var compute = new
+        {
+            Step = step,
+            Update = update.Name,
+            Nodes = _shares ? _nodes.Select(PythonStepSums.ToPairs) : [PythonStepSums.Join(_nodes)],
+            Batches = batches,
+            Later = later,
+            Shares = _shares,
+        };
+        var own = Child.Call<ShardResults>("compute", compute);
+        _loaderWait += TimeSpan.FromSeconds(own.DataSeconds is > 0 and < 1e9 ? own.DataSeconds : 0);
+
+        // 2. Exchange the results with the other ranks.
+        var stop = _communicator.Rank == 0 && stopRequested();
+        ShardResults[] all = [own];
+        if (_shares)
+        {
+            var ranks = _messages.Gather(new RankResults(own, stop));
+            all = [.. ranks.Select(rank => rank.Shards)];
+            stop = ranks[0].Stop;
+            if (!_direct.IsOpen)
+            {
+                AddUp(update);
+            }
+            else if (!_direct.TryAddUp())
+            {
+                return RunUpdate(batches, later: null, stopRequested);
+            }
+        }
+
+        // 3. Apply the total.
+        var apply = new
+        {
+            Unreached = all.Select(rank => rank.Unreached).Aggregate((one, other) => [.. one.Intersect(other)]),
+            Rates = _state.Schedule.ListRates(update, step),
+            Decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null,
+            Shares = _shares,
+        };
+        var applied = Child.Call<Applied>("apply", apply);
+        _state.Commit(_shares ? [.. all.SelectMany(rank => rank.Losses ?? [])] : null, applied.Record);
+        _communicator.Kill?.TriggerAt(_communicator.Device, number, KillPhase.AfterCommit);
+        return stop;
+    }
+
+    private void AddUp(UpdateDefinition update)
+    {
+        var start = Stopwatch.GetTimestamp();
+        _communicator.AllReduce(
+            _messages.Next(Operation.GradientNumber),
+            [.. _nodes.Select((node, slot) => (node, _state.Sums.Get(slot, update.Length)))],
+            _state.Config.DataShards,
+            _state.Sums.Get(slot: 0, update.Length).Span
+        );
+        _grpcTime += Stopwatch.GetElapsedTime(start);
+        if (_mayAdvise && RouteChoice.Advise(_grpcTime, _updateTime) is { } advice)
+        {
+            _mayAdvise = false;
+            _settings.Remark(advice);
+        }
+    }
+
+    /// <param name="Stop">True if the rank wants all ranks to stop after this step.</param>
+    private sealed record RankResults(ShardResults Shards, bool Stop);
+
+    /// <param name="Record">Null if the numbers stay on a GPU.</param>
+    private sealed record Applied(ChildRecord? Record);
+
+    /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
+    /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>
+    /// <param name="DataSeconds">Time that the child has waited for rows.</param>
+    private sealed record ShardResults(int[] Unreached, List<Dictionary<string, double>>? Losses, double DataSeconds);
+}

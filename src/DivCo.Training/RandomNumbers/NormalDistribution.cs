@@ -1,0 +1,18 @@
+using MathNet.Numerics;
+
+namespace DivCo.Training.RandomNumbers;
+
+/// <summary>
+/// The standard normal distribution in float64. In the lower tail, it's more precise than libtorch's <c>ndtr</c>: the relative error is only a few
+/// ulps. For the upper tail, use the symmetry: the probability of values above x is <c>Cdf(-x)</c>.
+/// </summary>
+internal static class NormalDistribution
+{
+    private const double Sqrt2 = 1.4142135623730950488;
+
+    public static double Cdf(double x) => 0.5 * SpecialFunctions.Erfc(-x / Sqrt2);
+
+    /// <summary>Returns the value below which the share <paramref name="p"/> of the distribution lies.</summary>
+    /// <param name="p">In (0, 1).</param>
+    public static double Quantile(double p) => -Sqrt2 * SpecialFunctions.ErfcInv(2 * p);
+}

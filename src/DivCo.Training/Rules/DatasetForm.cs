@@ -1,6 +1,0 @@
-using DivCo.Protocol;
-
-namespace DivCo.Training.Rules;
-
-/// <summary>Size and channels of a data set's images, with the reasons that error messages give.</summary>
-public sealed record DatasetForm(ImageSize Size, string WhySize, int Channels, string WhyChannels);

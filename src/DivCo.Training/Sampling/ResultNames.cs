@@ -1,0 +1,36 @@
+using DivCo.Training.Gan;
+
+namespace DivCo.Training.Sampling;
+
+/// <summary>The names of the results for rows of the data. A pack may come from a stranger, so a name never becomes a path as it is.</summary>
+internal static class ResultNames
+{
+    private const int MaxLetters = 60;
+
+    /// <summary>Returns each row's file name without its extension. If a row has none, or two are equal, all names begin with their numbers.</summary>
+    /// <param name="files">Null for a row without a name.</param>
+    public static string[] Choose(IReadOnlyList<string?> files) =>
+        Choose([.. Enumerable.Range(0, files.Count)], files.Count, row => files[row]);
+
+    /// <summary>Returns such names for some of <paramref name="count"/> rows.</summary>
+    public static string[] Choose(IReadOnlyList<int> rows, int count, Func<int, string?> findFile)
+    {
+        string[] stems = [.. rows.Select(findFile).Select(FindStem)];
+        var different = stems.Append("").Append(ImageWriter.Grid).Distinct(StringComparer.OrdinalIgnoreCase).Count();
+        if (different == stems.Length + 2)
+        {
+            return stems;
+        }
+
+        var digits = Math.Max(4, $"{count - 1}".Length);
+        return [.. stems.Zip(rows, (stem, row) => $"{row}".PadLeft(digits, '0') + (stem == "" ? "" : $"-{stem}"))];
+    }
+
+    private static string FindStem(string? file)
+    {
+        var letters = Path.GetFileNameWithoutExtension(file ?? "").Take(MaxLetters);
+        return string.Concat(letters.Select(letter => IsPlain(letter) ? letter : '_')).TrimStart('.');
+
+        static bool IsPlain(char letter) => char.IsLetterOrDigit(letter) || letter is '-' or '.' or ' ';
+    }
+}

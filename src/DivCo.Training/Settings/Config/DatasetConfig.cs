@@ -1,0 +1,141 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>The images that a trial trains on, and their preparation.</summary>
+public sealed record DatasetConfig
+{
+    [Setting(
+        "dataset.name",
+        "Data set to train on; image-folder means your own images or pack, and python the Dataset of your own step.",
+        RuleFrom = nameof(NameRule),
+        DefaultFrom = nameof(NameDefault),
+        OtherNames = ["data", "dataset", "dataset_name"]
+    )]
+    public required string Name { get; init; }
+
+    [Setting(
+        "dataset.path",
+        "Folder of the images for image-folder: absolute, relative to the sweep file, or relative to DIVCO_DATA. divco submit sends it, unless the path is relative to DIVCO_DATA.",
+        OtherNames = ["data_dir", "dataroot", "data_path", "data_root"]
+    )]
+    public string? Path { get; init; }
+
+    [Setting(
+        "dataset.load_size",
+        "Size that images of an image-folder are resized to before model.image_size is cropped from them.",
+        Max = 2048,
+        DefaultFrom = nameof(LoadSizeDefault),
+        When = nameof(FieldConditions.Resized)
+    )]
+    public ImageSize? LoadSize { get; init; }
+
+    [Setting(
+        "dataset.flip",
+        "Mirror training images at random, each with probability 1/2.",
+        DefaultFrom = nameof(FlipDefault)
+    )]
+    public required bool Flip { get; init; }
+
+    /// <summary>
+    /// True if images of a folder are cropped to the model's proportions before they are resized. Null to crop only if image sizes differ.
+    /// </summary>
+    public bool? Crop { get; init; }
+
+    /// <summary>True if images keep their scale, and each step takes a random patch of the model's size.</summary>
+    public bool HasPatches { get; init; }
+
+    /// <summary>Format of the images that the model generates. Null for 8-bit images, or for the format that a pack has.</summary>
+    public PixelFormat? Format { get; init; }
+
+    /// <summary>Like <see cref="Format"/>, for the inputs of pairs.</summary>
+    public PixelFormat? InputFormat { get; init; }
+
+    [Setting(
+        "dataset.subfolders",
+        "Include images in subfolders of a class's folder, for image-folder.",
+        WhenAbsent = false,
+        OtherNames = ["recursive"]
+    )]
+    public bool Subfolders { get; init; }
+
+    [Setting(
+        "dataset.held_out",
+        "Share of each class's or domain's images that only the metrics see, for an image-folder without a folder of test images.",
+        Min = 0,
+        Max = 0.5,
+        WhenAbsent = 0.0,
+        OtherNames = ["test_size", "val_split", "validation_split", "holdout"]
+    )]
+    public double HeldOut { get; init; }
+
+    /// <summary>Null if the folders are the classes.</summary>
+    public LabelSource? Labels { get; init; }
+
+    [Setting(
+        "dataset.balance",
+        "Draw the images of rare classes as often as those of common ones. With attributes, each combination counts as a class.",
+        WhenAbsent = false,
+        When = nameof(FieldConditions.Classes),
+        OtherNames = ["balanced", "class_balance", "oversample", "class_weights", "weighted_sampler"]
+    )]
+    public bool Balance { get; init; }
+
+    /// <summary>True if the second image of a pair is the input and the first one the target.</summary>
+    public bool IsReversed { get; init; }
+
+    internal static FieldRule NameRule => new FieldRule.Names([.. KnownDataset.Names(_ => true)]);
+
+    internal static FieldDefault NameDefault =>
+        new(
+            "fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: image-folder with dataset.path, else python"
+        )
+        {
+            OfTrial = trial =>
+                trial.Task switch
+                {
+                    Tasks.Paired => "edges-to-fashion",
+                    Tasks.Unpaired => "sneakers-to-boots",
+                    Tasks.Tensors when trial.Dataset?.HasPath == true => KnownDataset.ImageFolder,
+                    Tasks.Tensors => KnownDataset.Python,
+                    "" when trial is { HasStep: true, Dataset: null or { HasPath: false } } => KnownDataset.Python,
+                    _ => "fashion-mnist",
+                },
+        };
+
+    internal static FieldDefault LoadSizeDefault =>
+        new("model.image_size; paired and unpaired: 9/8 of it") { OfSweep = KnownDataset.LoadSize };
+
+    internal static FieldDefault FlipDefault =>
+        new("false; image-folder of paired and unpaired: true") { OfSweep = KnownDataset.Flip };
+
+    [Setting(
+        "dataset.crop",
+        "For image-folder. center: resize the largest middle part with the model's proportions; none: squeeze the whole image; random: take random patches at the original scale.",
+        Values = ["center", "none", "random"],
+        DefaultText = "center if images differ in size, else none"
+    )]
+    [Setting(
+        "dataset.direction",
+        "Which image of a pair is the input. AtoB: the left one, or the one in folder A; BtoA: the other one.",
+        Values = ["AtoB", "BtoA"],
+        WhenAbsent = "AtoB",
+        When = nameof(FieldConditions.Pairs),
+        OtherNames = ["direction", "which_direction"]
+    )]
+    internal static DatasetConfig Parse(TrialSpec trial)
+    {
+        var (images, inputs) = PixelFormat.Parse(trial);
+        return TrialSettings.Read<DatasetConfig>(trial) with
+        {
+            Crop = trial.Dataset.HasCrop ? trial.Dataset.Crop == "center" : null,
+            HasPatches = trial.Dataset.Crop == "random",
+            Format = images,
+            InputFormat = inputs,
+            Labels = LabelSource.Parse(trial.Dataset),
+            IsReversed = trial.Dataset.Direction == "BtoA",
+        };
+    }
+}

@@ -1,0 +1,10 @@
+namespace DivCo.Training.Settings;
+
+/// <summary>The curve along which a learning rate falls.</summary>
+public enum DecayCurve
+{
+    Constant,
+    Linear,
+    Cosine,
+    Exponential,
+}

@@ -1,0 +1,126 @@
+using DivCo.Protocol;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Sizes and layers of a trial's networks.</summary>
+public sealed record ModelConfig
+{
+    public const int MaxChannels = 256;
+
+    [Setting(
+        "model.image_size",
+        "Size of the images that the networks train on. Built-in networks need at least 8 pixels; paired: 24; unpaired: 16, and multiples of 4.",
+        Max = 1024,
+        Default = 32,
+        OtherNames = ["img_size", "resolution", "crop_size", "fine_size"]
+    )]
+    public required ImageSize ImageSize { get; init; }
+
+    [Setting(
+        "model.channels",
+        "Channels of generated images: 1 for grey, 3 for colour, or any other number of bands or labels.",
+        Min = 1,
+        Max = MaxChannels,
+        DefaultFrom = nameof(ChannelsDefault),
+        OtherNames = ["output_nc", "out_channels"]
+    )]
+    public required int Channels { get; init; }
+
+    [Setting(
+        "model.input_channels",
+        "Channels of the input image of a pair.",
+        Min = 1,
+        Max = MaxChannels,
+        DefaultText = "model.channels",
+        When = nameof(FieldConditions.PairInputs),
+        OtherNames = ["input_nc", "in_channels"]
+    )]
+    public int InputChannels
+    {
+        get => field > 0 ? field : Channels;
+        init;
+    }
+
+    [Setting(
+        "model.architecture",
+        "Built-in networks. Classes: the paper's dcgan, or projection. Pairs: the paper's bicycle_gan, pix2pix, or modulated_unet. The last of each learns fastest.",
+        Values = ["dcgan", "projection", "bicycle_gan", "pix2pix", "modulated_unet"],
+        DefaultFrom = nameof(ArchitectureDefault),
+        When = nameof(FieldConditions.ChoiceOfNetworks)
+    )]
+    public NetworkArchitecture Architecture { get; init; }
+
+    [Setting(
+        "model.width",
+        "Channels of the first layers, which all other layers scale with.",
+        Min = 1,
+        Max = 1024,
+        Default = 128,
+        Paired = 64,
+        Unpaired = 64,
+        OtherNames = ["ngf", "ndf", "base_channels", "hidden_size", "hidden_dim", "num_filters", "base_width"]
+    )]
+    public required int Width { get; init; }
+
+    [Setting(
+        "model.latent_dim",
+        "Number of random inputs for each image; may be 0 for pix2pix.",
+        Min = 0,
+        Max = 4096,
+        DefaultFrom = nameof(LatentDimDefault),
+        OtherNames = ["latent_size", "z_dim", "nz", "noise_dim", "latent_channels"]
+    )]
+    public required int LatentDim { get; init; }
+
+    [Setting(
+        "model.feature_dim",
+        "Number of features per image in the contrastive term.",
+        Min = 1,
+        Max = 4096,
+        Default = 128,
+        When = nameof(FieldConditions.ContrastiveHead)
+    )]
+    public required int FeatureDim { get; init; }
+
+    [Setting(
+        "model.norm",
+        "Normalisation between the layers of the networks.",
+        Default = "batch",
+        When = nameof(FieldConditions.Classes),
+        OtherNames = ["normalization", "norm_layer"]
+    )]
+    public required Norm Norm { get; init; }
+
+    [Setting(
+        "model.spectral_norm",
+        "Divide the discriminator's weights by their largest singular value.",
+        WhenAbsent = false,
+        When = nameof(FieldConditions.Classes)
+    )]
+    public bool SpectralNorm { get; init; }
+
+    /// <summary>
+    /// Returns how many of <paramref name="rows"/> images a trained generator computes in one call. Above 256 x 256 pixels, a call has no more pixels
+    /// than 16 images of that size, so that pictures and evaluations don't need much more memory than the training.
+    /// </summary>
+    public int CountRowsPerCall(int rows) =>
+        ImageSize.Pixels <= 256 * 256 ? rows : Math.Clamp(16 * 256 * 256 / ImageSize.Pixels, 1, rows);
+
+    internal static FieldDefault ArchitectureDefault =>
+        new("dcgan; paired: bicycle_gan") { OfTrial = trial => trial.Task == Tasks.Paired ? "bicycle_gan" : "dcgan" };
+
+    internal static FieldDefault ChannelsDefault =>
+        new("3 for cifar-10 and image-folder, else 1") { OfSweep = KnownDataset.Channels };
+
+    internal static FieldDefault LatentDimDefault =>
+        new("100; paired and unpaired: 8; pix2pix with objective: none: 0")
+        {
+            OfTrial = trial =>
+                trial switch
+                {
+                    { Objective: "none" } when FieldConditions.IsPix2Pix(trial) => 0,
+                    { Task: Tasks.Paired or Tasks.Unpaired } => 8,
+                    _ => 100,
+                },
+        };
+}

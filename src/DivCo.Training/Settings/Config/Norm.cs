@@ -1,0 +1,9 @@
+namespace DivCo.Training.Settings;
+
+/// <summary>The normalisation between convolutions.</summary>
+public enum Norm
+{
+    None,
+    Batch,
+    Instance,
+}

@@ -1,0 +1,42 @@
+using DivCo.Protocol.V1;
+using Value = Google.Protobuf.WellKnownTypes.Value;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>The user's own step, written in PyTorch.</summary>
+/// <param name="File">Path of the step's bundle. It has the user's code, so only a child process may open it.</param>
+public sealed record PythonStepConfig(string File)
+{
+    /// <summary>The arguments of the step's constructor, by name.</summary>
+    public IReadOnlyDictionary<string, Value> Arguments { get; init; } = new Dictionary<string, Value>();
+
+    /// <summary>False if the trial trains without audits, proofs and deterministic algorithms.</summary>
+    public bool IsExact { get; init; } = true;
+
+    internal static FieldRule ArgumentRule => new FieldRule.Argument();
+
+    [Setting(
+        PythonStepFields.Path,
+        "Your own step, such as train.py:Step: a Python file, absolute or relative to the sweep file, and a class or function in it. It replaces DivCo's networks and losses; see docs/steps.md."
+    )]
+    [Setting(
+        "arguments.NAME",
+        "Argument of your step's class or function.",
+        Type = typeof(Value),
+        RuleFrom = nameof(ArgumentRule),
+        DefaultText = "the step's own",
+        MayChange = true,
+        When = nameof(FieldConditions.OwnStep)
+    )]
+    [Setting(
+        "exact",
+        "Check that your step gives the same weights with any number of workers and after any interruption. With false, it may hide state or use any kernel, and the trial is marked as inexact.",
+        Type = typeof(bool),
+        WhenAbsent = true,
+        When = nameof(FieldConditions.OwnStep)
+    )]
+    internal static PythonStepConfig? Parse(TrialSpec trial, Func<string, string> locate) =>
+        trial.HasStep
+            ? new(locate(trial.Step)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact }
+            : null;
+}

@@ -1,0 +1,407 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>
+/// The settings that determine a trial's weights. They are parsed from the trial's spec once, before training. So the training itself never compares
+/// names or fills in defaults. <see cref="SettingAttribute"/> declares each of them.
+/// </summary>
+public sealed record TrainingConfig
+{
+    /// <summary>The default of <see cref="HeldOutMegapixels"/>: about a dozen photos of 2040 x 1356 pixels.</summary>
+    public const double UsualMegapixels = 32;
+
+    [Setting(
+        "task",
+        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own step, on a pack of named tensors or on its Dataset.",
+        Values = [Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired, Tasks.Tensors],
+        DefaultFrom = nameof(TaskDefault)
+    )]
+    public required string Task { get; init; }
+
+    /// <summary>
+    /// Terms added to the generator's adversarial loss to make images of one condition differ. Without these terms, the trial trains a plain
+    /// conditional GAN.
+    /// </summary>
+    public required IReadOnlyList<ObjectiveTerm> Terms { get; init; }
+
+    /// <summary>The user's own metrics, by name.</summary>
+    public IReadOnlyDictionary<string, ModuleFile> Metrics { get; init; } = new Dictionary<string, ModuleFile>();
+
+    /// <summary>The user's own step. Null if the trial trains DivCo's.</summary>
+    public PythonStepConfig? Step { get; init; }
+
+    public required DatasetConfig Dataset { get; init; }
+
+    public required ModelConfig Model { get; init; }
+
+    /// <summary>The optimizer of each built-in network that <see cref="Optimizers"/> doesn't list.</summary>
+    public required OptimizerConfig Optimizer { get; init; }
+
+    /// <summary>The optimizers of the built-in networks that have settings of their own, by name.</summary>
+    public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; init; } =
+        new Dictionary<string, OptimizerConfig>();
+
+    [Setting(
+        "batch_size",
+        "Conditions per step, over all shards and workers.",
+        Min = 1,
+        Max = 8192,
+        Default = 32,
+        Paired = 1,
+        Unpaired = 1,
+        OtherNames = [
+            "batch",
+            "batchsize",
+            "bs",
+            "train_batch_size",
+            "per_device_train_batch_size",
+            "global_batch_size",
+        ]
+    )]
+    public required int BatchSize { get; init; }
+
+    [Setting(
+        "negatives",
+        "N: number of images with other latents that each query is compared with.",
+        Min = 1,
+        Max = 1024,
+        Default = 10,
+        When = nameof(FieldConditions.ContrastiveTerm),
+        OtherNames = ["num_negatives", "n_negatives"]
+    )]
+    public required int Negatives { get; init; }
+
+    [Setting(
+        "contrast_every",
+        "Only one in this many conditions gets a positive and negatives, and it counts for all of them; 1: every condition, as in the paper.",
+        Min = 1,
+        Max = 1024,
+        DefaultFrom = nameof(ContrastEveryDefault),
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
+    public int ContrastEvery { get; init; } = 1;
+
+    [Setting(
+        "steps",
+        "Training steps of batch_size conditions each; an epoch is the number of images divided by batch_size.",
+        Min = 1,
+        Max = 10_000_000,
+        Default = 2000,
+        MayChange = true,
+        OtherNames = [
+            "epochs",
+            "num_epochs",
+            "n_epochs",
+            "max_epochs",
+            "epoch",
+            "num_steps",
+            "max_steps",
+            "total_steps",
+            "iterations",
+            "niter",
+        ]
+    )]
+    public required int Steps { get; init; }
+
+    /// <summary>
+    /// V: number of slices that the batch is divided into, so that several workers can share a step. <see cref="BatchSize"/> must be a multiple of V.
+    /// </summary>
+    [Setting(
+        "shards.data",
+        "Parts that a batch is split into; must divide batch_size. Times shards.negatives, the most workers that can share a step.",
+        Min = 1,
+        Max = 1024,
+        DefaultFrom = nameof(DataShardsDefault)
+    )]
+    public required int DataShards { get; init; }
+
+    /// <summary>K: number of parts that the negatives of each slice are divided into. <see cref="Negatives"/> must be a multiple of K.</summary>
+    [Setting(
+        "shards.negatives",
+        "Parts that the negatives of each query are split into; must divide negatives.",
+        Min = 1,
+        Max = 1024,
+        Default = 1,
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
+    public required int NegativeShards { get; init; } = 1;
+
+    /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
+    [Setting(
+        CheckpointSteps.Path,
+        "Steps between two checkpoints with a picture and metrics. In between, a trial also saves its state by the clock.",
+        Min = 1,
+        Max = CheckpointSteps.Most,
+        DefaultFrom = nameof(CheckpointEveryDefault),
+        OtherNames = ["save_every", "save_steps", "checkpoint_interval"]
+    )]
+    public required int CheckpointEvery { get; init; }
+
+    [Setting(
+        "report_every",
+        "Steps between two reports of the losses.",
+        Min = 1,
+        Max = 1_000_000,
+        Default = 10,
+        OtherNames = ["log_every", "log_interval", "logging_steps"]
+    )]
+    public required int ReportEvery { get; init; }
+
+    [Setting(
+        "held_out_megapixels",
+        "Limit for the whole held-out rows that each checkpoint's metrics use, in millions of pixels, voxels or sound samples. With 0, they use only the middle crop of each row.",
+        Min = 0,
+        Max = 1_000_000,
+        WhenAbsent = UsualMegapixels
+    )]
+    public double HeldOutMegapixels { get; init; } = UsualMegapixels;
+
+    [Setting(
+        "held_out_rows",
+        "Most held-out rows for your step's method measure at each checkpoint; also the most whole rows.",
+        Min = 1,
+        Max = 1_000_000,
+        DefaultText = "256; all at the last checkpoint if that's cheap beside the training",
+        OtherNames = ["limit_val_batches", "max_eval_samples", "val_rows"]
+    )]
+    public int? HeldOutRows { get; init; }
+
+    [Setting(
+        "seed",
+        "Seed of all random numbers of the trial. A fixed seed may use all 64 bits.",
+        Min = 0,
+        Max = ParameterPath.MaxExactInteger,
+        DefaultFrom = nameof(SeedDefault),
+        OtherNames = ["random_seed", "manual_seed"]
+    )]
+    public required ulong Seed { get; init; }
+
+    [Setting(
+        "extra_code",
+        "Let the discriminator also judge an image with another random latent, besides the query.",
+        Default = true,
+        When = nameof(FieldConditions.Latents)
+    )]
+    public required bool ExtraCode { get; init; }
+
+    [Setting(
+        "tau",
+        "Temperature of the contrastive term. With a smaller one, the nearest negatives count more.",
+        Min = 1e-6,
+        Max = 1000,
+        DefaultFrom = nameof(TauDefault),
+        When = nameof(FieldConditions.ContrastiveTerm),
+        MayChange = true,
+        OtherNames = ["temperature"]
+    )]
+    public required double Tau { get; init; }
+
+    // Above 3, hardly any latent from N(0, I) is far enough from the query, so negatives couldn't be drawn accurately.
+    [Setting(
+        "radius",
+        "R: maximum distance between the latents of a query and of its positive. Those of negatives lie farther away.",
+        Above = 0,
+        Max = 3,
+        Default = 0.001,
+        Paired = 0.01,
+        Unpaired = 0.01,
+        When = nameof(FieldConditions.ContrastiveTerm),
+        MayChange = true
+    )]
+    public required double Radius { get; init; }
+
+    [Setting(
+        "feature_norm",
+        "Scale features to length 1 before comparing them.",
+        Default = true,
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
+    public required bool FeatureNorm { get; init; }
+
+    [Setting(
+        "contrastive_reduction",
+        "Combine the contrastive losses of a step's conditions by their mean or their sum.",
+        Default = "mean",
+        When = nameof(FieldConditions.ContrastiveTerm)
+    )]
+    public required Reduction ContrastiveReduction { get; init; }
+
+    [Setting(
+        "encoder_head",
+        "Project features to model.feature_dim numbers before the contrastive term compares them.",
+        Default = "projection",
+        When = nameof(FieldConditions.ContrastiveHead)
+    )]
+    public required EncoderHead EncoderHead { get; init; }
+
+    [Setting(
+        "adversarial",
+        "Form of the adversarial loss.",
+        Default = "bce",
+        Paired = "lsgan",
+        Unpaired = "lsgan",
+        OtherNames = ["gan_mode", "gan_loss", "adversarial_loss"]
+    )]
+    public required AdversarialForm Adversarial { get; init; }
+
+    [Setting(
+        "precision",
+        "Precision of convolutions and matrix products. tf32 is PyTorch's default: float32, but faster and less precise convolutions on GPUs. bf16 is autocast. fp16 adds loss scaling, for your own step.",
+        WhenAbsent = "tf32"
+    )]
+    public Precision Precision { get; init; }
+
+    [Setting(
+        "r1",
+        "Weight of the R1 penalty on the discriminator's gradient at real images; 0: none.",
+        Min = 0,
+        Max = 1_000_000,
+        WhenAbsent = 0.0,
+        When = nameof(FieldConditions.TrainedInTurns),
+        MayChange = true
+    )]
+    public double R1 { get; init; }
+
+    /// <summary>Number of discriminator updates in a step, each on its own batch. The generator is trained on the last of these batches.</summary>
+    [Setting(
+        "discriminator_updates",
+        "Discriminator updates per step, each on its own batch.",
+        Min = 1,
+        Max = 100,
+        WhenAbsent = 1,
+        When = nameof(FieldConditions.TrainedInTurns)
+    )]
+    public int DiscriminatorUpdates { get; init; } = 1;
+
+    [Setting(
+        "augment",
+        "Show the discriminator randomly shifted, recoloured and partly masked images; this helps if you have few images.",
+        WhenAbsent = false
+    )]
+    public bool Augment { get; init; }
+
+    /// <summary>Settings of the paired task. Null for other tasks.</summary>
+    public PairedConfig? Paired { get; init; }
+
+    /// <summary>Settings of the unpaired task. Null for other tasks.</summary>
+    public UnpairedConfig? Unpaired { get; init; }
+
+    /// <summary>True if DivCo's step has one generator and one discriminator, and updates them in turns.</summary>
+    internal bool IsAlternating =>
+        Task == Tasks.ClassConditional
+        || (Task == Tasks.Paired && Model.Architecture == NetworkArchitecture.ModulatedUNet);
+
+    /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
+    internal TrialSpec Spec { get; init; } = new();
+
+    internal static FieldDefault TaskDefault =>
+        new("class_conditional; with dataset.name: python, or a step and no dataset: tensors")
+        {
+            OfTrial = trial =>
+                trial switch
+                {
+                    { Dataset.Name: KnownDataset.Python } => Tasks.Tensors,
+                    { HasStep: true, Dataset: null or { HasName: false, HasPath: false } } => Tasks.Tensors,
+                    _ => Tasks.ClassConditional,
+                },
+        };
+
+    internal static FieldDefault ContrastEveryDefault =>
+        new("8; with shards.negatives above 1: 1") { OfTrial = trial => trial.Shards?.Negatives > 1 ? 1 : 8 };
+
+    /// <summary>The term only acts if tau is near the distance between the features of two images. docs/measurements/defaults-compared.md has the measurements.</summary>
+    internal static FieldDefault TauDefault =>
+        new("1; encoder vae or attribute: 0.1; generator or content: 0.01; other image-to-image networks: 0.03")
+        {
+            OfTrial = trial =>
+                trial switch
+                {
+                    { Task: Tasks.ClassConditional } => 1.0,
+                    { Encoder: "vae" or "attribute" } => 0.1,
+                    { Encoder: "generator" or "content" } => 0.01,
+                    _ => 0.03,
+                },
+        };
+
+    internal static FieldDefault CheckpointEveryDefault =>
+        new("1000; more if samples would take over a tenth of the time, fewer if early_terminate needs them")
+        {
+            OfSweep = spec => CheckpointSteps.Choose(spec),
+        };
+
+    internal static FieldDefault SeedDefault => new("seed of the sweep") { OfSweep = spec => spec.Seed };
+
+    internal static FieldDefault DataShardsDefault =>
+        new("4, 2 or 1: the most that leaves at least 16 conditions in each") { OfSweep = spec => CountShards(spec) };
+
+    /// <summary>Parses a trial that has all its defaults and has passed all checks. Fields that the trial doesn't use are absent.</summary>
+    /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
+    /// <exception cref="TrainingConfigException">A field has a value that this release doesn't know.</exception>
+    public static TrainingConfig Parse(TrialSpec trial, Func<string, string> locate)
+    {
+        Choice.CheckNames(trial);
+        var networks = TrainedNetworks.Of(trial);
+        var named = trial.Optimizers.Keys.Union(networks.Defaults.Optimizers.Keys);
+        return TrialSettings.Read<TrainingConfig>(trial) with
+        {
+            Spec = trial,
+            Step = PythonStepConfig.Parse(trial, locate),
+            Terms = ObjectiveTerm.ParseAll(trial),
+            Metrics = ModuleFile.ParseMetrics(trial, locate),
+            Dataset = DatasetConfig.Parse(trial),
+            Model = TrialSettings.Read<ModelConfig>(trial),
+            Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
+            Optimizers = named
+                .Where(name => !trial.HasStep && networks.Starts.ContainsKey(name))
+                .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
+            Paired = trial is { Task: Tasks.Paired, HasStep: false } ? TrialSettings.Read<PairedConfig>(trial) : null,
+            Unpaired = trial is { Task: Tasks.Unpaired, HasStep: false } ? UnpairedConfig.Parse(trial) : null,
+        };
+    }
+
+    /// <summary>Returns the optimizer of a built-in network, such as <see cref="TrainedNetworks.Generator"/>.</summary>
+    internal OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
+
+    /// <summary>Returns the config for networks that only generate. They may have fewer images than a batch.</summary>
+    internal TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
+
+    /// <summary>
+    /// Returns the largest of 4, 2 and 1 shards that leaves at least 16 conditions in a shard, for any batch size that a trial
+    /// can have. Smaller shards cost time and make batch statistics inaccurate.
+    /// </summary>
+    private static int CountShards(SweepSpec spec)
+    {
+        const int FewestConditions = 16;
+        var space = new FieldValues(spec);
+        List<long> batches = [.. space.Integers("batch_size"), .. space.Corners.Select(trial => trial.BatchSize)];
+        int[] counts = [4, 2];
+        return counts.FirstOrDefault(
+            shards => batches.TrueForAll(batch => batch % shards == 0 && batch / shards >= FewestConditions),
+            defaultValue: 1
+        );
+    }
+}
+
+/// <summary>A term of the generator's loss.</summary>
+/// <param name="Name">Name of the objective that the term implements, such as <c>divco</c>.</param>
+/// <param name="Weight">Factor of the term. A term with weight 0 is still computed and reported.</param>
+public sealed record ObjectiveTerm(string Name, double Weight)
+{
+    internal static FieldRule ObjectiveRule =>
+        new FieldRule.Names([.. Declarations.Objectives.Select(objective => objective.Name), "none"]);
+
+    [Setting(
+        "objective",
+        "Loss that should make images of one condition differ. Its weight has a default.",
+        RuleFrom = nameof(ObjectiveRule),
+        Default = "divco"
+    )]
+    internal static IReadOnlyList<ObjectiveTerm> ParseAll(TrialSpec trial) =>
+        [
+            .. from objective in Declarations.Objectives
+            where objective.IsIn(trial)
+            select new ObjectiveTerm(objective.Name, objective.WeightIn(trial)),
+        ];
+}

@@ -1,0 +1,32 @@
+using System.Reflection;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Value = Google.Protobuf.WellKnownTypes.Value;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Copies the values of a trial into the properties that declare them with <see cref="SettingAttribute"/>.</summary>
+internal static class TrialSettings
+{
+    public static T Read<T>(TrialSpec trial) => (T)Read(typeof(T), trial);
+
+    /// <summary>Creates an object with the trial's settings. If the trial doesn't use a setting, its property keeps its initial value.</summary>
+    public static object Read(Type type, TrialSpec trial)
+    {
+        var settings = Activator.CreateInstance(type)!;
+        foreach (var property in type.GetProperties(Declarations.Members))
+        {
+            if (
+                property.GetCustomAttribute<SettingAttribute>() is { Path: var path }
+                && (ParameterPath.Get(trial, path) ?? TrialFields.Get(path).Default?.Implied) is { } value
+            )
+            {
+                var wanted = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
+                value = wanted == typeof(ImageSize) ? ImageSize.Of((Value)value) : value;
+                property.SetValue(settings, wanted.IsEnum ? Choice.Parse(wanted, (string)value) : value);
+            }
+        }
+
+        return settings;
+    }
+}

@@ -1,0 +1,40 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>The few trials of a sweep on which commands try its modules and its <c>start_from</c>.</summary>
+public static class CheckedTrials
+{
+    /// <summary>The fields that choose modules, or determine the shapes of their inputs.</summary>
+    private static readonly string[] _deciding =
+    [
+        "dataset.name",
+        "dataset.path",
+        "evaluation.features",
+        "evaluation.perceptual",
+        "metrics.NAME",
+        "model.channels",
+        "model.image_size",
+        "model.input_channels",
+        "model.latent_dim",
+        PythonStepFields.Path,
+    ];
+
+    /// <summary>Returns the trial with the first value of every searched field, and one for each other value of a field that decides shapes.</summary>
+    /// <param name="sweep">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static IEnumerable<TrialSpec> Select(SweepSpec sweep)
+    {
+        var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Value)[0]);
+        var others =
+            from path in ParameterPath.In(sweep)
+            where sweep.Parameters.ContainsKey(path) && _deciding.Contains(ParameterPath.Declared(path))
+            from value in ListValues(sweep.Parameters[path]).Skip(1)
+            select new Dictionary<string, Value>(first) { [path] = value };
+        return others.Prepend(first).Select(choice => SweepDefaults.Resolve(sweep, choice));
+    }
+
+    private static Value[] ListValues(ParameterSpec drawn) =>
+        drawn.Values.Count > 0 ? [.. drawn.Values] : [Value.ForNumber(drawn.Min), Value.ForNumber(drawn.Max)];
+}

@@ -1,0 +1,87 @@
+using System.Numerics;
+using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>
+/// The default of <c>checkpoint.every</c>, with which checkpoints and their samples take at most a tenth of the time. It comes from counted work
+/// instead of measured times, so a sweep gets its metrics at the same steps on every machine.
+/// </summary>
+public static class CheckpointSteps
+{
+    public const string Path = "checkpoint.every";
+
+    /// <summary>The passes through its networks that a sample of a Python step takes, unless they were counted: those of a usual diffusion model.</summary>
+    public const int AssumedPasses = 50;
+
+    internal const int Most = 10_000_000;
+
+    /// <summary>The time for hashing, auditing and copying the state, and for the features of the samples, in steps.</summary>
+    private const int FixedCost = 90;
+
+    /// <summary>The usual number of samples for a picture and the default metric. Labels need about 240, and inputs about 380.</summary>
+    private const int Samples = 300;
+
+    /// <summary>Training on a row takes about three forward passes. Counting only two leaves a margin.</summary>
+    private const double PassesPerRow = 2;
+
+    private const int StepsPerCost = 9;
+    private const int Rounding = 500;
+
+    /// <summary>With <c>early_terminate</c>, the first comparison is at a multiple of this step.</summary>
+    private const int RungRounding = 200;
+
+    /// <summary>Returns true if a spec without its defaults leaves the choice to a check of its Python step.</summary>
+    public static bool DependOnStep(SweepSpec given) =>
+        PythonStepFields.HasStep(given) && !new FieldValues(given).IsSet(Path);
+
+    /// <summary>Returns a copy of a spec with this value, if its steps <see cref="DependOnStep"/>. Otherwise returns the spec.</summary>
+    public static SweepSpec Fill(SweepSpec given, int? every)
+    {
+        if (every is not > 0 || !DependOnStep(given))
+        {
+            return given;
+        }
+
+        var spec = given.Clone();
+        spec.Trial ??= new();
+        spec.Trial.Checkpoint ??= new();
+        spec.Trial.Checkpoint.Every = every.Value;
+        return spec;
+    }
+
+    /// <summary>Returns the steps between two checkpoints for all trials of a sweep.</summary>
+    /// <param name="given">A spec in which <c>checkpoint.every</c> has no value yet.</param>
+    /// <param name="passes">How often one sample passes through the networks. Null if that wasn't counted.</param>
+    public static int Choose(SweepSpec given, int? passes = null)
+    {
+        passes ??= PythonStepFields.HasStep(given) ? AssumedPasses : 1;
+        var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
+        var cost = space.Corners.Max(trial => EstimateCost(trial, passes.Value));
+        var every = (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Most);
+
+        // Stopping bad trials saves more time than their samples take.
+        if (given.EarlyTerminate is { } rule)
+        {
+            var rung = Curves.GetMinSteps(rule, space.Corners.Min(trial => trial.Steps));
+            every = Math.Clamp(rung / RungRounding * RungRounding, RungRounding, every);
+        }
+
+        // Only checkpoints are evaluated.
+        var evaluated = space.Integers("evaluation.every").Where(steps => steps is > 0 and <= Most);
+        var common = evaluated.Aggregate(0, (divisor, steps) => (int)BigInteger.GreatestCommonDivisor(divisor, steps));
+        return common == 0 ? every : FindDivisor(common, least: every);
+    }
+
+    /// <summary>Returns the time of a checkpoint, in steps.</summary>
+    private static double EstimateCost(TrialSpec trial, int passes)
+    {
+        var evaluated = trial.Evaluation is { HasEvery: false } evaluation ? evaluation.Samples : 0.0;
+        return FixedCost + ((Samples + evaluated) * passes / (PassesPerRow * Math.Max(1, trial.BatchSize)));
+    }
+
+    /// <summary>Returns the smallest divisor from <paramref name="least"/> on, or the number itself if it's smaller.</summary>
+    private static int FindDivisor(int number, int least) =>
+        number / Enumerable.Range(1, Math.Max(1, number / least)).Last(parts => number % parts == 0);
+}

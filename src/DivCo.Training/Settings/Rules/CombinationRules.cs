@@ -1,0 +1,204 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Checks rules that involve several fields, for all values that the search can draw.</summary>
+internal static class CombinationRules
+{
+    private const int MaxShardFeatures = 1 << 28;
+
+    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
+        new[]
+        {
+            CheckDivisor(space, "shards.data", "batch_size"),
+            CheckDivisor(space, "shards.negatives", "negatives"),
+            CheckContrastEvery(space),
+            CheckShardSize(space),
+            CheckWorkers(spec, space),
+            CheckGrid(spec),
+            CheckKeptCheckpoints(spec, space),
+        }
+            .OfType<Violation>()
+            .Concat(OptimizerFields.Check(space))
+            .Concat(DatasetRules.Check(space))
+            .Concat(TaskRules.Check(space))
+            .Concat(EvaluationRules.Check(spec, space));
+
+    public static IEnumerable<Violation> Warn(SweepSpec spec)
+    {
+        var space = new FieldValues(spec);
+        if (space.Corners.Any(trial => trial.Shards.Negatives > 1 && trial.Model.Norm == "batch"))
+        {
+            yield return new(
+                space.FieldOf("model.norm"),
+                "with shards.negatives above 1, norm: batch changes the objective, "
+                    + "because each shard computes its own batch statistics; use norm: instance"
+            );
+        }
+
+        foreach (
+            var objective in Declarations.Objectives.Where(objective =>
+                spec.Parameters.ContainsKey("objective")
+                && space.IsSet(objective.Weight)
+                && space.Texts("objective").Except([objective.Name, "none"]).Any()
+            )
+        )
+        {
+            yield return new(
+                space.FieldOf(objective.Weight),
+                "also applies to trials with another objective (except none); to use the term only with its own objective, leave this field out"
+            );
+        }
+
+        foreach (
+            var field in TrialFields.All.Where(field =>
+                spec.Parameters.ContainsKey(field.Path)
+                && !field.IsReplacedIn(space.Corners[0])
+                && !space.Corners.All(field.HasMeaningIn)
+            )
+        )
+        {
+            yield return new(
+                $"parameters.{field.Path}",
+                $"is only used {field.When!.Text}; other trials ignore it, and are trained only once, not once for each of its values"
+            );
+        }
+
+        var sides = space.Corners.DistinctBy(trial => trial.Precision == "float32").Count();
+        if (sides > 1 && spec.Resources is { HasCudaGraphs: true, CudaGraphs: false })
+        {
+            yield return new(
+                "parameters.precision",
+                "without CUDA graphs, trials in float32 and the other trials of a server take turns on its GPUs, and take up to twice as long; use cuda_graphs: true, or one server for each trial (--processes)"
+            );
+        }
+
+        if (spec.Resources.Route == SweepSpecRules.DirectRoute && !PythonStepFields.HasStep(spec))
+        {
+            yield return new(
+                "resources.route",
+                "is only used with trial.step, because built-in tasks copy between the GPUs of a server anyway; remove it"
+            );
+        }
+
+        if (spec.Parameters.Count == 0 && spec.Limits.MaxTrials > 1)
+        {
+            yield return new(
+                "limits.max_trials",
+                $"nothing is searched, so all {spec.Limits.MaxTrials} trials would be the same, and only one is trained; leave this field out, or search seed"
+            );
+        }
+
+        if (spec.Method == SweepSpecRules.GridMethod && spec.Limits.MaxTrials < GridSize.Compute(spec))
+        {
+            yield return new(
+                "limits.max_trials",
+                $"only the first {spec.Limits.MaxTrials} of {GridSize.Compute(spec)} combinations will be trained"
+            );
+        }
+    }
+
+    private static Violation? CheckDivisor(FieldValues space, string divisorPath, string dividendPath) =>
+        (
+            from trial in space.Corners.DistinctBy(trial =>
+                (ParameterPath.Get(trial, divisorPath), ParameterPath.Get(trial, dividendPath))
+            )
+            from divisor in space.Integers(divisorPath, trial)
+            where divisor is >= 1 and <= SweepLimits.MaxWorkers
+            from dividend in space.Integers(dividendPath, trial)
+            where dividend >= 1 && dividend % divisor != 0
+            let divisors = Enumerable.Range(1, 64).Where(candidate => dividend % candidate == 0)
+            select new Violation(
+                space.FieldOf(divisorPath),
+                $"{divisor} does not divide {dividendPath} {dividend}; "
+                    + $"for {dividend} use one of {string.Join(", ", divisors)}"
+            )
+        ).FirstOrDefault();
+
+    /// <summary>
+    /// Checks that each shard gets a query with negatives in every step. Otherwise shards that hold only negatives would have nothing to
+    /// compute.
+    /// </summary>
+    private static Violation? CheckContrastEvery(FieldValues space) =>
+        (
+            from trial in space.Corners
+            let conditions = trial.BatchSize / Math.Max(1, trial.Shards.Data)
+            where trial.Shards.Negatives > 1 && trial.ContrastEvery > conditions
+            orderby conditions
+            select new Violation(
+                space.FieldOf("contrast_every"),
+                $"{trial.ContrastEvery} is more than the {conditions} conditions of a shard; with shards.negatives above 1, "
+                    + $"use at most {Math.Max(1, conditions)}, or shards.negatives: 1"
+            )
+        ).FirstOrDefault();
+
+    /// <summary>Checks that the images of a shard fit into one array, and its latents and features into one exchange between workers.</summary>
+    private static Violation? CheckShardSize(FieldValues space) =>
+        (
+            from trial in space.Corners
+            let conditions = (long)trial.BatchSize / Math.Max(1, trial.Shards.Data)
+            let contrasted = trial.HasNegatives ? ((conditions - 1) / Math.Max(1, trial.ContrastEvery)) + 1 : 0
+            let images = (2 * conditions) + (contrasted * (1 + (trial.Negatives / Math.Max(1, trial.Shards.Negatives))))
+            let model = trial.Model
+            let values = (long)Math.Max(model.Channels, model.InputChannels) * ImageSize.Of(model.ImageSize).Pixels
+            let most = Math.Min(
+                int.MaxValue / Math.Max(1, values),
+                MaxShardFeatures / Math.Max(1, Math.Max(model.LatentDim, model.FeatureDim))
+            )
+            where images > most && !TrialRules.Check(new SweepSpec { Trial = trial }).Any()
+            select new Violation(
+                space.FieldOf("shards.data"),
+                $"with {trial.Shards.Data}, a shard has {images} images, but at most {most} are possible with these sizes of images, latents and features; "
+                    + "use more shards, a lower batch_size or fewer negatives"
+            )
+        ).FirstOrDefault();
+
+    /// <summary>Checks that there are enough shards for all workers.</summary>
+    private static Violation? CheckWorkers(SweepSpec spec, FieldValues space)
+    {
+        long data = space.Corners.Min(trial => Math.Max(1, trial.Shards.Data));
+        var negatives = space.Corners.Min(trial => Math.Max(1, trial.Shards.Negatives));
+        var shards = data * negatives;
+        var elastic = spec.Resources.Elastic is { } range && range.Max > spec.Resources.Workers;
+        var (field, workers) = elastic
+            ? ("resources.elastic.max", spec.Resources.Elastic.Max)
+            : ("resources.workers", spec.Resources.Workers);
+        return workers <= shards
+            ? null
+            : new(
+                field,
+                $"{workers} workers share only {CountText.Format(shards, "shard")} (shards.data {data} x shards.negatives {negatives}); "
+                    + $"use at most {CountText.Format(shards, "worker")}, or more shards.data"
+            );
+    }
+
+    /// <summary>
+    /// Checks that the sweep doesn't keep too many checkpoints. The sweep's stored record lists all of them. With too many, it would become too large
+    /// to save halfway through the sweep.
+    /// </summary>
+    private static Violation? CheckKeptCheckpoints(SweepSpec spec, FieldValues space)
+    {
+        var kept = space.Corners.Max(trial =>
+            Math.Min(
+                (trial.Steps / Math.Max(1, trial.Checkpoint.Every)) + 1L,
+                (long)trial.Checkpoint.KeepLast + trial.Checkpoint.KeepBest
+            )
+        );
+        return kept * spec.Limits.MaxTrials <= SweepLimits.MaxCheckpoints
+            ? null
+            : new(
+                space.FieldOf("checkpoint.keep_last"),
+                $"{spec.Limits.MaxTrials} trials would keep {kept} checkpoints each, but the limit is {SweepLimits.MaxCheckpoints} in total; keep at most {Math.Max(1, SweepLimits.MaxCheckpoints / spec.Limits.MaxTrials)} per trial, or search fewer trials"
+            );
+    }
+
+    private static Violation? CheckGrid(SweepSpec spec) =>
+        spec.Method == SweepSpecRules.GridMethod && spec.Parameters.Count == 0
+            ? new(
+                "parameters",
+                $"a grid needs at least one parameter with values: [...]; add one, or use method: {SweepSpecRules.RandomMethod}"
+            )
+            : null;
+}

@@ -1,0 +1,149 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Conditions under which a trial uses a field, each with the error message for trials that don't use the field.</summary>
+internal static class FieldConditions
+{
+    public static readonly FieldCondition DiversityTerm = new(
+        "with an objective other than none",
+        trial => trial.Objective != "none",
+        "isn't used with objective: none, which has no diversity term; remove it, or choose another objective"
+    );
+
+    public static readonly FieldCondition ContrastiveTerm = new(
+        "with the contrastive term: objective: divco, or lambda_contra above 0",
+        HasContrastiveTerm,
+        "isn't used without the contrastive term; remove it, or use objective: divco, or another objective with lambda_contra above 0"
+    );
+
+    public static readonly FieldCondition OwnStep = new(
+        "with your own step",
+        trial => trial.HasStep,
+        "belongs to your own step; remove it, or name your step in trial.step"
+    );
+
+    public static readonly FieldCondition Latents = new(
+        "with model.latent_dim above 0",
+        trial => trial.Model is not { HasLatentDim: true, LatentDim: 0 },
+        "isn't used with model.latent_dim: 0, because a condition then has only one image; remove it"
+    );
+
+    public static readonly FieldCondition FallingRate = new(
+        "with a schedule other than constant",
+        OptimizerFields.MayDecay,
+        "isn't used with a constant learning rate; remove it, or use optimizer.schedule: linear, cosine or exponential"
+    );
+
+    public static readonly FieldCondition Images = new(
+        "with tasks paired and unpaired",
+        trial => trial.Task is Tasks.Paired or Tasks.Unpaired,
+        "belongs to tasks paired and unpaired; remove it"
+    );
+
+    public static readonly FieldCondition Pairs = new(
+        "with task paired",
+        trial => trial.Task == Tasks.Paired,
+        "belongs to task paired; remove it"
+    );
+
+    public static readonly FieldCondition PairInputs = Pairs with
+    {
+        Error =
+            "belongs to task paired; task unpaired translates in both directions, so both domains have model.channels: remove it",
+    };
+
+    public static readonly FieldCondition NoLabelMap = new(
+        "without dataset.label_map",
+        trial => trial.Dataset?.LabelMap is null,
+        "can't be used with dataset.label_map, because labels aren't scaled; remove one of them"
+    );
+
+    public static readonly FieldCondition NoInputLabelMap = new(
+        "with task paired, without dataset.input_label_map",
+        trial => trial.Task == Tasks.Paired && trial.Dataset?.InputLabelMap is null,
+        "belongs to inputs of task paired that aren't label maps; remove it, or use dataset.range"
+    );
+
+    public static readonly FieldCondition Resized = new(
+        "without dataset.crop: random",
+        trial => trial.Dataset?.Crop != "random",
+        "can't be used with dataset.crop: random, which never resizes images; remove it"
+    );
+
+    public static readonly FieldCondition ImageEncoder = new(
+        "with the contrastive term of bicycle_gan, pix2pix and task: unpaired",
+        trial => trial.Task is Tasks.Paired or Tasks.Unpaired && !IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
+        "belongs to the contrastive term of bicycle_gan, pix2pix and task: unpaired; remove it"
+    );
+
+    public static readonly FieldCondition LatentEncoder = new(
+        "if images are encoded into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle",
+        trial => IsBicycleGan(trial) || IsCrossCycle(trial),
+        "belongs to tasks that encode images into latents: paired with model.architecture: bicycle_gan, unpaired with reconstruction: cross_cycle; remove it"
+    );
+
+    public static readonly FieldCondition Evaluation = new(
+        "with evaluation: {...} below trial",
+        trial => trial.Evaluation is not null,
+        "cannot be searched alone; write evaluation: {} below trial to have checkpoints evaluated"
+    );
+
+    public static readonly FieldCondition ContrastiveHead = new(
+        "with task: class_conditional and the contrastive term",
+        trial => trial.Task == Tasks.ClassConditional && HasContrastiveTerm(trial),
+        "belongs to the contrastive term of task: class_conditional; remove it"
+    );
+
+    public static readonly FieldCondition Classes = new(
+        "with task: class_conditional",
+        trial => trial.Task == Tasks.ClassConditional,
+        "belongs to task: class_conditional; remove it"
+    );
+
+    public static readonly FieldCondition TrainedInTurns = new(
+        "with task: class_conditional, or with modulated_unet of task: paired",
+        IsTrainedInTurns,
+        "belongs to task: class_conditional, or to modulated_unet of task: paired; remove it"
+    );
+
+    public static readonly FieldCondition ChoiceOfNetworks = new(
+        "with tasks class_conditional and paired",
+        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired,
+        "belongs to tasks class_conditional and paired; remove it"
+    );
+
+    public static readonly FieldCondition Domains = new(
+        "with task: unpaired",
+        trial => trial.Task == Tasks.Unpaired,
+        "belongs to task: unpaired; remove it"
+    );
+
+    public static readonly FieldCondition CrossCycle = new(
+        "with task: unpaired and reconstruction: cross_cycle",
+        IsCrossCycle,
+        "belongs to task: unpaired with reconstruction: cross_cycle; remove it"
+    );
+
+    /// <summary>An unknown objective counts as contrastive, so that a typo in its name causes only one error.</summary>
+    public static bool HasContrastiveTerm(TrialSpec trial) =>
+        trial.Objective != "none"
+        && (
+            trial.Objective == "divco"
+            || trial.LambdaContra > 0
+            || Declarations.Objectives.All(objective => objective.Name != trial.Objective)
+        );
+
+    public static bool IsPix2Pix(TrialSpec trial) =>
+        trial.Task == Tasks.Paired && trial.Model?.Architecture == "pix2pix";
+
+    public static bool IsBicycleGan(TrialSpec trial) =>
+        trial.Task == Tasks.Paired && !IsTrainedInTurns(trial) && !IsPix2Pix(trial);
+
+    public static bool IsCrossCycle(TrialSpec trial) => trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
+
+    /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
+    public static bool IsTrainedInTurns(TrialSpec trial) =>
+        trial.Task == Tasks.ClassConditional
+        || (trial.Task == Tasks.Paired && (trial.HasStep || trial.Model?.Architecture == "modulated_unet"));
+}

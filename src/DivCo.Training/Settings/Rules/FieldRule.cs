@@ -1,0 +1,118 @@
+using System.Text.RegularExpressions;
+using DivCo.Protocol;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>A rule for the values that a field allows. It tests values, and describes the allowed ones in words.</summary>
+public abstract record FieldRule
+{
+    /// <summary>Allowed values in words, completing "must be ...".</summary>
+    public abstract string Allowed { get; }
+
+    public abstract bool Allows(Value value);
+
+    public sealed record Range(double Min, double Max, bool AboveMin = false, bool BelowMax = false) : FieldRule
+    {
+        public override string Allowed =>
+            $"{(AboveMin ? "above" : "at least")} {Min:0.######} and {(BelowMax ? "below" : "at most")} {Show(Max)}";
+
+        public override bool Allows(Value value) =>
+            value.KindCase == Value.KindOneofCase.NumberValue
+            && (AboveMin ? value.NumberValue > Min : value.NumberValue >= Min)
+            && (BelowMax ? value.NumberValue < Max : value.NumberValue <= Max);
+
+        private static string Show(double max) =>
+            max switch
+            {
+                ParameterPath.MaxExactInteger => "2^53",
+                ulong.MaxValue => "2^64 - 1",
+                _ => $"{max:0.######}",
+            };
+    }
+
+    /// <summary>An <see cref="ImageSize"/>.</summary>
+    public sealed record Size(int Max) : FieldRule
+    {
+        public override string Allowed => $"a whole number or [height, width], each from 1 to {Max}";
+
+        public override bool Allows(Value value) => ImageSize.Of(value).Longer is > 0 and var side && side <= Max;
+    }
+
+    public sealed record List(string Allowed, Func<IList<Value>, bool> AllowsItems) : FieldRule
+    {
+        public override string Allowed { get; } = Allowed;
+
+        public override bool Allows(Value value) => value.ListValue is { } list && AllowsItems(list.Values);
+    }
+
+    public sealed record Names(params string[] Members) : FieldRule
+    {
+        /// <summary>Describes more names, which depend on the sweep. Null if there are none.</summary>
+        public string? Others { get; init; }
+
+        public override string Allowed =>
+            Members is [var only] ? only : $"one of {string.Join(", ", Members.Append(Others).OfType<string>())}";
+
+        public override bool Allows(Value value) => Members.Contains(value.StringValue);
+    }
+
+    /// <param name="Pattern">A regular expression. Editors must support it too, because they get it in the JSON Schema.</param>
+    public sealed record Text(string Pattern, string Allowed) : FieldRule
+    {
+        public override string Allowed { get; } = Allowed;
+
+        public override bool Allows(Value value) =>
+            Regex.IsMatch(value.StringValue, Pattern.Replace("$", @"\z", StringComparison.Ordinal));
+    }
+
+    /// <summary>Accepts any value. The allowed values depend on other fields, so other rules check them.</summary>
+    public sealed record Other(string Allowed) : FieldRule
+    {
+        public override string Allowed { get; } = Allowed;
+
+        public override bool Allows(Value value) => true;
+    }
+
+    /// <summary>A value that a step's constructor gets.</summary>
+    public sealed record Argument : FieldRule
+    {
+        private const int MaxBytes = 16_384;
+
+        public override string Allowed =>
+            $"a number, a text, true, false, or a list of these, of at most {MaxBytes / 1024} KiB";
+
+        public override bool Allows(Value value) => IsPlain(value) && value.CalculateSize() <= MaxBytes;
+
+        private static bool IsPlain(Value value) =>
+            value.KindCase switch
+            {
+                Value.KindOneofCase.NumberValue => double.IsFinite(value.NumberValue),
+                Value.KindOneofCase.StringValue or Value.KindOneofCase.BoolValue => true,
+                Value.KindOneofCase.ListValue => value.ListValue.Values.All(IsPlain),
+                _ => false,
+            };
+    }
+
+    public sealed record Truth : FieldRule
+    {
+        public override string Allowed => "true or false";
+
+        public override bool Allows(Value value) => value.KindCase == Value.KindOneofCase.BoolValue;
+    }
+
+    /// <summary>A path as a user writes it. Only the servers can check whether it exists.</summary>
+    public sealed record Path : FieldRule
+    {
+        private const int MaxLength = 1024;
+
+        public override string Allowed =>
+            $"a path of at most {MaxLength} characters, without control characters; '..' only works on this machine";
+
+        public override bool Allows(Value value) =>
+            value.KindCase == Value.KindOneofCase.StringValue
+            && value.StringValue.Trim().Length is > 0 and <= MaxLength
+            && !value.StringValue.Any(char.IsControl)
+            && !value.StringValue.Split('/').Contains("..");
+    }
+}

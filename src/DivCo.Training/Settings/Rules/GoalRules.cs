@@ -1,0 +1,242 @@
+using DivCo.Protocol;
+using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Checks that metrics, early termination, repeats and the order of results fit together.</summary>
+public static class GoalRules
+{
+    private const int MostMetrics = 4;
+
+    /// <summary>Losses that only some trials report, each with its condition.</summary>
+    private static readonly (string Metric, string When, Func<TrialSpec, bool> IsIn)[] _reported =
+    [
+        .. from objective in Declarations.Objectives
+        select (
+            objective.Metric,
+            $"objective: {objective.Name}, or {objective.Weight} above 0",
+            (Func<TrialSpec, bool>)objective.IsIn
+        ),
+        (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
+        (MetricNames.LossL1, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.LossCycle, "task: unpaired", FieldConditions.Domains.Holds),
+        (MetricNames.SpreadRatio, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.TargetError, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.NearestError, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),
+    ];
+
+    internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
+        CheckReported(spec, space)
+            .Concat(CheckMetrics(spec))
+            .Concat(CheckSearchedWeights(spec))
+            .Concat(CheckRungs(spec, space))
+            .Concat(CheckRepeats(spec))
+            .Concat(CheckPopulation(spec));
+
+    /// <summary>
+    /// Checks sweeps with method: pbt. A trial that continues from another trial's checkpoint must have the same networks and data.
+    /// </summary>
+    private static List<Violation> CheckPopulation(SweepSpec spec)
+    {
+        const int Fewest = 5;
+        var isRule = spec.EarlyTerminate?.Type == SearchMethods.Population;
+        if (spec.Method != SearchMethods.Population)
+        {
+            return isRule
+                ?
+                [
+                    new(
+                        "early_terminate.type",
+                        "pbt only works with method: pbt; use this method, or type: asha or median"
+                    ),
+                ]
+                : [];
+        }
+
+        List<Violation> violations =
+        [
+            .. from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
+            where ParameterPath.Find(path) is not null && (!TrialFields.Get(path).MayChange || path == "steps")
+            select new Violation(
+                $"parameters.{path}",
+                "changes the networks or the data, but with pbt, trials continue from the checkpoints of other trials; set a fixed value in trial, "
+                    + $"or use method: auto. pbt can search {string.Join(", ", TrialFields.All.Where(field => field.MayChange && field.Path != "steps").Select(field => field.Path))}"
+            ),
+        ];
+        if (!isRule)
+        {
+            violations.Add(
+                new(
+                    "early_terminate.type",
+                    $"'{spec.EarlyTerminate?.Type}' can't be combined with method: pbt, which ends trials by its own rule; remove it"
+                )
+            );
+        }
+
+        if (spec.Limits.MaxConcurrent < Fewest)
+        {
+            violations.Add(
+                new(
+                    "limits.max_concurrent",
+                    $"{spec.Limits.MaxConcurrent} is the size of the population, of which pbt replaces a fifth at a time; use at least {Fewest}"
+                )
+            );
+        }
+
+        if (spec.Limits is { HasTarget: true } or { HasPatience: true })
+        {
+            violations.Add(
+                new(
+                    spec.Limits.HasTarget ? "limits.target" : "limits.patience",
+                    "can't be used with pbt, whose trials all train together; remove it, or use limits.max_hours"
+                )
+            );
+        }
+
+        if (spec.Confirm is not null)
+        {
+            violations.Add(
+                new("confirm", "repeats settings from step 0, but pbt changes them during training; remove it")
+            );
+        }
+
+        return violations;
+    }
+
+    /// <summary>Returns the metrics that trials are compared by, each with the field that names it.</summary>
+    public static IEnumerable<(string Field, string Name)> MetricsOf(SweepSpec spec) =>
+        spec.Metrics.Count > 0
+            ? spec.Metrics.Select((metric, k) => (Field: $"metrics[{k}].name", metric.Name))
+            : [(Field: "metric.name", spec.Metric.Name)];
+
+    /// <summary>Refuses a search over a term's weight whose only goal is the weighted loss.</summary>
+    /// <param name="spec">A spec with its defaults.</param>
+    public static IEnumerable<Violation> CheckSearchedWeights(SweepSpec spec) =>
+        from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
+        where MetricsOf(spec).All(metric => metric.Name == MetricNames.RecentLoss)
+        where PythonStepFields.Shorthands.GetValueOrDefault(path, path).StartsWith("weights.", StringComparison.Ordinal)
+        where spec.Parameters[path].Values.Count != 1
+        select new Violation(
+            $"parameters.{path}",
+            $"can't be searched with the goal {MetricNames.RecentLoss}, because a smaller weight lowers a loss without making the model better; "
+                + "give the step a method measure, and name one of its results as metric (in Python: goal)"
+        );
+
+    private static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
+        from entry in MetricsOf(spec)
+        from loss in _reported
+        where loss.Metric == entry.Name && !PythonStepFields.HasStep(spec) && !space.Corners.Any(loss.IsIn)
+        select new Violation(
+            entry.Field,
+            $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.ImageDistance}"
+        );
+
+    private static IEnumerable<Violation> CheckMetrics(SweepSpec spec)
+    {
+        var metrics = spec.Metrics;
+        if (metrics.Count is 1 or > MostMetrics)
+        {
+            yield return new(
+                "metrics",
+                $"has {metrics.Count}; list 2 to {MostMetrics}, or use metric: {{name: ...}} for a single one"
+            );
+        }
+
+        for (var k = 0; k < metrics.Count; k++)
+        {
+            if (
+                (
+                    SearchRules.CheckMetric($"metrics[{k}].name", metrics[k].Name, spec)
+                    ?? SearchRules.OneOf(
+                        $"metrics[{k}].goal",
+                        metrics[k].Goal,
+                        [SweepSpecRules.Minimize, SweepSpecRules.Maximize]
+                    )
+                ) is
+                { } unknown
+            )
+            {
+                yield return unknown;
+            }
+            else if (metrics.Take(k).Any(other => other.Name == metrics[k].Name))
+            {
+                yield return new($"metrics[{k}].name", $"{metrics[k].Name} is listed twice; remove one");
+            }
+            else if (k > 0 && MetricNames.IsEvaluated(metrics[k].Name) && spec.Trial.Evaluation is null)
+            {
+                yield return new(
+                    $"metrics[{k}].name",
+                    $"{metrics[k].Name} needs evaluation, which the trials don't have; write evaluation: {{}} below trial"
+                );
+            }
+        }
+
+        if (metrics.Count > 0 && !spec.Metric.Equals(metrics[0]))
+        {
+            yield return new(
+                "metric",
+                $"{spec.Metric.Name} ({spec.Metric.Goal}) differs from the first entry of metrics, {metrics[0].Name} ({metrics[0].Goal}); remove metric"
+            );
+        }
+    }
+
+    /// <summary>Checks that trials reach a rung, which is a checkpoint with the metric, before they end.</summary>
+    private static IEnumerable<Violation> CheckRungs(SweepSpec spec, FieldValues space)
+    {
+        if (spec.EarlyTerminate is not { } rule)
+        {
+            yield break;
+        }
+
+        if (spec.Order == SweepSpecRules.LogicalOrder && spec.Method != SearchMethods.Population)
+        {
+            yield return new(
+                "order",
+                "logical can't be combined with early_terminate, which depends on the progress of all trials at that moment; remove one of the two, or use method: pbt"
+            );
+        }
+
+        long every = space.Corners.Max(trial =>
+            Evaluated(spec) ? trial.Evaluation?.Every ?? 1 : trial.Checkpoint.Every
+        );
+        var steps = space.Corners.Min(trial => trial.Steps);
+        var first = (Math.Max(rule.HasMinSteps ? rule.MinSteps : 1, 1) + every - 1) / Math.Max(1, every) * every;
+        if (first >= steps)
+        {
+            yield return new(
+                rule.HasMinSteps ? "early_terminate.min_steps" : "early_terminate",
+                $"no checkpoint has {spec.Metric.Name} before the trials end: the first one is at step {first}, and trials end at step {steps}; "
+                    + $"lower {(Evaluated(spec) ? "evaluation.every" : "checkpoint.every")}{(rule.HasMinSteps ? " or min_steps" : "")}, or remove early_terminate"
+            );
+        }
+    }
+
+    private static IEnumerable<Violation> CheckRepeats(SweepSpec spec)
+    {
+        if (spec.Confirm is not { } confirm)
+        {
+            yield break;
+        }
+
+        if (spec.Method == SweepSpecRules.GridMethod)
+        {
+            yield return new(
+                "confirm",
+                "would replace combinations of the grid; use another method, or search seed as another parameter"
+            );
+        }
+        else if ((long)confirm.Top * confirm.Seeds >= spec.Limits.MaxTrials)
+        {
+            yield return new(
+                "confirm",
+                $"top {confirm.Top} x seeds {confirm.Seeds} use up all of limits.max_trials {spec.Limits.MaxTrials}; "
+                    + $"raise it above {(long)confirm.Top * confirm.Seeds}, or repeat fewer"
+            );
+        }
+    }
+
+    private static bool Evaluated(SweepSpec spec) =>
+        MetricNames.IsEvaluated(spec.Metric.Name) || spec.Metrics.Any(metric => MetricNames.IsEvaluated(metric.Name));
+}

@@ -1,0 +1,101 @@
+using DivCo.Protocol.V1;
+using static DivCo.Protocol.MetricNames;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>All metrics of a trial: those of <see cref="Protocol.MetricNames"/>, and those that objectives declare.</summary>
+public static class KnownMetrics
+{
+    /// <summary>Terms of the generator loss that make images of one condition differ.</summary>
+    public static IReadOnlyList<string> DiversityTerms { get; } =
+    [.. Declarations.Objectives.Select(objective => objective.Metric)];
+
+    public static IReadOnlyList<string> All { get; } =
+    [
+        LossD,
+        LossG,
+        LossR1,
+        LossAdv,
+        .. DiversityTerms,
+        LossL1,
+        LossCycle,
+        LossKl,
+        SamplesPerS,
+        ImageDistance,
+        ImageDistanceError,
+        RealismGap,
+        FitGap,
+        SpreadRatio,
+        CopiedShare,
+        Diversity,
+        SampleVariance,
+        .. Evaluated,
+    ];
+
+    /// <summary>Returns each name once, in the order of <see cref="All"/>. Other names follow alphabetically.</summary>
+    public static string[] Sort(IEnumerable<string> names)
+    {
+        var given = names.ToHashSet();
+        return [.. All.Where(given.Contains), .. given.Except(All).Order(StringComparer.Ordinal)];
+    }
+
+    /// <summary>Describes a metric of a sweep. A user's step gives its own meaning to its losses, even if they have the usual names.</summary>
+    public static string Describe(string metric, SweepSpec? sweep) =>
+        sweep switch
+        {
+            null => Describe(metric),
+            _ when PythonStepFields.IsMeasured(sweep, metric) => "a metric of the step's method measure",
+            _ when PythonStepFields.HasStep(sweep) && metric.StartsWith(LossPrefix, StringComparison.Ordinal) =>
+                "a loss of the step, on one batch",
+            _ => Describe(metric),
+        };
+
+    /// <summary>Describes a metric in words. Empty if the metric is unknown.</summary>
+    public static string Describe(string metric) =>
+        metric switch
+        {
+            LossD => "loss of the discriminator",
+            LossG => "loss of the generator: the adversarial term plus each other term times its weight",
+            LossAdv => "adversarial part of the generator's loss",
+            LossR1 => "R1 penalty on the discriminator's gradient at real images, without its weight",
+            LossL1 => "distance between images and their targets",
+            LossCycle => "distance between images and their translations there and back",
+            LossKl => "divergence of encoded latents from the normal distribution",
+            RecentLoss => "the mean loss of the step's first update in the last tenth of the steps",
+            SkippedUpdates => "number of updates that the trial has skipped because of a NaN or an infinity",
+            SamplesPerS => "conditions that a trial trains on per second",
+            ImageDistance =>
+                $"the sum of {RealismGap} (do the images look real?) and {FitGap} (do they fit their class or input?)",
+            RealismGap => "feature distance between generated and real images; other real images get more than 0 too",
+            FitGap =>
+                "mismatch between images and their class or input; for pairs, too little or too much variety counts too",
+            SpreadRatio =>
+                "distance between samples of one input, divided by their distance from its target: 1 for the right variety, 0 for none",
+            CopiedShare =>
+                "share of generated images that copy a training image; only for at most 1,000 training images",
+            MeasuredRows => "number of rows that the step's method measure got",
+            _ when metric.StartsWith(ErrorPrefix, StringComparison.Ordinal) =>
+                $"standard error of {metric[ErrorPrefix.Length..]}: how much it would change with other rows",
+            _ when IsError(metric) =>
+                $"standard error of {metric[..^ErrorSuffix.Length]}: how much it would change with other latents",
+            Diversity => "pixel difference between images of one condition; it doesn't measure their quality",
+            SampleVariance => "variance of pixels between images of one condition; the lowest value of all conditions",
+            Frechet => "feature distance between generated and real images (FID): quality and variety in one number",
+            Kernel => "feature distance between generated and real images (KID), reliable with few images",
+            DifferentBins => "number of bins, out of at most 100, that generated and real images fill differently",
+            Protocol.MetricNames.Divergence =>
+                "Jensen-Shannon divergence between generated and real images over the bins of ndb",
+            Protocol.MetricNames.Precision => "share of generated images that look real",
+            Recall => "share of real images that the generator can reproduce",
+            Density => "closeness of generated to real images; about 1 for real images",
+            Coverage => "share of real images with a generated image nearby",
+            Perceptual =>
+                "perceptual difference between images of one condition (LPIPS); a higher value than for real images isn't better",
+            ModeCoverage => "share of a condition's modes that appear in the images",
+            ModeHits => "share of images that belong to a mode",
+            TargetError => "distance between an image and its target",
+            NearestError =>
+                "distance between the target and the nearest of 20 images; low only if the images vary as the targets do",
+            _ => Declarations.Objectives.FirstOrDefault(objective => objective.Metric == metric)?.MetricHelp ?? "",
+        };
+}

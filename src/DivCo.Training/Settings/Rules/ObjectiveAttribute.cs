@@ -1,0 +1,78 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>
+/// The declaration of an objective, on the class of its loss term. It adds a value of <c>objective</c>, a setting for the term's weight, and a metric.
+/// The class may declare more settings with <see cref="SettingAttribute"/>.
+/// </summary>
+/// <param name="name">Value of <c>objective</c> in a sweep file.</param>
+[AttributeUsage(AttributeTargets.Class)]
+internal sealed class ObjectiveAttribute(string name) : Attribute
+{
+    public string Name => name;
+
+    /// <summary>Path of the setting for the term's weight.</summary>
+    public required string Weight { get; init; }
+
+    /// <summary>One sentence on the weight and its term.</summary>
+    public required string WeightHelp { get; init; }
+
+    /// <summary>Default of the weight in trials that name this objective.</summary>
+    public double Default { get; init; } = 1;
+
+    /// <inheritdoc cref="SettingAttribute.Paired"/>
+    public object? Paired { get; init; }
+
+    /// <inheritdoc cref="SettingAttribute.Unpaired"/>
+    public object? Unpaired { get; init; }
+
+    /// <summary>Name of the metric that reports the term's value, without its weight.</summary>
+    public required string Metric { get; init; }
+
+    public required string MetricHelp { get; init; }
+
+    /// <summary>True if the term compares images of two independent latents of a condition.</summary>
+    public bool ComparesCodes { get; init; }
+
+    /// <summary>True if the term needs a network that estimates latents from images.</summary>
+    public bool EstimatesLatents { get; init; }
+
+    /// <summary>
+    /// Terms are added in this order, then in the order of their names. Another order rounds differently, and so changes the weights.
+    /// </summary>
+    public int Order { get; init; } = int.MaxValue;
+
+    /// <summary>The class of the term.</summary>
+    public Type Term { get; set; } = null!;
+
+    /// <summary>The condition of the term's own settings.</summary>
+    public FieldCondition Condition =>
+        new(
+            $"with objective: {Name}, or {Weight} above 0",
+            IsIn,
+            $"isn't used without the term of {Name}; remove it, or use objective: {Name}, or another objective with {Weight} above 0"
+        );
+
+    /// <summary>Returns true if a trial has the term: it names the objective, even with weight 0, or gives the term a positive weight.</summary>
+    public bool IsIn(TrialSpec trial) => trial.Objective == Name || (trial.Objective != "none" && WeightIn(trial) > 0);
+
+    public double WeightIn(TrialSpec trial) => (double?)ParameterPath.Get(trial, Weight) ?? 0;
+
+    /// <summary>Returns the setting for the weight. It has no default in trials of other objectives, so their hashes don't depend on it.</summary>
+    public SpecField ToField()
+    {
+        var byTask = FieldDefault.ByTask(Default, Paired, Unpaired);
+        return new(Weight, new FieldRule.Range(0, 1_000_000), WeightHelp)
+        {
+            Type = typeof(double),
+            Default = new($"with objective: {Name}, {byTask.Text}; else none")
+            {
+                OfTrial = trial => trial.Objective == Name ? Convert.ToDouble(byTask.OfTrial!(trial)) : null,
+            },
+            When = FieldConditions.DiversityTerm,
+            MayChange = true,
+        };
+    }
+}

@@ -1,0 +1,147 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>The fields that a trial with its own step uses. All other fields belong to DivCo's step.</summary>
+public static class PythonStepFields
+{
+    public const string Path = "step";
+
+    /// <summary>The most updates in a step.</summary>
+    public const int MaxUpdates = 16;
+
+    /// <summary>The most characters in the name of an update, a term, a number or a measure.</summary>
+    public const int MaxNameLength = 128;
+
+    /// <summary>The groups in which the step chooses the names.</summary>
+    internal static readonly string[] NamedGroups = ["weights", "numbers", "optimizers", "arguments"];
+
+    /// <summary>Fields of DivCo's step that set something in an own step too, each with the field that it stands for.</summary>
+    internal static readonly IReadOnlyDictionary<string, string> Shorthands = new Dictionary<string, string>
+    {
+        ["lambda_contra"] = "weights.contra",
+        ["tau"] = "numbers.tau",
+        ["radius"] = "numbers.radius",
+    };
+
+    private static readonly string[] _groups = ["dataset", "checkpoint", "evaluation", "metrics", .. NamedGroups];
+
+    private static readonly string[] _fields =
+    [
+        Path,
+        "batch_size",
+        "exact",
+        "held_out_megapixels",
+        "held_out_rows",
+        "model.channels",
+        "model.image_size",
+        "model.input_channels",
+        "origin",
+        "precision",
+        "report_every",
+        "seed",
+        "shards.data",
+        "start_from",
+        "steps",
+        "task",
+    ];
+
+    /// <summary>Returns true if the trials of a sweep have their own step.</summary>
+    public static bool HasStep(SweepSpec spec) => spec.Trial?.HasStep == true || spec.Parameters.ContainsKey(Path);
+
+    /// <summary>Returns true if a field of a spec names a step, such as <c>parameters.step.values[0]</c>.</summary>
+    public static bool IsStepField(string field) =>
+        field == $"trial.{Path}" || field.StartsWith($"parameters.{Path}.", StringComparison.Ordinal);
+
+    /// <summary>Returns every step that a spec names, as a fixed or a searched value, with the path of its field.</summary>
+    public static IEnumerable<(string Field, string Value)> ListSteps(SweepSpec spec) =>
+        UploadFields.ValuesIn(spec).Where(one => IsStepField(one.Field));
+
+    /// <summary>Returns true if a trial's rows come from its step's Python, so that no server reads any data for it.</summary>
+    public static bool HasPythonData(TrialSpec trial) => trial.Dataset?.Name == KnownDataset.Python;
+
+    /// <summary>Returns true for a name of an update, a term, a number or a metric.</summary>
+    public static bool IsName(string name) => name.Length <= MaxNameLength && IsMetric(name);
+
+    /// <summary>Returns true if a step could report a metric of this name. That of a term can include its update's.</summary>
+    internal static bool IsMetric(string name) =>
+        !string.IsNullOrWhiteSpace(name)
+        && name.Length <= MetricNames.LossPrefix.Length + (2 * MaxNameLength) + 1
+        && !name.Any(char.IsControl);
+
+    /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
+    public static bool IsMeasured(SweepSpec spec, string metric) =>
+        HasStep(spec) && !MetricNames.IsReserved(metric) && !KnownMetrics.All.Contains(metric);
+
+    /// <summary>Returns true if a field means the same with and without an own step.</summary>
+    internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
+
+    /// <summary>Returns true if a field describes images, but the trial has a pack of tensors.</summary>
+    internal static bool IsSetByPack(string path, TrialSpec trial) =>
+        trial.Task == Tasks.Tensors && path.Split('.') is ["model", _] or ["dataset", not ("name" or "path")];
+
+    /// <summary>Returns the error for a field that a trial's own step or its pack replaces.</summary>
+    internal static string DescribeUnused(string path)
+    {
+        if (IsShared(path))
+        {
+            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset or to divco.write_tensor_pack";
+        }
+
+        return "belongs to DivCo's step, but this trial has its own; remove it. A step's own settings are below arguments, weights, numbers and optimizers";
+    }
+
+    /// <summary>Checks the fields of a step, as far as that's possible without its file.</summary>
+    internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
+    {
+        var named = ParameterPath
+            .In(spec)
+            .Where(path => ParameterPath.NameIn(path) is not null)
+            .ToLookup(path => path.Split('.')[0], ParameterPath.NameIn);
+        foreach (var group in NamedGroups.Where(group => named[group].Distinct().Count() > ParameterPath.MaxNames))
+        {
+            yield return new($"trial.{group}", $"has more than {ParameterPath.MaxNames} entries; remove some");
+        }
+
+        foreach (var group in NamedGroups)
+        {
+            foreach (var name in named[group].OfType<string>().Distinct().Where(name => !IsMetric(name)))
+            {
+                yield return new(
+                    $"trial.{group}",
+                    $"'{Violation.Shorten(name)}' is not a valid name; use 1 to {MaxNameLength} characters, without control characters"
+                );
+            }
+        }
+
+        if (space.Corners.Any(trial => trial is { Task: Tasks.Tensors, HasStep: false }))
+        {
+            yield return new(
+                $"trial.{Path}",
+                "is missing; only your own step can train on named tensors: name it, such as train.py:Step, or pass step= to divco.run"
+            );
+        }
+
+        if (!HasStep(spec))
+        {
+            yield break;
+        }
+
+        if (!spec.Metric.HasGoal && !OwnMetricRules.NamesIn(spec).Contains(spec.Metric.Name))
+        {
+            yield return new(
+                "metric.goal",
+                $"is needed for the step's own metric {Violation.Shorten(spec.Metric.Name)}; add goal: minimize or goal: maximize"
+            );
+        }
+
+        foreach (var (shorthand, path) in Shorthands.Where(pair => space.IsSet(pair.Key) && space.IsSet(pair.Value)))
+        {
+            yield return new(
+                space.FieldOf(shorthand),
+                $"is another name for {path}, which is set too; remove one of them"
+            );
+        }
+    }
+}

@@ -1,0 +1,37 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>
+/// A field of the spec: its allowed values, its default, its purpose, and the trials that use it. Validation, defaults, help texts, the JSON Schema
+/// and the page of all fields use this information.
+/// </summary>
+/// <param name="Path">Path below <c>trial</c> for the fields of a trial, below <c>spec</c> for all others.</param>
+/// <param name="Help">One sentence on the field's purpose.</param>
+public sealed record SpecField(string Path, FieldRule Rule, string Help)
+{
+    /// <summary>Value that replaces a missing field. Null if there is none.</summary>
+    public FieldDefault? Default { get; init; }
+
+    /// <summary>Decides which trials use the field. Null if all of them do.</summary>
+    public FieldCondition? When { get; init; }
+
+    /// <summary>Type of a trial's field in trial.proto: string, bool, int, ulong, double or Value. Null for other fields.</summary>
+    public Type? Type { get; init; }
+
+    /// <summary>True if population-based training may change the field during a training, because it affects neither tensor shapes nor data.</summary>
+    public bool MayChange { get; init; }
+
+    /// <summary>Names of the field in other tools. Hints in error messages and imports recognise these names.</summary>
+    public IReadOnlyList<string> OtherNames { get; init; } = [];
+
+    internal bool HasMeaningIn(TrialSpec trial) =>
+        BelongsToOtherWay(trial) ? PythonStepFields.Shorthands.ContainsKey(Path) : When is null || When.Holds(trial);
+
+    /// <summary>Like <see cref="IsReplacedIn"/>, but false for the fields of optimizers: a Python step only replaces their defaults.</summary>
+    internal bool BelongsToOtherWay(TrialSpec trial) => IsReplacedIn(trial) && !OptimizerFields.Contains(Path);
+
+    /// <summary>Returns true if the field is replaced by the trial's own step, or by its pack of tensors. The field then has no default.</summary>
+    internal bool IsReplacedIn(TrialSpec trial) =>
+        trial.HasStep && (!PythonStepFields.IsShared(Path) || PythonStepFields.IsSetByPack(Path, trial));
+}

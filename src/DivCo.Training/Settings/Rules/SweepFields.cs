@@ -1,0 +1,391 @@
+using DivCo.Protocol;
+using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>
+/// Fields of a sweep except its trial, one row each. A new field needs a line in <c>sweep.proto</c>, a row here, and code that uses it. A
+/// default may depend on the rows before it.
+/// </summary>
+public static class SweepFields
+{
+    /// <summary>
+    /// Start of the path for each field of a searched parameter. <c>&lt;path&gt;</c> stands for the parameter's own path, such as <c>tau</c>.
+    /// </summary>
+    public const string Parameter = "parameters.<path>";
+
+    internal static readonly MessagePaths Paths = new(SweepSpec.Descriptor);
+
+    internal static readonly SpecField Name = new(
+        "metadata.name",
+        new FieldRule.Text(
+            $"^[a-z0-9][a-z0-9-]{{0,{SweepId.MaxNameLength - 1}}}$",
+            $"1 to {SweepId.MaxNameLength} of a-z, 0-9 and -, beginning with a letter or digit"
+        ),
+        "Name of the sweep. Its id starts with it."
+    );
+
+    private static readonly IReadOnlyList<SpecField> _ofMetadata =
+    [
+        Name,
+        new(
+            "metadata.tags",
+            new FieldRule.Other("a list of words"),
+            "Words to find the sweep by, with divco list --tag."
+        ),
+        new("metadata.note", new FieldRule.Other("a text"), "Your notes on the sweep."),
+    ];
+
+    internal static readonly IReadOnlyList<SpecField> Own =
+    [
+        new(
+            "seed",
+            new FieldRule.Range(0, ulong.MaxValue),
+            "Seed of the search. Trials without a seed of their own use it too."
+        )
+        {
+            Default = new("0") { OfSweep = _ => 0UL },
+        },
+        new(
+            "method",
+            new FieldRule.Names([.. SearchMethods.All.Select(method => method.Name)]),
+            "Search method: auto, gp and tpe learn from results, quasi_random spreads trials evenly, random draws them, grid tries every combination, pbt changes settings during training."
+        )
+        {
+            Default = SearchMethods.Auto,
+        },
+        new(
+            "metric.name",
+            new FieldRule.Names([.. KnownMetrics.All]) { Others = "the name of your own metric or loss" },
+            "Metric that trials and checkpoints are compared by."
+        )
+        {
+            Default = new($"{MetricNames.ImageDistance}; the first of metrics")
+            {
+                OfSweep = spec => spec.Metrics.Count > 0 ? spec.Metrics[0].Name : MetricNames.ImageDistance,
+            },
+        },
+        new(
+            "metric.goal",
+            new FieldRule.Names(SweepSpecRules.Minimize, SweepSpecRules.Maximize),
+            "Whether lower or higher values of the metric are better."
+        )
+        {
+            Default = new("the better direction for the metric")
+            {
+                OfSweep = spec => GoalOf(spec, spec.Metrics.FirstOrDefault() ?? spec.Metric),
+            },
+        },
+        new("limits.max_trials", new FieldRule.Range(1, SweepLimits.MaxTrials), "Maximum number of trials in a sweep.")
+        {
+            Default = new("10; with a grid, all combinations; 1 if nothing is searched")
+            {
+                OfSweep = spec =>
+                    (int)
+                        Math.Min(
+                            int.MaxValue,
+                            spec switch
+                            {
+                                { Method: SweepSpecRules.GridMethod } => GridSize.Compute(spec),
+                                { Parameters.Count: 0 } => 1,
+                                _ => 10,
+                            }
+                        ),
+            },
+            OtherNames = ["run_cap", "num_trials", "n_trials", "num_samples", "max_runs", "max_trial_count"],
+        },
+        // With a higher default, trials would only wait for devices.
+        new(
+            "limits.max_concurrent",
+            new FieldRule.Range(1, SweepLimits.MaxConcurrent),
+            "Maximum number of trials that train at the same time."
+        )
+        {
+            Default = 8,
+            OtherNames = ["parallel_trials", "parallel_trial_count", "n_jobs", "max_concurrent_trials"],
+        },
+        new(
+            "limits.max_failed",
+            new FieldRule.Range(0, SweepLimits.MaxTrials),
+            "Number of failed trials that the sweep tolerates; one more ends it. Trials that have diverged don't count."
+        )
+        {
+            Default = 3,
+        },
+        new(
+            "limits.max_hours",
+            new FieldRule.Range(0, SweepLimits.MaxHours, AboveMin: true),
+            "Maximum duration of the sweep in hours. Then its trials stop, each with a checkpoint."
+        )
+        {
+            Default = new("none: as long as it takes"),
+            OtherNames = ["timeout", "time_budget", "max_time", "max_duration"],
+        },
+        new(
+            "limits.max_trial_hours",
+            new FieldRule.Range(0, SweepLimits.MaxHours, AboveMin: true),
+            "Maximum training time of each trial in hours. Then it stops with a checkpoint, and counts with its last value."
+        )
+        {
+            Default = new("none: as long as its steps take"),
+        },
+        new(
+            "limits.target",
+            new FieldRule.Range(-1e7, 1e7),
+            "No new trials start once a trial has ended with this value of the metric, or a better one."
+        )
+        {
+            Default = new("none"),
+        },
+        new(
+            "limits.patience",
+            new FieldRule.Range(1, SweepLimits.MaxTrials),
+            "No new trials start once this many trials after the best one have ended without a better value."
+        )
+        {
+            Default = new("none"),
+        },
+        new(
+            "resources.workers",
+            new FieldRule.Range(1, SweepLimits.MaxWorkers),
+            "Devices that train one trial together; with grow, it may get more. The weights don't depend on the number."
+        )
+        {
+            Default = 1,
+            OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "num_workers", "world_size"],
+        },
+        new(
+            "resources.grow",
+            new FieldRule.Truth(),
+            "Let trials take free devices while that makes their steps faster, and give them back to trials that wait. The weights stay the same."
+        )
+        {
+            Default = new("true in divco run, unless you set workers or elastic; false on a cluster"),
+        },
+        new(
+            "resources.elastic.min",
+            new FieldRule.Range(1, SweepLimits.MaxWorkers),
+            "Fewest devices that a trial continues with if others are lost."
+        )
+        {
+            Default = new("1 with elastic: {...}, else none: a trial needs resources.workers devices")
+            {
+                OfSweep = spec => spec.Resources.Elastic is null ? null : 1,
+            },
+        },
+        new(
+            "resources.elastic.max",
+            new FieldRule.Range(1, SweepLimits.MaxWorkers),
+            "Most devices that a trial uses if more are free."
+        )
+        {
+            Default = new("resources.workers with elastic: {...}, else none")
+            {
+                OfSweep = spec => spec.Resources.Elastic is null ? null : spec.Resources.Workers,
+            },
+        },
+        new(
+            "resources.activation_memory",
+            new FieldRule.Names(SweepSpecRules.AllShards, SweepSpecRules.OneShard),
+            "In a built-in task, keep the activations of all shards of a worker, or only of one at a time. The latter needs less memory and more time, and gives the same weights."
+        )
+        {
+            Default = SweepSpecRules.AllShards,
+        },
+        new(
+            "resources.cuda_graphs",
+            new FieldRule.Truth(),
+            "Replay the steps of a built-in task on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights."
+        )
+        {
+            Default = new("true"),
+        },
+        new(
+            "resources.loaders",
+            new FieldRule.Range(0, 64),
+            "Processes of each worker that read your step's Dataset; 0: the step's own process reads it. The weights don't depend on the number."
+        )
+        {
+            Default = new("chosen by the number of free processors"),
+            OtherNames = ["dataloader_num_workers", "loader_workers"],
+        },
+        new(
+            "resources.route",
+            new FieldRule.Names(SweepSpecRules.GrpcRoute, SweepSpecRules.DirectRoute),
+            "Exchange the gradients of your step through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights."
+        )
+        {
+            Default = new(SweepSpecRules.GrpcRoute),
+        },
+        new(
+            "resources.priority",
+            new FieldRule.Range(-SweepLimits.MaxPriority, SweepLimits.MaxPriority),
+            "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."
+        )
+        {
+            Default = new("0"),
+        },
+        new(
+            "on_collapse",
+            new FieldRule.Names(SweepSpecRules.ReportCollapse, SweepSpecRules.StopOnCollapse),
+            "Response to a trial whose images have become nearly identical: report it, or stop the trial."
+        )
+        {
+            Default = SweepSpecRules.ReportCollapse,
+        },
+        new(
+            "early_terminate.type",
+            new FieldRule.Names([.. StoppingRules.All.Select(rule => rule.Name)]),
+            "Rule that ends trials early: asha pauses all but the best share at certain steps, median stops trials that are worse than half of the others."
+        )
+        {
+            Default = new(
+                "asha with early_terminate: {...}, pbt with method: pbt, else none: every trial makes all its steps"
+            )
+            {
+                OfSweep = spec =>
+                    spec switch
+                    {
+                        { Method: SearchMethods.Population } => SearchMethods.Population,
+                        { EarlyTerminate: null } => null,
+                        _ => "asha",
+                    },
+            },
+        },
+        new("early_terminate.min_steps", new FieldRule.Range(1, 10_000_000), "Steps before a trial is first judged.")
+        {
+            Default = new("a ninth of the steps"),
+        },
+        new("early_terminate.eta", new FieldRule.Range(2, 10), "One in this many trials continues at a rung of asha.")
+        {
+            Default = new("3 with early_terminate: {...}") { OfSweep = spec => spec.EarlyTerminate is null ? null : 3 },
+        },
+        new(
+            "confirm.top",
+            new FieldRule.Range(1, 100),
+            "Number of best settings that are repeated at the end of the sweep."
+        )
+        {
+            Default = new("5 with confirm: {...}, else none") { OfSweep = spec => spec.Confirm is null ? null : 5 },
+        },
+        new(
+            "confirm.seeds",
+            new FieldRule.Range(2, 100),
+            "Trials that repeat each of those settings, each with another seed."
+        )
+        {
+            Default = new("4 with confirm: {...}, else none") { OfSweep = spec => spec.Confirm is null ? null : 4 },
+        },
+        new(
+            "order",
+            new FieldRule.Names(SweepSpecRules.LogicalOrder),
+            "With logical, each trial knows the results of a fixed set of earlier ones, so the sweep is the same on any number of devices."
+        )
+        {
+            Default = new("none: each trial knows all results that exist when it's chosen"),
+        },
+    ];
+
+    private static readonly IReadOnlyList<SpecField> _ofParameter =
+    [
+        new(
+            "metrics",
+            new FieldRule.Other("a list of 2 to 4 metrics, such as [{name: coverage}, {name: density}]"),
+            "Several metrics to optimise together. The sweep shows the trials that no other trial beats in all of them."
+        ),
+        new(
+            $"{Parameter}.values",
+            new FieldRule.Other($"a list of at most {SweepLimits.MaxValues} values that the field allows"),
+            "Values to try. A grid needs them."
+        ),
+        new(
+            $"{Parameter}.distribution",
+            new FieldRule.Names([.. Distributions.All]),
+            "Distribution of the values between min and max. The logarithmic ones draw each power of ten equally often."
+        ),
+        new($"{Parameter}.min", new FieldRule.Other("a number that the field allows"), "Smallest value to draw."),
+        new($"{Parameter}.max", new FieldRule.Other("a number that the field allows"), "Largest value to draw."),
+        new(
+            $"{Parameter}.step",
+            new FieldRule.Other("a number above 0 and at most max - min"),
+            "Distance between possible values, starting at min, with uniform and int_uniform."
+        ),
+    ];
+
+    /// <summary>
+    /// All fields of a sweep file by their path below <c>spec</c>, in the order of the documentation. The paths of metadata fields begin with
+    /// <c>metadata</c>.
+    /// </summary>
+    public static IReadOnlyList<SpecField> All { get; } =
+    [
+        .. _ofMetadata,
+        .. Own,
+        .. _ofParameter,
+        .. TrialFields.All.Select(field => field with { Path = $"trial.{field.Path}" }),
+    ];
+
+    /// <summary>
+    /// Finds the field that a user means by an unknown name. That may be its name in other tools (<c>learning_rate</c>), or its own name
+    /// in the wrong group (<c>lr</c>). Null if no field has the name, or several do.
+    /// </summary>
+    public static SpecField? FindByOtherName(string name)
+    {
+        var plain = name.Trim('-').Replace('-', '_').ToLowerInvariant();
+
+        // The optimizers of single networks repeat names such as lr.
+        var candidates = All.Where(field => !field.Path.StartsWith("trial.optimizers.", StringComparison.Ordinal));
+        return All.FirstOrDefault(field => field.OtherNames.Contains(plain))
+            ?? (
+                candidates.Where(field => field.Path.EndsWith($".{plain}", StringComparison.Ordinal)).ToList()
+                    is [var only]
+                    ? only
+                    : null
+            );
+    }
+
+    /// <summary>Returns advice for an unknown name that no single field stands for. Null for other names.</summary>
+    /// <param name="name">The name with its groups, as far as they are known.</param>
+    public static string? FindAdvice(string name) =>
+        name.Split('.') switch
+        {
+            [.., "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"] =>
+                "the learning rate of the discriminator is optimizers.D.lr",
+            [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
+                "your own networks train in Python: call divco.run(folder, generator=G, discriminator=D), or name a step in trial.step; see docs/networks.md",
+            _ => AdviseStep(name),
+        };
+
+    /// <summary>Returns advice for a name that asks for something that only a user's own step can do. Null for other names.</summary>
+    private static string? AdviseStep(string name) =>
+        name.Split('.')
+            .Any(part =>
+                part
+                    is "losses"
+                        or "gradient_penalty"
+                        or "lambda_gp"
+                        or "lambda_identity"
+                        or "reverse_generator"
+                        or "reverse_discriminator"
+            )
+            ? "for other losses or more networks, write a step, as docs/steps.md shows"
+            : null;
+
+    /// <summary>Lists the keys of a group. If there are too many for one line, returns the command that lists them.</summary>
+    /// <param name="group">Path of the group below <c>spec</c>. Empty for <c>spec</c> itself.</param>
+    public static string ListKeys(IReadOnlyCollection<string> keys, string group) =>
+        keys.Count <= 12
+            ? string.Join(", ", keys)
+            : $"those that 'divco explain{(group.Length > 0 ? " " + group : "")}' lists";
+
+    /// <summary>Returns the goal of a metric. If none is set, returns the direction in which the metric improves, or null for an own metric.</summary>
+    internal static string? GoalOf(SweepSpec spec, Metric metric) =>
+        metric.Name switch
+        {
+            _ when metric.HasGoal => metric.Goal,
+            var name when OwnMetricRules.NamesIn(spec).Contains(name) || PythonStepFields.IsMeasured(spec, name) =>
+                null,
+            var name when MetricNames.IsMaximized(name) => SweepSpecRules.Maximize,
+            _ => SweepSpecRules.Minimize,
+        };
+}

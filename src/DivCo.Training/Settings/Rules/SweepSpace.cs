@@ -1,0 +1,41 @@
+using System.Collections.Concurrent;
+using DivCo.Protocol;
+using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Creates the search space of a sweep. A point has only the parameters that its trial uses.</summary>
+public static class SweepSpace
+{
+    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static SearchSpace Create(SweepSpec spec)
+    {
+        var searched = ParameterPath.In(spec).Where(spec.Parameters.ContainsKey).Select(TrialFields.Get).ToList();
+        if (searched.All(field => field.When is null))
+        {
+            return new SearchSpace(spec.Parameters);
+        }
+
+        // Whether a trial uses a field depends only on choices such as task and objective, and on whether weights such as lambda_ms are above 0. So
+        // there are few cases to cache, even in a large search space.
+        var cases = new ConcurrentDictionary<string, IReadOnlySet<string>>();
+        return new SearchSpace(spec.Parameters, values =>
+            cases.GetOrAdd(string.Join('\n', searched.Select(field => Case(values.GetValueOrDefault(field.Path)))), _ =>
+            {
+                var trial = SweepDefaults.Resolve(spec, values);
+                return searched.Where(field => field.HasMeaningIn(trial)).Select(field => field.Path).ToHashSet();
+            })
+        );
+    }
+
+    private static string Case(Value? value) =>
+        value switch
+        {
+            null => "",
+            { HasStringValue: true } => value.StringValue,
+            { BoolValue: true } or { NumberValue: > 0 } => "+",
+            _ => "0",
+        };
+}

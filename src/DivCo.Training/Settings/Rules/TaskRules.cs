@@ -1,0 +1,135 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Checks that the networks of each trial's task take its images, and have what its objectives and its encoder need.</summary>
+internal static class TaskRules
+{
+    private const string Size = "model.image_size";
+
+    /// <summary>The most values of an image. The 50 images of an evaluation's batch must fit into one array.</summary>
+    private const int MaxValues = 1 << 25;
+
+    public static IEnumerable<Violation> Check(FieldValues space) =>
+        space
+            .Corners.Where(trial => !trial.HasStep)
+            .SelectMany(Check)
+            .Concat(CheckSizes(space).Take(1))
+            .Distinct()
+            .Select(error => new Violation(space.FieldOf(error.Path), error.Text));
+
+    private static IEnumerable<(string Path, string Text)> CheckSizes(FieldValues space) =>
+        from trial in space.Corners
+        where trial.Task != Tasks.Tensors
+        from value in space.Integers(Size).Select(side => Value.ForNumber(side)).Append(trial.Model.ImageSize)
+        where TrialRules.FindError(Size, value) is null
+        let error = FindSizeError(trial, ImageSize.Of(value))
+        where error is not null
+        select (Size, error);
+
+    private static string? FindSizeError(TrialSpec trial, ImageSize size)
+    {
+        var channels = Math.Max(trial.Model.Channels, trial.Model.InputChannels);
+        if ((long)channels * size.Pixels > MaxValues && !TrialRules.Check(new SweepSpec { Trial = trial }).Any())
+        {
+            return $"{size.Setting} is too large for {channels} channels; use at most {MaxValues / channels} pixels, or at most {MaxValues / size.Pixels} channels";
+        }
+
+        // The patch discriminators need 24 pixels. DRIT reduces images to a quarter of their height and width, and needs 4 x 4 pixels there.
+        var (least, multiple) = trial.Task switch
+        {
+            Tasks.Paired => (24, 1),
+            Tasks.Unpaired => (16, 4),
+            _ => (8, 1),
+        };
+        ImageSize[] nearest = [Round(Math.Floor), Round(Math.Ceiling)];
+        var sides = multiple > 1 ? $", and multiples of {multiple}" : "";
+        return nearest[0] == size || trial.HasStep
+            ? null
+            : $"{size.Setting} doesn't fit the built-in networks of task {trial.Task}, whose height and width must be at least {least}{sides}; "
+                + $"use {string.Join(" or ", nearest.Distinct().Select(one => one.Setting))}";
+
+        ImageSize Round(Func<double, double> round) => new(Side(size.Height, round), Side(size.Width, round));
+
+        int Side(double side, Func<double, double> round) => Math.Max(least, multiple * (int)round(side / multiple));
+    }
+
+    private static IEnumerable<(string Path, string Text)> Check(TrialSpec trial)
+    {
+        var isPix2Pix = FieldConditions.IsPix2Pix(trial);
+        var isCycle = trial.Reconstruction == "cycle";
+        if (Declarations.Objectives.FirstOrDefault(one => one.EstimatesLatents && one.IsIn(trial)) is { } objective)
+        {
+            var other = $"or another objective and no {objective.Weight}";
+            if (isPix2Pix)
+            {
+                yield return (
+                    "model.architecture",
+                    $"pix2pix has no encoder to recover latents with; use bicycle_gan, {other}"
+                );
+            }
+
+            if (isCycle)
+            {
+                yield return (
+                    "reconstruction",
+                    $"cycle encodes no attributes to recover latents from; use cross_cycle, {other}"
+                );
+            }
+        }
+
+        var fitting = (trial.Task, trial.Model.Architecture) switch
+        {
+            (Tasks.ClassConditional, "bicycle_gan" or "pix2pix" or "modulated_unet") => "dcgan or projection",
+            (Tasks.Paired, "dcgan" or "projection") => "bicycle_gan, pix2pix or modulated_unet",
+            _ => null,
+        };
+        if (fitting is not null)
+        {
+            yield return (
+                "model.architecture",
+                $"{trial.Model.Architecture} does not belong to task: {trial.Task}; use {fitting}"
+            );
+        }
+
+        var encoderError = (trial.Task, trial.Encoder) switch
+        {
+            (Tasks.Paired, "vae") when isPix2Pix =>
+                "vae can't be used with model.architecture: pix2pix, which has no such encoder; use generator, or bicycle_gan",
+            (Tasks.Paired, "generator")
+                when trial.Model.HasInputChannels && trial.Model.InputChannels != trial.Model.Channels =>
+                $"generator takes images of model.input_channels ({trial.Model.InputChannels}), so it can't compare generated ones of model.channels ({trial.Model.Channels}); "
+                    + "use vae with model.architecture: bicycle_gan, or objective: mode_seeking or none",
+            (Tasks.Unpaired, "attribute") when isCycle =>
+                "attribute can't be used with reconstruction: cycle, which encodes none; use content, or cross_cycle",
+            (Tasks.Paired, "content" or "attribute") =>
+                $"{trial.Encoder} does not belong to task: paired; use generator or vae",
+            (Tasks.Unpaired, "generator" or "vae") =>
+                $"{trial.Encoder} does not belong to task: unpaired; use content or attribute",
+            _ => null,
+        };
+        if (encoderError is not null)
+        {
+            yield return ("encoder", encoderError);
+        }
+
+        if (trial.Precision == "fp16")
+        {
+            yield return (
+                "precision",
+                "fp16 needs loss scaling, which the built-in tasks lack; use bf16 or tf32, or train a recipe or your own step"
+            );
+        }
+
+        if (trial.Model.LatentDim == 0 && (trial.Objective != "none" || !isPix2Pix))
+        {
+            yield return (
+                "model.latent_dim",
+                "with 0, all images of a condition would be the same; "
+                    + "use 1 or more, or objective: none with model.architecture: pix2pix"
+            );
+        }
+    }
+}

@@ -1,0 +1,47 @@
+using System.Runtime.CompilerServices;
+using DivCo.Protocol;
+using DivCo.Protocol.Search;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>Counts the trials that a sweep can have. Equal settings give equal weights, so each combination is trained only once.</summary>
+public static class TrialCount
+{
+    private static readonly ConditionalWeakTable<SweepSpec, StrongBox<long?>> _different = [];
+
+    /// <summary>Returns how many different trials the search can draw. Null if there are more than a sweep may have.</summary>
+    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static long? CountDifferent(SweepSpec spec) =>
+        _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Create(one)))).Value;
+
+    /// <summary>Returns the maximum number of trials of the sweep, without those that users add.</summary>
+    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static int Maximum(SweepSpec spec)
+    {
+        if (CountDifferent(spec) is not { } different || SearchMethods.Get(spec.Method).Replaces)
+        {
+            return spec.Limits.MaxTrials;
+        }
+
+        var repeats = spec.Confirm is { } confirm ? (long)confirm.Top * confirm.Seeds : 0;
+        return (int)Math.Min(spec.Limits.MaxTrials, different + repeats);
+    }
+
+    /// <summary>Counts the different trials. Combinations that differ only in unused parameters give the same trial.</summary>
+    private static long? Count(SearchSpace space)
+    {
+        if (space.Combinations > SweepLimits.MaxTrials)
+        {
+            return null;
+        }
+
+        var points = new HashSet<Point>();
+        for (var number = 0L; number < space.Combinations; number++)
+        {
+            points.Add(space.Locate(space.Combination(number))!);
+        }
+
+        return points.Count;
+    }
+}

@@ -1,0 +1,30 @@
+using DivCo.Protocol;
+using DivCo.Training.Data;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Torch;
+
+/// <summary>The network of the default metric in libtorch. It always runs on the CPU, so it takes none of a GPU's memory.</summary>
+internal static class ImageDescriber
+{
+    /// <inheritdoc cref="Sampling.Sampler.Describe"/>
+    public static (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
+    {
+        TorchRuntime.EnterThread();
+        var channels = (int)field.Shape[0];
+        var size = new ImageSize((int)field.Shape[1], (int)field.Shape[2]);
+
+        // With 160 images, the third stage adds time and bias, and didn't rank checkpoints better.
+        using ILayoutNet net = arePhotos
+            ? new PhotoFeatures(size, stages: 2, ComputeDevice.Cpu)
+            : new FixedFilters(channels, size, ComputeDevice.Cpu, regions: 1);
+        using var scope = NewDisposeScope();
+        var host = new HostTensor<float>([images.Length / (channels * size.Pixels), .. field.Shape]);
+        images.CopyTo(host.Values);
+        var (features, layouts) = ComputeDevice.Cpu.Evaluate(() => net.Describe(host.Tensor));
+        return [.. ReadRows(features).Zip(ReadRows(layouts))];
+    }
+
+    private static float[][] ReadRows(Tensor rows) =>
+        [.. ComputeDevice.Read<float>(rows.contiguous()).Chunk((int)(rows.numel() / rows.shape[0]))];
+}

@@ -1,0 +1,61 @@
+using DivCo.Training.Diagnosis;
+
+namespace DivCo.Training.Tests.Diagnosis;
+
+public sealed class ExplanationTests
+{
+    private static readonly TrialFacts _trial = new(
+        "gan/3",
+        FirstStep: 0,
+        HasOwnCode: true,
+        new Dictionary<string, double> { ["optimizers.G.lr"] = 0.5 }
+    );
+
+    [Fact]
+    public void A_bad_row_is_named_after_step_operator_and_line_and_no_rate_is_blamed()
+    {
+        var text = Write(FaultCause.Rows, FaultKind.Undefined, step: 233, "cat/7.png");
+        Assert.Mentions(text, "233", "G.0.weight", "aten.div", "train.py:29", "style", "cat/7.png");
+        Assert.DoesNotContain("optimizers.G.lr", text, StringComparison.Ordinal);
+        Assert.DoesNotContain("start_from", text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Diverged_weights_get_a_lower_rate_and_a_fork_only_if_it_saves_steps()
+    {
+        Assert.Mentions(
+            Write(FaultCause.Weights, FaultKind.Overflow, step: 233),
+            "optimizers.G.lr",
+            "0.5",
+            "gan/3@133"
+        );
+        var early = Write(FaultCause.Weights, FaultKind.Overflow, step: 2);
+        Assert.DoesNotContain("start_from", early, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void No_rate_is_offered_for_a_fault_that_does_not_depend_on_the_weights()
+    {
+        foreach (var cause in new[] { FaultCause.Step, FaultCause.Code, FaultCause.After })
+        {
+            foreach (var kind in Enum.GetValues<FaultKind>())
+            {
+                Assert.DoesNotContain("optimizers.G.lr", Write(cause, kind, step: 233), StringComparison.Ordinal);
+            }
+        }
+    }
+
+    [Fact]
+    public void A_skip_that_does_not_repeat_points_to_a_replay() =>
+        Assert.Mentions(
+            Explanation.Write(new(233, "g", FaultCause.NotRepeated), [], _trial, isFatal: false),
+            "trial.replay(233)"
+        );
+
+    private static string Write(FaultCause cause, FaultKind kind, int step, params string[] badRows)
+    {
+        var origin = new FaultOrigin(kind, "aten.div made a NaN", IsBackward: false, ["train.py:29"]);
+        var finding = new Finding(step, "g", cause) { Fault = new("the gradient of G.0.weight", ["style"], origin) };
+        return Explanation.Write(finding, badRows, _trial, isFatal: false);
+    }
+}

@@ -1,0 +1,46 @@
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Tests.Gan.Unpaired;
+
+/// <summary>Tests that unpaired trials have the same state hash for any number of workers.</summary>
+[Trait("speed", "slow")]
+public sealed class ExactnessTests
+{
+    [Theory]
+    [InlineData(2, 2, nameof(Terms.DivCo))]
+    [InlineData(4, 1, nameof(Terms.ModeSeeking))]
+    [InlineData(4, 1, nameof(Terms.LatentRegression))]
+    [InlineData(4, 1, nameof(Terms.None))]
+    [Trait("speed", "long")]
+    public void The_state_is_bitwise_the_same_for_any_number_of_workers(int data, int negatives, string terms) =>
+        Check(UnpairedTrials.Config(data, negatives, terms));
+
+    [Fact]
+    [Trait("speed", "long")]
+    public void The_state_is_the_same_with_all_terms_at_once() =>
+        Check(UnpairedTrials.Config(2, 2).With(Terms.All with { ExtraCode = true }));
+
+    [Fact]
+    [Trait("speed", "long")]
+    public void The_state_is_the_same_with_a_cycle() => Check(UnpairedTrials.Cycle(2, 2));
+
+    private static void Check(TrainingConfig config)
+    {
+        var brief = config with { Steps = 2 };
+        var alone = Train(brief, 1);
+        Assert.Equal(alone, Train(brief, 3));
+        Assert.Equal(alone, Train(brief, 1, ActivationMemory.OneShard));
+    }
+
+    private static string Train(
+        TrainingConfig config,
+        int workers,
+        ActivationMemory memory = ActivationMemory.AllShards
+    )
+    {
+        using var folder = new TrainingFolder { Data = UnpairedTrials.Waves };
+        _ = folder.Run(config, workers, memory: memory);
+        return folder.StateHash;
+    }
+}
