@@ -13,11 +13,13 @@ import collections
 import hashlib
 import io
 import json
+import os
 import pathlib
 import struct
+from collections.abc import Mapping
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 from torch.nn import functional
 
 from divco._core import tensors
@@ -55,7 +57,7 @@ class InceptionV3(nn.Module):
 
     SIZE = (299, 299)  # of the images on which the weights were trained
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
         import torchvision
 
@@ -71,22 +73,22 @@ class InceptionV3(nn.Module):
                 )
                 _pool_with(block, pool)
 
-    def load_published(self, weights):
+    def load_published(self, weights: Mapping[str, Tensor]) -> "InceptionV3":
         """Takes the state_dict that pytorch-fid publishes (pt_inception-2015-12-05). Returns this network."""
         kept = {name: value for name, value in weights.items() if not name.startswith(("fc.", "AuxLogits."))}
         self.blocks.load_state_dict(kept)
         return self
 
-    def forward(self, images):
+    def forward(self, images: Tensor) -> Tensor:
         images = functional.interpolate(images, self.SIZE, mode="bilinear", align_corners=False)
         return self.blocks(images).flatten(1)
 
 
-def _pool_with(block, pool):
+def _pool_with(block: nn.Module, pool: nn.Module) -> None:
     """Replaces a block's pooling. torchvision pools inside `forward`, so hooks hand `branch_pool` another input."""
     inputs = []
     block.register_forward_pre_hook(lambda _, given: inputs.append(given[0]))
-    block.branch_pool.register_forward_pre_hook(lambda *_: pool(inputs.pop()))
+    block.get_submodule("branch_pool").register_forward_pre_hook(lambda *_: pool(inputs.pop()))
 
 
 class Lpips(nn.Module):
@@ -97,7 +99,10 @@ class Lpips(nn.Module):
 
     CONVOLUTIONS = (0, 3, 6, 8, 10)  # positions in torchvision's AlexNet; a ReLU follows each
 
-    def __init__(self):
+    mean: Tensor
+    deviation: Tensor
+
+    def __init__(self) -> None:
         super().__init__()
         import torchvision
 
@@ -108,7 +113,7 @@ class Lpips(nn.Module):
         self.register_buffer("mean", torch.tensor([-0.030, -0.088, -0.188]).view(3, 1, 1))  # of ImageNet, in [-1, 1]
         self.register_buffer("deviation", torch.tensor([0.458, 0.448, 0.450]).view(3, 1, 1))
 
-    def load_published(self, alexnet, linear):
+    def load_published(self, alexnet: Mapping[str, Tensor], linear: Mapping[str, Tensor]) -> "Lpips":
         """Takes the state_dicts of torchvision's AlexNet and of the authors' v0.1/alex.pth. Returns this network."""
         self.layers.load_state_dict(
             {name.split(".", 1)[1]: value for name, value in alexnet.items() if name.startswith("features.")}
@@ -118,7 +123,7 @@ class Lpips(nn.Module):
         )
         return self
 
-    def forward(self, images):
+    def forward(self, images: Tensor) -> Tensor:
         x = (images - self.mean) / self.deviation
         maps = []
         for position, layer in enumerate(self.layers):
@@ -128,7 +133,7 @@ class Lpips(nn.Module):
         return torch.cat([self._part(x, weight) for x, weight in zip(maps, self.channel_weights)], 1)
 
     @staticmethod
-    def _part(x, weight):
+    def _part(x: Tensor, weight: Tensor) -> Tensor:
         """LPIPS weights the squared differences and averages them over positions, so the vector has the square roots of
         both factors.
         """
@@ -142,7 +147,7 @@ class Classifier(nn.Module):
 
     SIZE = (32, 32)
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
         stages = [
             (nn.Conv2d(a, b, 3, padding=1), nn.MaxPool2d(2), nn.BatchNorm2d(b), nn.ReLU())
@@ -150,14 +155,14 @@ class Classifier(nn.Module):
         ]
         self.layers = nn.Sequential(*sum(stages, ()), nn.Flatten(), nn.Linear(64 * 4 * 4, 128), nn.ReLU())
 
-    def forward(self, images):
+    def forward(self, images: Tensor) -> Tensor:
         return self.layers(functional.interpolate(images, self.SIZE, mode="bilinear", align_corners=False))
 
 
 _NETWORKS = {f"divco.features:{network.__name__}": network for network in (InceptionV3, Lpips, Classifier)}
 
 
-def train_classifier(images, labels, steps=3000, seed=0):
+def train_classifier(images: Tensor, labels: Tensor, steps: int = 3000, seed: int = 0) -> Classifier:
     """Returns a trained `Classifier`. 1,000 steps take about half a minute on one core.
 
     `images` is uint8, [count, 3, 32, 32], and `labels` has their classes.
@@ -166,10 +171,10 @@ def train_classifier(images, labels, steps=3000, seed=0):
         torch.manual_seed(seed)
         classifier = Classifier()
         network = nn.Sequential(classifier.layers, nn.Linear(128, int(labels.max()) + 1))
-        network.to(memory_format=torch.channels_last)
+        network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
         optimizer = torch.optim.Adam(network.parameters())
         schedule = torch.optim.lr_scheduler.OneCycleLR(optimizer, 4e-3, total_steps=steps)
-        right = collections.deque(maxlen=100)
+        right: collections.deque[float] = collections.deque(maxlen=100)
         for step in range(1, steps + 1):
             batch = torch.randint(len(images), (64,))
             logits = network(images[batch] / 127.5 - 1)
@@ -183,14 +188,14 @@ def train_classifier(images, labels, steps=3000, seed=0):
                 print(
                     f"step {step} of {steps}: {share:.0%} of the training images are classified correctly", flush=True
                 )
-    return classifier.to(memory_format=torch.contiguous_format)
+    return classifier.to(memory_format=torch.contiguous_format)  # type: ignore[call-overload]
 
 
-def read_classes(folder):
+def read_classes(folder: str | os.PathLike[str]) -> tuple[Tensor, Tensor]:
     """Returns the images and labels for `train_classifier` from a folder with a subfolder for each class."""
     import torchvision
 
-    def shrink(image):
+    def shrink(image: object) -> Tensor:
         pixels = torchvision.transforms.functional.pil_to_tensor(image)[None].float()
         return functional.interpolate(pixels, Classifier.SIZE, mode="bilinear", align_corners=False)[0].round().byte()
 
@@ -202,7 +207,7 @@ def read_classes(folder):
     return torch.stack([files[i][0] for i in range(len(files))]), torch.tensor(files.targets)
 
 
-def read_published(name, file):
+def read_published(name: str, file: str | os.PathLike[str]) -> dict[str, Tensor]:
     """Returns the state_dict in a file.
 
     Raises ValueError unless it's the file with which published values were computed.
@@ -217,7 +222,7 @@ def read_published(name, file):
     return torch.load(io.BytesIO(content), "cpu", weights_only=True)
 
 
-def save(network, path):
+def save(network: nn.Module, path: str | os.PathLike[str]) -> None:
     """Writes the weights of an InceptionV3, an Lpips or a Classifier to a safetensors file, with the class's name."""
     name = f"divco.features:{type(network).__name__}"
     if name not in _NETWORKS:
@@ -231,7 +236,7 @@ def save(network, path):
             file.write(tensors.view_memory(dense))
 
 
-def read(file):
+def read(file: io.BufferedIOBase) -> nn.Module:
     """Returns the network in an open file that `save` has written. A stranger's file can't make it run other code.
 
     Raises ValueError for any other file, and ImportError if its network needs torchvision, which is missing.
@@ -255,7 +260,7 @@ def read(file):
     return network.eval()
 
 
-def _lay_out(network):
+def _lay_out(network: nn.Module) -> dict[str, dict[str, object]]:
     """Returns the entries of a safetensors header for a network's state_dict, in its order."""
     entries = {}
     end = 0
@@ -266,7 +271,7 @@ def _lay_out(network):
     return entries
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m divco.features", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -283,7 +288,7 @@ def main():
         help="for features: a folder with a subfolder of training images for each class",
     )
     given = parser.parse_args()
-    networks = {}
+    networks: dict[str, nn.Module] = {}
     try:
         if given.inception:
             networks["inception"] = InceptionV3().load_published(read_published("InceptionV3", given.inception))

@@ -20,6 +20,7 @@ class SSIM(nn.Module):
     """The structural similarity (Wang et al., 2004), with a Gaussian window of 11 pixels. 1 means equal images."""
 
     goal = "maximize"
+    window: Tensor
 
     def __init__(self) -> None:
         super().__init__()

@@ -19,19 +19,23 @@ import argparse
 import functools
 import inspect
 import json
+import os
 import pathlib
 import runpy
 import warnings
+from collections.abc import Callable, Iterable, Mapping
 
 import onnx
 import onnxruntime
 import torch
+from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
 from divco._client.borrowing import borrow
 from divco._client.weights import load_export
 from divco._core.batch import create_batch
 from divco._core.tensors import TYPES
+from divco._program import Json
 
 __all__ = ["export", "export_network"]
 
@@ -40,7 +44,7 @@ _AXES = {1: ["length"], 2: ["height", "width"], 3: ["depth", "height", "width"]}
 _LARGER = (2, 3, 4)  # a factor for each axis; they differ, so that the exporter doesn't assume squares
 
 
-def export(folder, step=None):
+def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> list[pathlib.Path]:
     """Writes ONNX files into a folder from `divco export`, and returns their paths.
 
     A built-in task gives generator.onnx, or a_to_b.onnx and b_to_a.onnx. The batch size is free. So are height and
@@ -57,12 +61,12 @@ def export(folder, step=None):
     has_step = (folder / "row.json").exists()
     if not has_step and not (folder / "generator.py").exists():
         raise ValueError(f"{folder} has no generator.py and no row.json; expected a folder that `divco export` wrote")
-    if has_step and step is None:
-        raise ValueError(
-            f"{folder} has the weights of your own step, but not its code; "
-            f"in Python, call divco.onnx.export({str(folder)!r}, step)"
-        )
     if has_step:
+        if step is None:
+            raise ValueError(
+                f"{folder} has the weights of your own step, but not its code; "
+                f"in Python, call divco.onnx.export({str(folder)!r}, step)"
+            )
         return _export_step(folder, step)
     if step is not None:
         raise ValueError(f"{folder} is the export of a built-in task; remove the argument step")
@@ -80,7 +84,7 @@ def export(folder, step=None):
     return [folder / name for name in networks]
 
 
-def export_network(network, inputs, file):
+def export_network(network: nn.Module, inputs: Tensor | Iterable[Tensor], file: str | os.PathLike[str]) -> None:
     """Writes a network to the path `file`, as it is after eval(). The module stays as it was.
 
     The batch size is free, unless a warning says that it's 1. The axes after the channels, such as height and width,
@@ -95,7 +99,7 @@ def export_network(network, inputs, file):
         torch.onnx.OnnxExporterError: ONNX can't express the network.
         RuntimeError: ONNX Runtime computes other results than PyTorch.
     """
-    inputs = [inputs] if isinstance(inputs, torch.Tensor) else list(inputs)
+    inputs = [inputs] if isinstance(inputs, Tensor) else list(inputs)
     names = list(inspect.signature(network.forward).parameters)
     if len(names) < len(inputs):
         names = [f"input_{number}" for number in range(len(inputs))]
@@ -104,20 +108,20 @@ def export_network(network, inputs, file):
         onnx.save(_convert(network.eval(), dict(zip(names, examples)), "output"), file)
 
 
-class _Call(torch.nn.Module):
+class _Call(nn.Module):
     """A network with some of its arguments fixed. `call` gets the network and the remaining inputs."""
 
-    def __init__(self, network, call):
+    def __init__(self, network: nn.Module, call: Callable[..., object]) -> None:
         super().__init__()
         self.network = network
         self.call = call
         self.training = False
 
-    def forward(self, *inputs):
+    def forward(self, *inputs: Tensor) -> object:
         return self.call(self.network, *inputs)
 
 
-def _export_step(folder, step):
+def _export_step(folder: pathlib.Path, step: nn.Module) -> list[pathlib.Path]:
     with borrow(step):
         load_export(str(folder), {"files": list(folder.iterdir()), "frozen": []}, [step], {})
         with borrow(step):
@@ -127,47 +131,47 @@ def _export_step(folder, step):
     return [folder / f"{name}.onnx" for name in calls]
 
 
-def _watch_sample(step, row):
+def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, list[Tensor]]:
     """Returns the inputs of each outermost module with weights, in its first call from `sample`, by name."""
     advice = "call divco.onnx.export_network(network, inputs, file) after load_into"
     calls = {}
-    running = []
+    running: list[str] = []
 
-    def enter(name, module, args, kwargs):
+    def enter(name: str, module: nn.Module, args: tuple[object, ...], kwargs: dict[str, object]) -> None:
         if not running and name not in calls and list(module.parameters()):
             bound = inspect.signature(module.forward).bind(*args, **kwargs)
-            if bound.kwargs or not all(isinstance(value, torch.Tensor) for value in bound.args):
+            if bound.kwargs or not all(isinstance(value, Tensor) for value in bound.args):
                 raise ValueError(f"sample gives {name} other arguments than its first tensors; wrap it, and {advice}")
             calls[name] = [tensor.clone() for tensor in bound.args]
         running.append(name)
 
-    def leave(*_):
+    def leave(*_: object) -> None:
         running.pop()
 
     # The caller has borrowed the step, which removes the hooks again.
     for name, module in list(step.named_modules())[1:]:
         module.register_forward_pre_hook(functools.partial(enter, name), with_kwargs=True)
         module.register_forward_hook(leave)
-    if hasattr(step, "sample"):
+    if (sample := getattr(step, "sample", None)) is not None:
         with torch.no_grad():
-            step.sample(create_batch({entry["name"]: _create_example(entry) for entry in row}, 0))
+            sample(create_batch({entry["name"]: _create_example(entry) for entry in row}, 0))
     if not calls:
         raise ValueError(f"{type(step).__name__} has no method sample that calls a network; {advice}")
     return calls
 
 
-def _create_example(entry):
+def _create_example(entry: Json) -> Tensor:
     """Returns two rows: random numbers from -1 to 1, or zeros for other types."""
     zeros = torch.zeros(2, *entry["shape"], dtype=TYPES[entry["dtype"]])
     return zeros.float().uniform_(-1, 1) if zeros.is_floating_point() else zeros
 
 
-def _load_built_in(folder, facts):
+def _load_built_in(folder: pathlib.Path, facts: Json) -> dict[str, tuple[nn.Module, dict[str, Tensor]]]:
     """Returns {name of the file: (network, {name of an input: an example})}."""
     network = runpy.run_path(str(folder / "generator.py"))["load"](folder)
     random = torch.Generator().manual_seed(0)
 
-    def draw(*shape):
+    def draw(*shape: int) -> Tensor:
         return torch.rand(3, *shape, generator=random) * 2 - 1
 
     latents = draw(facts["latent_dim"])
@@ -188,7 +192,7 @@ def _load_built_in(folder, facts):
     return {"generator.onnx": (network, inputs)}
 
 
-def _convert(network, inputs, output):
+def _convert(network: nn.Module, inputs: Mapping[str, Tensor], output: str) -> onnx.ModelProto:
     """Returns the ONNX model of a network, after comparing its results with PyTorch's."""
     try:
         return _convert_rows(network, inputs, output, has_free_rows=True)
@@ -199,7 +203,9 @@ def _convert(network, inputs, output):
     return model
 
 
-def _convert_rows(network, inputs, output, has_free_rows):
+def _convert_rows(
+    network: nn.Module, inputs: Mapping[str, Tensor], output: str, has_free_rows: bool
+) -> onnx.ModelProto:
     examples = list(inputs.values())
     count = len(_run(network, _create_batch(examples, 2)))
     has_free_sizes = _takes_larger_inputs(network, examples)
@@ -217,6 +223,7 @@ def _convert_rows(network, inputs, output, has_free_rows):
             dynamo=True,
             verbose=False,
         )
+    assert program is not None  # only the exporter without dynamo returns None
 
     other = _create_batch(examples, 3 if has_free_rows else 1, (3, 2, 2) if has_free_sizes else None)
     batches = [dict(zip(inputs, batch)) for batch in (_create_batch(examples, 1), other)]
@@ -224,7 +231,7 @@ def _convert_rows(network, inputs, output, has_free_rows):
     return program.model_proto
 
 
-def _compare(model, network, batches):
+def _compare(model: onnx.ModelProto, network: nn.Module, batches: list[dict[str, Tensor]]) -> None:
     session = onnxruntime.InferenceSession(model.SerializeToString(), providers=["CPUExecutionProvider"])
     draws_noise = any(node.op_type.startswith(("Random", "Bernoulli")) for node in model.graph.node)
     if draws_noise:
@@ -245,7 +252,7 @@ def _compare(model, network, batches):
                 )
 
 
-def _takes_larger_inputs(network, examples):
+def _takes_larger_inputs(network: nn.Module, examples: list[Tensor]) -> bool:
     """Returns False for a network that fails on them, or whose reshape turns them into more rows."""
     try:
         results = _run(network, _create_batch(examples, 2, _LARGER))
@@ -255,7 +262,7 @@ def _takes_larger_inputs(network, examples):
     return [one.shape[:1] for one in results] == [one.shape[:1] for one in usual]
 
 
-def _name_size_axes(inputs):
+def _name_size_axes(inputs: Mapping[str, Tensor]) -> list[dict[int, str]]:
     """Returns the names of each input's axes after the channels. Inputs of one size share them."""
     sizes = {example.shape[2:] for example in inputs.values() if _has_size(example)}
     shapes = []
@@ -266,12 +273,12 @@ def _name_size_axes(inputs):
     return shapes
 
 
-def _has_size(example):
+def _has_size(example: Tensor) -> bool:
     """Returns True for sound, images and volumes. Maps of one pixel are vectors."""
     return example.dim() - 2 in _AXES and example.shape[2:].numel() > 1
 
 
-def _create_batch(examples, rows, factors=None):
+def _create_batch(examples: list[Tensor], rows: int, factors: tuple[int, ...] | None = None) -> tuple[Tensor, ...]:
     """Repeats the examples' rows. With `factors`, also repeats them along the axes after the channels."""
     batch = []
     for example in examples:
@@ -280,20 +287,20 @@ def _create_batch(examples, rows, factors=None):
     return tuple(batch)
 
 
-def _run(network, batch):
+def _run(network: nn.Module, batch: Iterable[Tensor]) -> list[Tensor]:
     """Returns a list of the network's results. It gets copies of its inputs, because it may change them."""
     with torch.no_grad():
         return tree_leaves(network(*(tensor.clone() for tensor in batch)))
 
 
-def _describe(value):
+def _describe(value: onnx.ValueInfoProto) -> str:
     return (
         f"{value.name} "
         f"[{', '.join(axis.dim_param or str(axis.dim_value) for axis in value.type.tensor_type.shape.dim)}]"
     )
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m divco.onnx", description=__doc__.splitlines()[0])
     parser.add_argument("folder", help="a folder that `divco export` wrote")
     try:

@@ -91,13 +91,13 @@ def number(name: str, default: float) -> Tensor:
 
     created_numbers[name] = float(default)
     scalar = torch.tensor(trial_numbers.get(name, float(default)), dtype=torch.float32, device="cpu")
-    scalar.divco_number = (name, float(default))
+    vars(scalar)["divco_number"] = (name, float(default))
     return scalar
 
 
 def _mark(mark: Update | After) -> Callable[[_Function], _Function]:
     def decorate(function: _Function) -> _Function:
-        function.divco_method = mark
+        vars(function)["divco_method"] = mark
         return function
 
     return decorate

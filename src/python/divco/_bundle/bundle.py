@@ -23,7 +23,7 @@ import sys
 import tempfile
 import zipfile
 from collections.abc import Mapping
-from typing import Any, BinaryIO
+from typing import Any
 
 import torch
 from torch import nn
@@ -53,7 +53,7 @@ class Bundle:
         data: The Dataset or divco.Data that came with divco.run, or None. Valid after `create`.
     """
 
-    def __init__(self, file: BinaryIO):
+    def __init__(self, file: io.BufferedIOBase):
         self._file = file
         self._archive = zipfile.ZipFile(file)
         description = json.loads(self._archive.read(DESCRIPTION))
@@ -136,7 +136,7 @@ class Bundle:
             ) from error
 
 
-def load(file: BinaryIO) -> Bundle:
+def load(file: io.BufferedIOBase) -> Bundle:
     """Opens a bundle without running its code. The file must be seekable, and stay open until `create` has returned.
 
     Raises StepError if it's no bundle.
@@ -180,7 +180,7 @@ def restore_parametrized(module: nn.Module, state: dict[str, Any]) -> None:
     """Unpickles a layer with a parametrization, such as spectral_norm, which PyTorch itself refuses to pickle."""
     vars(module).update(state)
     parametrize._inject_new_class(module)
-    for name in module.parametrizations:
+    for name, _ in module.get_submodule("parametrizations").named_children():
         parametrize._inject_property(module, name)
 
 
@@ -262,7 +262,7 @@ class _StoredEntry(io.RawIOBase):
 
     _HEADER = struct.Struct("<26xHH")
 
-    def __init__(self, file: BinaryIO, entry: zipfile.ZipInfo):
+    def __init__(self, file: io.BufferedIOBase, entry: zipfile.ZipInfo):
         file.seek(entry.header_offset)
         name_bytes, extra_bytes = self._HEADER.unpack(file.read(self._HEADER.size))
         self._file = file

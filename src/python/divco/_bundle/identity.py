@@ -281,7 +281,7 @@ def _is_users_module(name: str | None) -> bool:
 
 
 def _is_importable(value: type | types.FunctionType) -> bool:
-    found = sys.modules.get(value.__module__)
+    found: object = sys.modules.get(value.__module__)
     for name in value.__qualname__.split("."):
         found = getattr(found, name, None)
     return found is value or (isinstance(value, type) and "<locals>" not in value.__qualname__)

@@ -25,7 +25,7 @@ def describe_variables(modules: Iterable[str], names: Collection[str]) -> dict[s
 
     Only imported modules count, and only the variables that have one of the names.
     """
-    found = {}
+    found: dict[str, str] = {}
     for module in sorted(modules):
         for path, value in _list_variables(module, names):
             found |= _describe(path, value)

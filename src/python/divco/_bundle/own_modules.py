@@ -14,6 +14,7 @@ import re
 import sys
 import warnings
 from collections.abc import Iterable, Iterator
+from typing import TypeGuard
 
 from divco._bundle.sources import is_own
 from divco._program import Json
@@ -70,7 +71,7 @@ class OwnModules:
         self.digests[path] = hashlib.sha256(ast.dump(tree).encode()).hexdigest()
         nodes = list(_walk_imported_code(tree))
         self._pending += [name for node in nodes for name in _list_imports(node, package)]
-        self._mentioned.update(node.value for node in nodes if _is_text(node))
+        self._mentioned.update(_list_texts(nodes))
         if any(getattr(node, "id", None) in DYNAMIC_IMPORTS or _is_dynamic_attribute(node) for node in nodes):
             self._imports_by_name = True
             self._pending += self._list_package(package.partition(".")[0])
@@ -149,7 +150,7 @@ def parse(text: bytes) -> ast.Module | None:
     return None
 
 
-def is_script(statement: ast.stmt) -> bool:
+def is_script(statement: ast.stmt) -> TypeGuard[ast.If]:
     """Returns True for the statement whose body only runs if its file is a script."""
     return isinstance(statement, ast.If) and ast.unparse(statement.test) == "__name__ == '__main__'"
 
@@ -169,13 +170,15 @@ def read_version(library: str) -> str | None:
     # The library has another name than its distribution, like PIL. Searching all distributions would take seconds.
     digest = hashlib.sha256()
     with contextlib.suppress(ImportError, ValueError, AttributeError, TypeError, OSError):
-        file = pathlib.Path(importlib.util.find_spec(library).origin)
-        for one in (file, file.with_name("_version.py"), file.with_name("version.py")):
-            digest.update(one.read_bytes() if one.is_file() else b"")
+        spec = importlib.util.find_spec(library)
+        if spec is not None and spec.origin is not None:
+            file = pathlib.Path(spec.origin)
+            for one in (file, file.with_name("_version.py"), file.with_name("version.py")):
+                digest.update(one.read_bytes() if one.is_file() else b"")
     return digest.hexdigest()
 
 
-def _describe_place(file: object, folders: object) -> Json | None:
+def _describe_place(file: object, folders: Iterable[str] | None) -> Json | None:
     file = os.path.abspath(file) if isinstance(file, str) and os.path.isfile(file) else None
     try:
         folders = [os.path.abspath(folder) for folder in folders or () if os.path.isdir(folder)]
@@ -212,8 +215,9 @@ def _list_prefixes(name: str) -> list[str]:
     return [".".join(parts[: count + 1]) for count in range(len(parts))]
 
 
-def _is_text(node: ast.AST) -> bool:
-    return isinstance(node, ast.Constant) and isinstance(node.value, str) and len(node.value) < 256
+def _list_texts(nodes: Iterable[ast.AST]) -> list[str]:
+    constants = [node.value for node in nodes if isinstance(node, ast.Constant)]
+    return [constant for constant in constants if isinstance(constant, str) and len(constant) < 256]
 
 
 def _is_dynamic_attribute(node: ast.AST) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import copy
-import copyreg
 import dataclasses
 import functools
 import hashlib
@@ -103,7 +102,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     with _extended_path(request.step) as (module, attribute):
         path = _list_search_path()
         with _fixed_randomness():
-            target = bundle.import_target(module, attribute, name) if module else request.step
+            target = bundle.import_target(module, attribute, name) if module and attribute is not None else request.step
             began = _read_clocks()
             step = bundle.construct(target, request.arguments, name)
             data = _find_data(request, step, name)
@@ -140,7 +139,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "training": trained,
         **(_describe_goal(step, name) if request.is_step else {"directions": {}, "metric": None}),
     }
-    contents = {"python": bundle.PYTHON, "folder": folder, "path": path, "module": module, "attribute": attribute}
+    contents: Json = {"python": bundle.PYTHON, "folder": folder, "path": path, "module": module, "attribute": attribute}
     if imported_files is None:  # otherwise, no code of a caller has run
         contents["variables"] = {"names": sorted(identity.names), "values": variables}
     objects = (None if module else target, request.data)
@@ -226,7 +225,8 @@ def _find_data(request: Request, step: nn.Module, name: str) -> Any:
             "or name a folder in trial.dataset, or pass the data to divco.run"
         )
     is_callers = step is request.step
-    return (copy.copy(step) if is_callers else step).load_data()
+    owner = copy.copy(step) if is_callers else step
+    return owner.load_data()  # type: ignore[operator]  # for PyTorch's stubs, it's a tensor or a module
 
 
 def _describe_step(identity: Identity, request: Request, target: Any, step: nn.Module) -> dict[str, str]:
@@ -300,6 +300,7 @@ def _seed(generator: Any, seed: int) -> Callable[[], object]:
     """Seeds a generator of PyTorch, Python or NumPy. Returns a function that restores its state."""
     if isinstance(generator, random.SystemRandom):
         return lambda: None
+    restore: Callable[[], object]
     if isinstance(generator, torch.Generator):
         restore = functools.partial(generator.set_state, generator.get_state())
         generator.manual_seed(seed)
@@ -339,7 +340,7 @@ def _describe_goal(step: nn.Module, name: str) -> Json:
 def _describe_changes(name: str, target: Any, before: Mapping[str, str] | None, now: Mapping[str, str]) -> str | None:
     if before is None or before == now:
         return None
-    changed = [part for part in now | dict(before) if before.get(part) != now.get(part)]
+    changed = [part for part in {**now, **before} if before.get(part) != now.get(part)]
     changed.sort(key=lambda part: (not part.endswith(".py"), not part.startswith("the "), "._" in part, part))
     remark = f"{name} differs from the last step of this name in {format_names(changed)}"
     if isinstance(target, nn.Module) and all(part.startswith("step.") for part in changed):
@@ -387,12 +388,11 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
     except ModuleNotFoundError:
         raise StepError(f"{name} is sent to the workers with cloudpickle; run pip install cloudpickle") from None
 
-    class Pickler(cloudpickle.CloudPickler):
+    class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]  # cloudpickle has no types
         def reducer_override(self, value: Any) -> Any:
             if isinstance(value, nn.Module) and parametrize.is_parametrized(value):
                 original = parametrize.type_before_parametrizations(value)
-                arguments = (original, object, None)
-                return copyreg._reconstructor, arguments, vars(value), None, None, bundle.restore_parametrized
+                return object.__new__, (original,), vars(value), None, None, bundle.restore_parametrized
             if isinstance(value, types.FunctionType) and _is_compiled_here(value):
                 raise pickle.PicklingError(f"torch.compile has wrapped {value.__qualname__}")
             if isinstance(value, torch.Tensor) and list_hooks(value):
@@ -401,8 +401,7 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
             return _restore_order(value, reduced) if isinstance(value, type) else reduced
 
     # torch.save keeps views of one storage together, and torch.load can move them to the CPU.
-    pickling = types.ModuleType("pickling")
-    pickling.Pickler = Pickler
+    pickling = types.SimpleNamespace(__name__="pickling", Pickler=Pickler)
     try:
         torch.save(objects, file, pickle_module=pickling, pickle_protocol=pickle.DEFAULT_PROTOCOL)
     except (pickle.PickleError, TypeError, AttributeError, RuntimeError, RecursionError) as error:

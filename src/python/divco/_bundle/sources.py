@@ -11,6 +11,7 @@ import pathlib
 import sys
 import time
 from collections.abc import Callable, Mapping
+from types import CodeType
 from typing import Any
 
 from divco._core.errors import StepError
@@ -58,14 +59,14 @@ def replace_texts(read: Callable[[str], bytes | None]) -> None:
     loader = importlib.machinery.SourceFileLoader
     get_code = loader.get_code
 
-    def get_replaced_code(self: Any, name: str) -> Any:
+    def get_replaced_code(self: importlib.machinery.SourceFileLoader, name: str) -> CodeType | None:
         text = read(self.path)
         if text is None:
             return get_code(self, name)
         remember_lines(self.path, importlib.util.decode_source(text))
         return compile(text, self.path, "exec", dont_inherit=True)
 
-    loader.get_code = get_replaced_code
+    loader.get_code = get_replaced_code  # type: ignore[assignment, method-assign]  # Python has no hook for this
 
 
 def remember_lines(file: str, text: str) -> None:

@@ -5,13 +5,15 @@ import contextlib
 import copy
 import random
 import sys
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import torch
 from torch import nn
 
 
 @contextlib.contextmanager
-def borrow(*modules):
+def borrow(*modules: nn.Module) -> Iterator[None]:
     """Puts modules in training mode, with float32 tensors on the CPU, and restores them afterwards.
 
     If only some of a module's layers are in evaluation mode, such as a frozen batch norm, they stay so.
@@ -30,7 +32,7 @@ def borrow(*modules):
         yield
 
 
-def _check(module):
+def _check(module: nn.Module) -> None:
     owner = type(module).__name__
     for name, layer in module.named_modules():
         # The first call changes the class of a lazy layer and of its weights.
@@ -45,7 +47,7 @@ def _check(module):
         )
 
 
-def _was_created_for_inference(tensor):
+def _was_created_for_inference(tensor: torch.Tensor) -> bool:
     """Unlike is_inference(), this is False for a tensor that only got new data in inference mode. That one works."""
     try:
         _ = tensor._version
@@ -55,7 +57,7 @@ def _was_created_for_inference(tensor):
 
 
 @contextlib.contextmanager
-def _restored(module):
+def _restored(module: nn.Module) -> Iterator[None]:
     """Gives the module copies of its tensors, on the CPU.
 
     Afterwards, restores its tensors and attributes, and the random state.
@@ -75,7 +77,7 @@ def _restored(module):
     tensors = {value: (value.data, value.grad) for value in values if isinstance(value, torch.Tensor) and value.is_leaf}
     chance = [(put, get()) for get, put in _generators(module)]
     try:
-        shared = {}  # tensors that share memory still do so
+        shared: dict[int, object] = {}  # tensors that share memory still do so
         for tensor, (data, _) in tensors.items():
             tensor.grad = None
             tensor.data = copy.deepcopy(data, shared) if data.is_cpu else data.cpu()
@@ -93,7 +95,7 @@ def _restored(module):
             put(state)
 
 
-def _generators(module):
+def _generators(module: nn.Module) -> list[tuple[Callable[[], Any], Callable[[Any], None]]]:
     """Returns a getter and a setter for the state of each generator of Python and NumPy: the global ones, and those of
     the module.
     """
@@ -101,6 +103,8 @@ def _generators(module):
     found = [(random.getstate, random.setstate)] + ([(numpy.get_state, numpy.set_state)] if numpy else [])
     for value in (value for layer in module.modules() for value in vars(layer).values()):
         value = value.bit_generator if numpy and isinstance(value, numpy.Generator) else value
-        if isinstance(value, (random.Random, *([numpy.BitGenerator, numpy.RandomState] if numpy else []))):
+        if isinstance(value, random.Random):
+            found.append((value.getstate, value.setstate))
+        elif numpy and isinstance(value, (numpy.BitGenerator, numpy.RandomState)):
             found.append((value.__getstate__, value.__setstate__))
     return found

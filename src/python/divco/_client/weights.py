@@ -26,7 +26,7 @@ def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapp
     files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
     names = [name for name in files if name != _OWN_TENSORS]
     known = ", ".join(names)
-    frozen = next((json.loads(file.read_text()) for file in paths if file.name == _FROZEN), {})
+    frozen: dict[str, str] = next((json.loads(file.read_text()) for file in paths if file.name == _FROZEN), {})
     has_step = export.get("frozen") is not None
     if has_step and len(modules) == 1 and _is_step(modules[0]):
         _load(trial, modules[0], _read_step(modules[0], files), frozen)
@@ -36,7 +36,7 @@ def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapp
 
     positions = names if len(names) == len(modules) == 1 else _IN_RECIPES
     named = dict(zip(positions, modules)) | dict(networks)
-    stems = {name: name if name in files else _IN_RECIPES.get(name) for name in named}
+    stems = {name: name if name in files else _IN_RECIPES.get(name, name) for name in named}
     if unknown := [name for name, stem in stems.items() if stem not in files]:
         raise ValueError(
             f"{trial} has no {' and no '.join(unknown)}; its networks are {known}. "
@@ -68,7 +68,7 @@ def _join(name: str, given: Any, stored: Mapping[str, Tensor]) -> nn.Module:
 
 
 def _read_step(step: nn.Module, files: Mapping[str, pathlib.Path]) -> dict[str, Tensor]:
-    state = {}
+    state: dict[str, Tensor] = {}
     for name, file in files.items():
         if name == _OWN_TENSORS:
             state |= _read_file(file)

@@ -6,6 +6,7 @@ import os
 import re
 import sys
 import traceback
+from collections.abc import Iterable
 
 PRIVATE_FILES = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_")
 """The start of the paths of all private modules. Their frames tell a user nothing, unlike those of a recipe."""
@@ -58,7 +59,7 @@ class DeviceError(StepError):
 def explain_lack(error: BaseException) -> MissingError | None:
     """Returns the error for a missing module or file, also if a library has wrapped it. None for other errors."""
     seen = set()
-    cause = error
+    cause: BaseException | None = error
     while cause is not None and id(cause) not in seen:
         seen.add(id(cause))
         if isinstance(cause, ImportError):
@@ -95,7 +96,7 @@ def format_traceback(error: BaseException) -> str:
     return "".join(traceback.format_exception(type(error), error, first or error.__traceback__)).rstrip()
 
 
-def format_names(names) -> str:
+def format_names(names: Iterable[str]) -> str:
     """Returns a list for a message, such as "a, b, c, d, e and 7 more"."""
     names = list(names)
     others = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""

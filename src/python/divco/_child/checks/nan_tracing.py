@@ -20,6 +20,7 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch._ops import OpOverload
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 from torch.utils.weak import WeakIdKeyDictionary
@@ -140,10 +141,10 @@ class Tracer(TorchDispatchMode):
 
         # Otherwise, torch.compile would give up on the code for good, and the training would get other kernels.
         self._eager.enter_context(torch.compiler.set_stance("force_eager"))
-        return super().__enter__()
+        return super().__enter__()  # type: ignore[no-untyped-call]
 
     def __exit__(self, *error: Any) -> None:
-        super().__exit__(*error)
+        super().__exit__(*error)  # type: ignore[no-untyped-call]
         self._eager.close()
         self._outermost = None
 
@@ -164,7 +165,13 @@ class Tracer(TorchDispatchMode):
         """Returns the origin of a tensor's NaNs, infinities or huge values. None if it has none, or it's unknown."""
         return self._read(tensor).origin if _is_traced(tensor) else None
 
-    def __torch_dispatch__(self, operator, types, arguments=(), keywords=None):
+    def __torch_dispatch__(
+        self,
+        operator: OpOverload,
+        types: tuple[type, ...],
+        arguments: tuple[Any, ...] = (),
+        keywords: dict[str, Any] | None = None,
+    ) -> object:
         keywords = keywords or {}
         if time.monotonic() > self._end:
             raise TimeLimitError
@@ -221,7 +228,7 @@ class Tracer(TorchDispatchMode):
 
     def _walk_stack(self) -> _Place:
         place = _Place()
-        frame = sys._getframe(1)
+        frame: FrameType | None = sys._getframe(1)
         while frame is not None and frame.f_code.co_name != "_engine_run_backward":
             file = frame.f_code.co_filename
             if file.startswith(_TORCH):
@@ -241,8 +248,9 @@ class Tracer(TorchDispatchMode):
 
 def _is_traced(value: object) -> bool:
     """Wrapper subclasses have no values of their own."""
-    is_plain = isinstance(value, Tensor) and type(value).__torch_dispatch__ is Tensor.__torch_dispatch__
-    return is_plain and not value.is_nested and not value.is_meta and finite.is_graded(value)
+    if not isinstance(value, Tensor) or type(value).__torch_dispatch__ is not Tensor.__torch_dispatch__:
+        return False
+    return not value.is_nested and not value.is_meta and finite.is_graded(value)
 
 
 def _list_tensors(value: object) -> list[Tensor]:
@@ -260,7 +268,9 @@ def _list_sources(name: str, arguments: tuple[Any, ...], keywords: dict[str, Any
     return _list_tensors([arguments[1:] if name in _OVERWRITING else arguments, read])
 
 
-def _list_results(operator: Any, name: str, arguments: tuple[Any, ...], keywords: dict[str, Any], result: Any):
+def _list_results(
+    operator: OpOverload, name: str, arguments: tuple[Any, ...], keywords: dict[str, Any], result: Any
+) -> list[Tensor]:
     """Returns the tensors that an operator has created or written."""
     written = []
     for position, parameter in enumerate(operator._schema.arguments):
@@ -291,7 +301,7 @@ def _inherit(level: int, inputs: list[_Input]) -> Origin | None:
     """Returns the origin that a result takes from an input. None if the operator itself is to blame."""
     least = _HUGE if level == _HUGE else _MINUS_INFINITY
     known = [one for one in inputs if one.origin is not None and one.level >= least]
-    faulty = [one for one in known if not one.origin.is_mask]
+    faulty = [one for one in known if one.origin and not one.origin.is_mask]
     if faulty:
         return max(faulty, key=lambda one: one.level).origin
 

@@ -48,7 +48,7 @@ def _require_equal_bits() -> None:
     torch.backends.cudnn.benchmark = False
     torch.backends.nnpack.set_flags(False)  # only some processors have it
     torch.use_deterministic_algorithms(True)
-    torch.utils.deterministic.fill_uninitialized_memory = False
+    torch.utils.deterministic.fill_uninitialized_memory = False  # type: ignore[attr-defined]
 
     # By default, the kernels of compiled code depend on the shapes that its process has seen before.
     torch._dynamo.config.automatic_dynamic_shapes = False
@@ -64,7 +64,7 @@ def _read() -> dict[str, object]:
         "torch.backends.cudnn.enabled": torch._C._get_cudnn_enabled(),
         "torch.backends.mkldnn.enabled": torch._C._get_mkldnn_enabled(),
         "the precision of matrix products": torch.backends.cuda.matmul.fp32_precision,
-        "the precision of convolutions": torch.backends.cudnn.conv.fp32_precision,
+        "the precision of convolutions": torch.backends.cudnn.conv.fp32_precision,  # type: ignore[attr-defined]
         "torch.use_deterministic_algorithms": torch.are_deterministic_algorithms_enabled(),
         "its argument warn_only": torch.is_deterministic_algorithms_warn_only_enabled(),
         "torch.set_flush_denormal": sys.float_info.min / 4 == 0,

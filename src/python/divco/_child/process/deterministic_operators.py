@@ -8,20 +8,25 @@ so have second derivatives. Their results differ from PyTorch's only by rounding
 import contextlib
 import functools
 import math
+from collections.abc import Callable, Sequence
+from typing import Any
 from unittest import mock
 
 import torch
+from torch import Tensor
 from torch._decomp import decompositions
 from torch.nn import functional as F
 
 aten = torch.ops.aten
+
+_Operator = Callable[..., object]
 
 _BILINEAR, _NEAREST = 0, 1  # the modes of grid_sample; 2 is bicubic
 _ZEROS, _REFLECTION = 0, 2  # its paddings; 1 is border
 _NO_REDUCTION = 0
 
 
-def register(backend="CUDA"):
+def register(backend: str = "CUDA") -> contextlib.ExitStack:
     """Replaces the operators in PyTorch's dispatcher, for all threads and callers. Other operators don't get slower.
 
     Args:
@@ -30,7 +35,7 @@ def register(backend="CUDA"):
     Returns:
         A `contextlib.ExitStack`. Keep it, and close it to get PyTorch's own operators back.
     """
-    gradients = {
+    gradients: dict[str, _Operator] = {
         "_adaptive_avg_pool2d_backward": functools.partial(_adaptive_average_gradient, 2),
         "_adaptive_avg_pool3d_backward": functools.partial(_adaptive_average_gradient, 3),
         "_upsample_bicubic2d_aa_backward": functools.partial(_resize_gradient, aten._upsample_bicubic2d_aa),
@@ -50,7 +55,7 @@ def register(backend="CUDA"):
         "upsample_linear1d_backward": _linear_resize_gradient,
         "upsample_trilinear3d_backward": functools.partial(_resize_gradient, aten.upsample_bilinear2d),
     }
-    forward = {
+    forward: dict[str, _Operator] = {
         "cudnn_grid_sampler": _grid_sample_without_cudnn,
         "max_unpool2d": _unpool,
         "max_unpool3d": _unpool,
@@ -71,27 +76,29 @@ def register(backend="CUDA"):
     return undo
 
 
-def _resize_linearly(input, output_size, align_corners, scale_factors):
+def _resize_linearly(
+    input: Tensor, output_size: Sequence[int] | None, align_corners: bool, scale_factors: Sequence[float] | None
+) -> Tensor:
     kernels = {3: aten.upsample_linear1d, 4: aten.upsample_bilinear2d, 5: aten.upsample_trilinear3d}
     return kernels[input.dim()].vec(input, output_size, align_corners, scale_factors)
 
 
-def _without_autocast(function, device_type):
+def _without_autocast(function: _Operator, device_type: str) -> _Operator:
     """A gradient penalty runs a backward pass inside autocast, which must not round the replacements' products."""
 
-    def call(*arguments, **keywords):
+    def call(*arguments: object, **keywords: object) -> object:
         with torch.autocast(device_type, enabled=False):
             return function(*arguments, **keywords)
 
     return call
 
 
-def _widen(tensor):
+def _widen(tensor: Tensor) -> Tensor:
     """Returns the tensor in the type in which PyTorch's kernels add: at least float32."""
     return tensor.to(torch.promote_types(tensor.dtype, torch.float32))
 
 
-def _spread(gradient, sizes, create_weights):
+def _spread(gradient: Tensor, sizes: Sequence[int], create_weights: Callable[[int, int, Tensor], Tensor]) -> Tensor:
     """Returns the gradient of an operator that is linear, and treats each of the last axes on its own.
 
     Args:
@@ -112,22 +119,35 @@ def _spread(gradient, sizes, create_weights):
     return result.to(gradient.dtype).contiguous()
 
 
-def _create_identity(size, like):
+def _create_identity(size: int, like: Tensor) -> Tensor:
     """Returns an identity matrix as an image. An operator along its rows turns it into the operator's weights."""
     return torch.eye(size, dtype=like.dtype, device=like.device)[None, None]
 
 
-def _resize_gradient(resize, gradient, output_size, input_size, align_corners, *scales):
-    scales = [*scales, None, None, None]  # the dispatcher leaves out the last arguments if they have their defaults
+def _resize_gradient(
+    resize: Callable[..., Tensor],
+    gradient: Tensor,
+    output_size: Sequence[int],
+    input_size: Sequence[int],
+    align_corners: bool,
+    *scales: float | None,
+) -> Tensor:
+    scales = (*scales, None, None, None)  # the dispatcher leaves out the last arguments if they have their defaults
 
-    def create_weights(number, size, like):
+    def create_weights(number: int, size: int, like: Tensor) -> Tensor:
         identity = _create_identity(size, like)
         return resize(identity, [output_size[number], size], align_corners, scales[number], None)[0, 0]
 
     return _spread(gradient, input_size[2:], create_weights)
 
 
-def _linear_resize_gradient(gradient, output_size, input_size, align_corners, scale=None):
+def _linear_resize_gradient(
+    gradient: Tensor,
+    output_size: Sequence[int],
+    input_size: Sequence[int],
+    align_corners: bool,
+    scale: float | None = None,
+) -> Tensor:
     """Adds each gradient to its two neighbours, because a sound is too long for a matrix of weights."""
     size, count = input_size[-1], output_size[0]
     if size == count:
@@ -149,8 +169,8 @@ def _linear_resize_gradient(gradient, output_size, input_size, align_corners, sc
     return result.movedim(0, -1).to(gradient.dtype).contiguous()
 
 
-def _adaptive_average_gradient(axes, gradient, input):
-    def create_weights(number, size, like):
+def _adaptive_average_gradient(axes: int, gradient: Tensor, input: Tensor) -> Tensor:
+    def create_weights(number: int, size: int, like: Tensor) -> Tensor:
         count = gradient.shape[number - axes]
         places = torch.arange(size, device=like.device)
         outputs = torch.arange(count, device=like.device)[:, None]
@@ -162,8 +182,17 @@ def _adaptive_average_gradient(axes, gradient, input):
     return _spread(gradient, input.shape[-axes:], create_weights)
 
 
-def _volume_average_gradient(gradient, input, kernel, stride, padding, ceil_mode, count_include_pad, divisor):
-    def create_weights(number, size, like):
+def _volume_average_gradient(
+    gradient: Tensor,
+    input: Tensor,
+    kernel: Sequence[int],
+    stride: Sequence[int],
+    padding: Sequence[int],
+    ceil_mode: bool,
+    count_include_pad: bool,
+    divisor: int | None,
+) -> Tensor:
+    def create_weights(number: int, size: int, like: Tensor) -> Tensor:
         width, step, margin = (sizes[number % len(sizes)] for sizes in (kernel, stride or kernel, padding))
         identity = _create_identity(size, like)
         own_divisor = divisor if divisor is None or number == 0 else 1
@@ -174,7 +203,7 @@ def _volume_average_gradient(gradient, input, kernel, stride, padding, ceil_mode
     return _spread(gradient, input.shape[-3:], create_weights)
 
 
-def _maximum_gradient(axes, gradient, input, *rest):
+def _maximum_gradient(axes: int, gradient: Tensor, input: Tensor, *rest: Any) -> Tensor:
     """Adds each gradient to the place of its maximum. All kinds of pooling pass these places last."""
     places = rest[-1].flatten(-axes)
     values = _widen(gradient).flatten(-axes)
@@ -182,7 +211,7 @@ def _maximum_gradient(axes, gradient, input, *rest):
     return zeros.scatter_add(-1, places, values).view(input.shape).to(gradient.dtype)
 
 
-def _reflection_gradient(gradient, input, padding):
+def _reflection_gradient(gradient: Tensor, input: Tensor, padding: Sequence[int]) -> Tensor:
     result = _widen(gradient)
     for number in range(len(padding) // 2):
         axis = -1 - number
@@ -191,7 +220,7 @@ def _reflection_gradient(gradient, input, padding):
     return result.to(gradient.dtype).contiguous()
 
 
-def _fold_margins(padded, size, before, after):
+def _fold_margins(padded: Tensor, size: int, before: int, after: int) -> Tensor:
     """Adds the mirrored margins of the last axis to the values that they came from. A negative margin has cropped."""
     left, right = max(before, 0), max(after, 0)
     whole = F.pad(padded, (left - before, right - after))
@@ -200,18 +229,20 @@ def _fold_margins(padded, size, before, after):
     return middle + F.pad(last.flip(-1), (size - 1 - right, 1))
 
 
-def _grid_sample_without_cudnn(input, grid):
+def _grid_sample_without_cudnn(input: Tensor, grid: Tensor) -> Tensor:
     """cuDNN's backward pass varies too, although PyTorch doesn't refuse it."""
     return aten.grid_sampler_2d(input, grid, _BILINEAR, _ZEROS, True)
 
 
-def _grid_sample_gradients(gradient, input, grid, mode, padding, align_corners, wanted):
+def _grid_sample_gradients(
+    gradient: Tensor, input: Tensor, grid: Tensor, mode: int, padding: int, align_corners: bool, wanted: Sequence[bool]
+) -> tuple[Tensor | None, ...]:
     """Returns the gradients of the input and the grid, by differentiating `_grid_sample`."""
     creates_graph = torch.is_grad_enabled()
     with torch.enable_grad():
         # The aliases keep the derivatives partial, even if the grid was computed from the input.
         aliases = [_create_alias(tensor, creates_graph) for tensor in (input, grid)]
-        output = _grid_sample(*map(_widen, aliases), mode, padding, align_corners)
+        output = _grid_sample(_widen(aliases[0]), _widen(aliases[1]), mode, padding, align_corners)
 
     # As in PyTorch, the grid always gets its gradient.
     if wanted[0]:
@@ -219,13 +250,13 @@ def _grid_sample_gradients(gradient, input, grid, mode, padding, align_corners, 
     return None, *torch.autograd.grad(output, aliases[1], gradient.to(output.dtype), create_graph=creates_graph)
 
 
-def _create_alias(tensor, keeps_history):
+def _create_alias(tensor: Tensor, keeps_history: bool) -> Tensor:
     if keeps_history and tensor.requires_grad:
         return tensor.view_as(tensor)
     return tensor.detach().requires_grad_()
 
 
-def _grid_sample(input, grid, mode, padding, align_corners):
+def _grid_sample(input: Tensor, grid: Tensor, mode: int, padding: int, align_corners: bool) -> Tensor:
     """Computes `grid_sample` of images or volumes with `index_select`, whose backward pass is deterministic."""
     rows, channels = input.shape[:2]
     points = grid.flatten(1, -2)
@@ -241,7 +272,7 @@ def _grid_sample(input, grid, mode, padding, align_corners):
     return sampled.transpose(1, 2).reshape(rows, channels, *grid.shape[1:-1])
 
 
-def _find_taps(coordinates, size, mode, padding, align_corners):
+def _find_taps(coordinates: Tensor, size: int, mode: int, padding: int, align_corners: bool) -> tuple[Tensor, Tensor]:
     """Returns the pixels along one axis that each point reads, and their weights."""
     at = (coordinates[..., None] + 1) / 2
     at = at * (size - 1) if align_corners else at * size - 0.5
@@ -261,7 +292,7 @@ def _find_taps(coordinates, size, mode, padding, align_corners):
     return inside, weights * (inside == places)
 
 
-def _move_inside(at, size, padding, align_corners):
+def _move_inside(at: Tensor, size: int, padding: int, align_corners: bool) -> Tensor:
     if padding == _REFLECTION and size > 1:
         edge = 0 if align_corners else -0.5
         span = size - 1 - 2 * edge
@@ -271,21 +302,23 @@ def _move_inside(at, size, padding, align_corners):
     return at
 
 
-def _weigh_cubic(distance):
+def _weigh_cubic(distance: Tensor) -> Tensor:
     """The kernel of Keys (1981), with a = -0.75, for distances up to 2."""
     inner = (1.25 * distance - 2.25) * distance * distance + 1
     outer = ((-0.75 * distance + 3.75) * distance - 6) * distance + 3
     return torch.where(distance <= 1, inner, outer)
 
 
-def _unpool(input, places, output_size, *_):
+def _unpool(input: Tensor, places: Tensor, output_size: Sequence[int], *_: Sequence[int]) -> Tensor:
     axes = len(output_size)
     rows = input.shape[:-axes]
     zeros = input.new_zeros(*rows, math.prod(output_size))
     return zeros.scatter(-1, places.flatten(-axes), input.flatten(-axes)).view(*rows, *output_size)
 
 
-def _map_loss(input, target, weight=None, reduction=1, ignore_index=-100):
+def _map_loss(
+    input: Tensor, target: Tensor, weight: Tensor | None = None, reduction: int = 1, ignore_index: int = -100
+) -> Tensor:
     """The sum over a map of labels varies, but that over a list of labels doesn't."""
     if input.dim() != 4 or target.shape != (input.shape[0], *input.shape[2:]):
         raise RuntimeError(

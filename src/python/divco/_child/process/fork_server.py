@@ -63,8 +63,9 @@ class ForkServer:
     def _wait(self) -> list[object]:
         connections = [client.connection for client in self._clients if not client.has_left]
         with selectors.PollSelector() as selector:
-            for file in (self._listener, self._signals, *connections):
-                selector.register(file, selectors.EVENT_READ)
+            selector.register(self._signals, selectors.EVENT_READ)
+            for connection in (self._listener, *connections):
+                selector.register(connection, selectors.EVENT_READ)
             ready = selector.select(_IDLE_SECONDS)
         if not ready and not any(client.has_token for client in self._clients):
             sys.exit()
@@ -124,7 +125,10 @@ class ForkServer:
         return channel
 
     def _report_exits(self) -> None:
-        for client in [one for one in self._clients if one.child is not None]:
+        for client in list(self._clients):
+            if client.child is None:
+                continue
+
             # Until the child is reaped, no other process can get the id of its group.
             if os.waitid(os.P_PID, client.child, os.WEXITED | os.WNOHANG | os.WNOWAIT):
                 _kill(client.child)

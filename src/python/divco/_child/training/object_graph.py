@@ -7,7 +7,7 @@ import random
 import sys
 import types
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
@@ -15,10 +15,13 @@ from torch import Tensor, nn
 from divco._bundle.bundle import is_own
 from divco._core import tensors
 
-try:
-    import numpy
-except ImportError:
-    numpy = None
+if TYPE_CHECKING:
+    import numpy as numpy
+else:
+    try:
+        import numpy
+    except ImportError:
+        numpy = None
 
 GENERATORS: tuple[type, ...] = (random.Random, torch.Generator)
 _ARRAYS: tuple[type, ...] = (Tensor,)
@@ -156,8 +159,13 @@ def _get_attributes(value: object) -> object:
         return None
 
 
+def _list_slots(value: object) -> dict[str, types.MemberDescriptorType]:
+    kind: type = type(value)
+    return _list_class_slots(kind)
+
+
 @functools.cache
-def _list_slots(kind: type) -> dict[str, Any]:
+def _list_class_slots(kind: type) -> dict[str, types.MemberDescriptorType]:
     owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner)]
     members = [member for owner in owners for member in vars(owner).items()]
     return {name: member for name, member in members if type(member) is types.MemberDescriptorType}
@@ -165,7 +173,7 @@ def _list_slots(kind: type) -> dict[str, Any]:
 
 def _read_slots(value: object) -> dict[str, object]:
     found = {}
-    for name, slot in _list_slots(type(value)).items():
+    for name, slot in _list_slots(value).items():
         try:
             found[name] = slot.__get__(value)
         except AttributeError:
@@ -261,7 +269,7 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
     if kind is _MEMO:
         code = getattr(value.__wrapped__, "__code__", None)
         return _MemoCopy if code and _is_own_file(code.co_filename) else None
-    return _SlotsCopy if not _is_opaque(kind) and _list_slots(kind) else None
+    return _SlotsCopy if not _is_opaque(kind) and _list_slots(value) else None
 
 
 def _is_same(old: object, new: object) -> bool:
@@ -298,10 +306,10 @@ class _Copy:
 
 
 class _DictionaryCopy(_Copy):
-    def read(self):
+    def read(self) -> dict[object, object]:
         return dict(dict.items(self.holder))
 
-    def write(self, key, value):
+    def write(self, key: object, value: object) -> None:
         base = collections.OrderedDict if isinstance(self.holder, collections.OrderedDict) else dict
         if value is _ABSENT:
             base.__delitem__(self.holder, key)
@@ -310,13 +318,13 @@ class _DictionaryCopy(_Copy):
 
 
 class _ClassCopy(_Copy):
-    def __init__(self, path, holder):
+    def __init__(self, path: str, holder: type):
         super().__init__(holder.__name__, holder)
 
-    def read(self):
+    def read(self) -> dict[str, object]:
         return dict(vars(self.holder))
 
-    def write(self, key, value):
+    def write(self, key: str, value: object) -> None:
         if value is _ABSENT:
             delattr(self.holder, key)
         else:
@@ -324,11 +332,11 @@ class _ClassCopy(_Copy):
 
 
 class _SlotsCopy(_Copy):
-    def read(self):
+    def read(self) -> dict[str, object]:
         return _read_slots(self.holder)
 
-    def write(self, key, value):
-        slot = _list_slots(type(self.holder))[key]
+    def write(self, key: str, value: object) -> None:
+        slot = _list_slots(self.holder)[key]
         if value is _ABSENT:
             slot.__delete__(self.holder)
         else:
@@ -336,10 +344,10 @@ class _SlotsCopy(_Copy):
 
 
 class _CellCopy(_Copy):
-    def read(self):
+    def read(self) -> dict[str, object]:
         return _read_cell(self.holder)
 
-    def write(self, key, value):
+    def write(self, key: str, value: object) -> None:
         if value is _ABSENT:
             del self.holder.cell_contents
         else:
@@ -347,13 +355,13 @@ class _CellCopy(_Copy):
 
 
 class _SequenceCopy(_Copy):
-    def read(self):
+    def read(self) -> dict[str, object]:
         return {"": list(self.holder)}
 
-    def is_same(self, old, new):
+    def is_same(self, old: list[object], new: list[object]) -> bool:
         return len(old) == len(new) and all(map(_is_same, old, new))
 
-    def write(self, key, value):
+    def write(self, key: str, value: list[object]) -> None:
         self.holder.clear()
         if isinstance(self.holder, set):
             self.holder.update(value)
@@ -364,10 +372,10 @@ class _SequenceCopy(_Copy):
 class _MemoCopy(_Copy):
     """A function with functools.cache. Its results can't be read, so it can only be rewound to an empty cache."""
 
-    def read(self):
+    def read(self) -> dict[str, object]:
         return {"": self.holder.cache_info().currsize > 0}
 
-    def write(self, key, value):
+    def write(self, key: str, value: object) -> None:
         self.holder.cache_clear()
 
 
@@ -376,20 +384,20 @@ def is_memo(holder: object) -> bool:
 
 
 class _ArrayCopy(_Copy):
-    def __init__(self, path, holder):
+    def __init__(self, path: str, holder: "Tensor | numpy.ndarray"):
         self.path = path
         self.holder = holder
         self.old = {"": holder.detach().clone() if isinstance(holder, Tensor) else holder.copy()}
 
-    def read(self):
+    def read(self) -> dict[str, object]:
         return {"": self.holder}
 
-    def is_same(self, old, new):
+    def is_same(self, old: Any, new: Any) -> bool:
         if isinstance(old, Tensor):
             return tensors.checksum(old) == tensors.checksum(new)
         return old.tobytes() == new.tobytes()
 
-    def write(self, key, value):
+    def write(self, key: str, value: Any) -> None:
         if not isinstance(self.holder, Tensor):
             self.holder[...] = value
         elif self.holder.shape == value.shape:
@@ -399,7 +407,7 @@ class _ArrayCopy(_Copy):
 
 
 class _GeneratorCopy(_Copy):
-    def read(self):
+    def read(self) -> dict[str, object]:
         generator = self.holder
         if isinstance(generator, random.Random):
             return {"": generator.getstate()}
@@ -409,10 +417,10 @@ class _GeneratorCopy(_Copy):
             return {"": generator.get_state()}
         return {"": generator.bit_generator.state}
 
-    def is_same(self, old, new):
+    def is_same(self, old: object, new: object) -> bool:
         return repr(old) == repr(new)
 
-    def write(self, key, value):
+    def write(self, key: str, value: Any) -> None:
         generator = self.holder
         if isinstance(generator, random.Random):
             generator.setstate(value)
