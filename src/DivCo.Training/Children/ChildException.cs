@@ -15,6 +15,9 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is mended.</summary>
     public bool IsBadRow { get; init; }
 
+    /// <summary>True if the user's code might have succeeded with an input of another size.</summary>
+    internal bool MayDependOnSize => Fault is ChildFault.Refused or ChildFault.Shortage && !IsMissing && !IsBadRow;
+
     /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
     public static ChildException Missing(string message, Exception? inner = null) =>
         new(ChildFault.Refused, message, inner) { IsMissing = true };

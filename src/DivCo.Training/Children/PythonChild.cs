@@ -46,6 +46,9 @@ internal sealed class PythonChild : IDisposable
     /// <inheritdoc cref="ForkedProcess.PeakBytes"/>
     public long PeakBytes => _process.PeakBytes;
 
+    /// <summary>True if a message has failed. All further ones throw its exception again.</summary>
+    public bool HasFailed => _failure is not null;
+
     /// <inheritdoc cref="ForkServer.Fork"/>
     public static PythonChild Start(ChildHost host, CancellationToken cancel) =>
         new(host, ForkServer.Fork(host, cancel));

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
@@ -24,7 +25,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
     private Sampler? _planned;
     private (WholePlan? Plan, string? Obstacle) _plan;
 
-    /// <summary>Tries the sampler on other sizes than the training's, unless that was just done.</summary>
+    /// <summary>Decides how the sampler gets whole rows, unless that was just done.</summary>
     /// <returns>A plan, or the reason why there is none. Both are null if whole rows aren't wanted, or don't differ from the training's.</returns>
     public (WholePlan? Plan, string? Obstacle) Plan(Sampler sampler)
     {
@@ -50,18 +51,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             return (null, tiled?.Obstacle ?? "samples don't depend on a tensor that varies in size");
         }
 
-        // The method measure may call a network too, and it gets no tiles.
-        var plan = new WholePlan(sampler, tiled, rows);
-        var axes = plan.Rule.Axes;
-        if (TestMeasure(plan, [.. axes.Select(axis => axis.Crop + 1)]) is not { } failure)
-        {
-            return (plan, null);
-        }
-
-        var takesMultiples = TestMeasure(plan, [.. axes.Select(axis => axis.Crop + axis.Multiple)]) is null;
-        return takesMultiples
-            ? (plan with { HasMultiples = true }, null)
-            : (null, $"measure fails on a larger row ({failure})");
+        return (new WholePlan(sampler, tiled, rows), null);
     }
 
     /// <summary>Describes the rows and the sizes that the metrics use, such as "12 of 100 test rows at their full size".</summary>
@@ -212,21 +202,8 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             var draw = new Draw(row, (direction * rows.Count) + index, number);
             var sample = plan.Tiled.Sample([draw], request).Single().Tensors;
             List<RowTensor> named = [.. sample.Where(tensor => names.Contains(tensor.Field.Name))];
-            return measures ? new(named, plan.Sampler.Measure(row, sample, position)) : new(named);
+            return measures ? new(named, plan.Measure(row, sample, position)) : new(named);
         }
-    }
-
-    /// <summary>Returns the exception of <c>measure</c> for a row of this size. Null if there is none.</summary>
-    private static string? TestMeasure(WholePlan plan, int[] size)
-    {
-        if (!plan.Sampler.Probe.HasMeasure)
-        {
-            return null;
-        }
-
-        var row = plan.Read(index: 0, plan.Rule.Input.Field.Name, size);
-        var sample = plan.Tiled.Sample([new(row, Condition: 0, Number: 0)], new(Seed: 0, SampleRequest.Judged));
-        return plan.Sampler.TestMeasure(row, sample.Single().Tensors);
     }
 
     private static IEnumerable<float[]> Cut(
@@ -352,8 +329,8 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
 /// <summary>The way in which a sampler gets whole rows.</summary>
 internal sealed record WholePlan(Sampler Sampler, TiledSampler Tiled, DataRows Rows)
 {
-    /// <summary>True if <c>measure</c> only takes the sizes that <c>sample</c> takes without padding.</summary>
-    public bool HasMultiples { get; init; }
+    /// <summary>True if rows are cropped to the declared multiples. Without <c>sample</c>, it's <c>measure</c> that calls the networks.</summary>
+    public bool HasMultiples => Sampler.Probe.Outputs.Count == 0 && Rule.Axes.Any(axis => axis.Multiple > 1);
 
     public SizeRule Rule => Tiled.Tiler.Rule;
 
@@ -362,6 +339,24 @@ internal sealed record WholePlan(Sampler Sampler, TiledSampler Tiled, DataRows R
     {
         int[] size = Rule.JoinObstacle is null ? whole : [.. whole.Zip(Tiled.Tiler.ChooseTile(whole), Math.Min)];
         return HasMultiples ? [.. size.Zip(Rule.Axes, (side, axis) => axis.RoundDown(side))] : size;
+    }
+
+    /// <inheritdoc cref="Sampler.Measure"/>
+    public Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position)
+    {
+        try
+        {
+            return Sampler.Measure(row, sample, position);
+        }
+        catch (ChildException e) when (e.MayDependOnSize)
+        {
+            var size = Rule.Format(Rule.Data.Measure(row.Read(), Rule.Input.Field.Name));
+            var advice =
+                Sampler.Probe.Outputs.Count == 0
+                    ? Rule.Advice
+                    : "it gets no tiles, so crop there what it gives to a network";
+            throw new ChildException(e.Fault, $"measure fails on a whole row of {size}; {advice}\n{e.Message}", e);
+        }
     }
 
     /// <summary>Reads the middle part of a row. Tensors of unrelated sizes, such as the image of the other domain, are cut or mirrored to it.</summary>

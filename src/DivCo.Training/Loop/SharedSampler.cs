@@ -38,8 +38,6 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
 
     internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => own.Reduce(rows);
 
-    internal override string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) => own.TestMeasure(row, sample);
-
     internal override (float[] Features, float[] Layout)[] Describe(
         TensorField field,
         bool arePhotos,

@@ -8,6 +8,9 @@ internal sealed record AxisRule(int Crop, int Multiple, int Least)
     /// <summary>True if the sampler only takes <see cref="Crop"/>.</summary>
     public bool IsFixed { get; private init; }
 
+    /// <summary>The longest tile, unless the user names a longer one.</summary>
+    public int Largest { get; init; } = int.MaxValue;
+
     public static AxisRule CreateFixed(int crop, int multiple) => new(crop, multiple, crop) { IsFixed = true };
 
     /// <summary>Rounds a length up to a multiple, and to the least one.</summary>

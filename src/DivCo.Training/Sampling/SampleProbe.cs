@@ -33,6 +33,9 @@ public sealed record SampleProbe(
     /// <summary>How often a Python step's sample passes through its networks, such as 50 for 50 denoising steps. Null if unknown.</summary>
     public int? Passes { get; init; }
 
+    /// <summary>The sizes that a Python step declares. Null if it declares none.</summary>
+    public Tiling? Tiling { get; init; }
+
     public bool HasMeasure => Measure is not null;
 
     /// <summary>True if a sample is an image of the data, so that it can be compared with real ones.</summary>

@@ -44,9 +44,6 @@ public abstract class Sampler
     /// <summary>Returns the metrics of a Python step's method <c>reduce_measures</c>. Each has one value, or one for each row.</summary>
     internal virtual Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => [];
 
-    /// <summary>Returns the exception that <see cref="Measure"/> would end in, and leaves the sampler usable. Null if there is none.</summary>
-    internal virtual string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) => null;
-
     /// <summary>Returns the features and the layout of each image, for the default metric. All samplers agree on them within rounding.</summary>
     /// <param name="field">The shape of one image, [C, H, W].</param>
     /// <param name="arePhotos">True for ResNet18, and false for the fixed filters.</param>

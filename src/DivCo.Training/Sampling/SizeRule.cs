@@ -1,3 +1,4 @@
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Sampling;
@@ -17,6 +18,9 @@ internal sealed record SizeRule(
 {
     /// <summary>Completes "tiles are needed, because".</summary>
     public string Reason { get; init; } = "larger ones would need too much memory";
+
+    /// <summary>The fix for a sampler that fails at a size that this rule allows.</summary>
+    public string Advice { get; init; } = "use tiles of the training's size";
 
     /// <summary>The reason why the results of tiles can't be joined. Null if they can.</summary>
     public string? JoinObstacle { get; init; }
@@ -40,6 +44,19 @@ internal sealed record SizeRule(
         var results = outputs.Select(output => new GridTensor(output, input.Axes));
         var rule = new SizeRule(data, input, new(data.Crop, [.. results]), [.. axes], mostPixels);
         return sides is null ? rule with { Reason = "the generator takes no other size" } : rule;
+    }
+
+    /// <summary>Calls the sampler with an input of this size. If that isn't the training's, a failure gets the <see cref="Advice"/>.</summary>
+    public T Call<T>(int[] size, Func<T> sample)
+    {
+        try
+        {
+            return sample();
+        }
+        catch (ChildException e) when (e.MayDependOnSize && !size.SequenceEqual(Data.Crop))
+        {
+            throw new ChildException(e.Fault, $"sample fails on an input of {Format(size)}; {Advice}\n{e.Message}", e);
+        }
     }
 
     /// <summary>Formats cells as values of the input, such as "256 x 384".</summary>

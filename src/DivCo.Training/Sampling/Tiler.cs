@@ -81,7 +81,8 @@ internal sealed class Tiler(SizeRule rule, TileOptions options)
         foreach (var tile in Combine(Split(size)))
         {
             int[] lengths = [.. tile.Select(span => span.Length)];
-            var results = generate(rule.Data.Cut(row, [.. tile.Select(span => span.Start)], lengths));
+            var part = rule.Data.Cut(row, [.. tile.Select(span => span.Start)], lengths);
+            var results = rule.Call(lengths, () => generate(part));
             if (lengths.SequenceEqual(size) && tile.Select(span => span.KeptEnd - span.KeptStart).SequenceEqual(size))
             {
                 return results;
@@ -206,7 +207,7 @@ internal sealed class Tiler(SizeRule rule, TileOptions options)
     private int FindLongest(int axis)
     {
         var limits = rule.Axes[axis];
-        var wanted = ReadOption(options.Size, axis, Math.Floor) ?? int.MaxValue;
+        var wanted = ReadOption(options.Size, axis, Math.Floor) ?? limits.Largest;
         return limits.IsFixed ? limits.Crop : limits.RoundDown(wanted);
     }
 
@@ -257,7 +258,7 @@ internal sealed class Tiler(SizeRule rule, TileOptions options)
             throw new ChildException(
                 ChildFault.Refused,
                 $"sample returns {expected.Name} with the shape [{string.Join(", ", result?.Field.Shape ?? [])}] for an input of "
-                    + $"{rule.Format(tile.Select(span => span.Length))}; expected [{string.Join(", ", expected.Shape)}], in proportion to its other results"
+                    + $"{rule.Format(tile.Select(span => span.Length))}; expected [{string.Join(", ", expected.Shape)}], in proportion to its other results; {rule.Advice}"
             );
         }
 

@@ -25,16 +25,13 @@ public sealed class TilerTests
     )
     {
         var grid = RowGrid.Infer([CreateField("x", Crop)], [CreateField("x", 1)])!;
-        var rule = SizeSearch.Run(grid, grid.Tensors[0], size =>
-            size[0] % multiple == 0
-                ? new([CreateField("y", size[0] * factor / stride)], Failure: null, Largest: size[0], Attended: [])
-                : new([], "wrong size", Largest: 0, Attended: [])
-        );
+        var sizes = new DeclaredSizes(new([multiple], [1000], Of: null), grid, grid.Tensors[0]);
+        var rule = sizes.CreateRule(size => [CreateField("y", size[0] * factor / stride)]);
         Assert.Equal(multiple, rule.Axes[0].Multiple);
         foreach (var length in Enumerable.Range(1, 200))
         {
             float[] values = [.. Enumerable.Range(0, length).Select(i => (float)(i * i % 31))];
-            var padded = Enumerable.Range(0, (length + multiple - 1) / multiple * multiple);
+            var padded = Enumerable.Range(0, Math.Max(Crop, (length + multiple - 1) / multiple * multiple));
             float[] mirrored =
             [
                 .. padded.Select(i => values[Math.Min(i % (2 * length), (2 * length) - 1 - (i % (2 * length)))]),

@@ -71,8 +71,11 @@ public sealed class PythonStepSampler : Sampler
         }
         finally
         {
-            // The training may go on after a cancellation. If the child has failed, this throws the same exception again.
-            messages.End();
+            // The training may go on after a cancellation.
+            if (!step.Child.HasFailed)
+            {
+                messages.End();
+            }
         }
     }
 
@@ -97,20 +100,19 @@ public sealed class PythonStepSampler : Sampler
     internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example)
     {
         var row = grid.CutMiddle(example.Read(), input.Field.Name, grid.Crop);
-        return SizeSearch.Run(grid, input, size =>
+        var request = new SampleRequest(Seed: 0, SampleRequest.Judged) { Position = 0 };
+        return new DeclaredSizes(Probe.Tiling, grid, input).CreateRule(size =>
         {
-            _abort.ThrowIfCancellationRequested();
-            return _messages.TestSample(example.WithTensors(grid.Cut(row, new int[size.Length], size)));
+            var resized = example.WithTensors(grid.Cut(row, new int[size.Length], size));
+            var sample = Sample([new(resized, Condition: 0, Number: 0)], request).Single();
+            return [.. sample.Tensors.Select(tensor => tensor.Field)];
         });
     }
 
     internal override Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) =>
-        _messages.Measure(row, sample, position, isTest: false).Measures;
+        _messages.Measure(row, sample, position);
 
     internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => _messages.Reduce(rows);
-
-    internal override string? TestMeasure(DataRow row, IReadOnlyList<RowTensor> sample) =>
-        _messages.Measure(row, sample, position: 0, isTest: true).Failure;
 
     internal override (float[] Features, float[] Layout)[] Describe(
         TensorField field,

@@ -65,6 +65,11 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             throw child.Reject($"it asks for batches of {found.Rows} rows");
         }
 
+        if (found.Tiling is { IsValid: false })
+        {
+            throw child.Reject("its tiling has an impossible length");
+        }
+
         SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measure?.Names ?? []);
         var probe = new SampleProbe(
             [.. found.Batch.Select(ToField)],
@@ -77,7 +82,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         );
         TensorField[] fields = [.. probe.Batch, .. probe.Outputs];
         var rates = Sound.ResolveRates(found.SampleRate, found.SampleRates, fields, areComplete: measures);
-        return probe with { SampleRates = rates, Passes = found.Passes };
+        return probe with { SampleRates = rates, Passes = found.Passes, Tiling = found.Tiling };
     }
 
     /// <summary>Returns rows of the step's own Dataset. It needs no <see cref="Begin"/>.</summary>
@@ -120,32 +125,17 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         return samples;
     }
 
-    /// <summary>Calls <c>sample</c> with one row. An exception of the user's code doesn't end the child.</summary>
-    public SizeTest TestSample(DataRow row)
-    {
-        var request = new { Batch = WriteBatch([row], later: [], blanks: []) };
-        var test = child.Call<Tested>("test_sample", request, _rows.Handle);
-        return new([.. test.Outputs.Select(ToField)], Clean(test.Failure), test.Largest, test.Attended);
-    }
-
     /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
-    /// <param name="isTest">True to return an exception of the user's code as the failure, instead of ending the child.</param>
-    public (Measures Measures, string? Failure) Measure(
-        DataRow row,
-        IReadOnlyList<RowTensor> sample,
-        int position,
-        bool isTest
-    )
+    public Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position)
     {
         var request = new
         {
             Batch = WriteBatch([row], later: [], blanks: []),
             Sample = WriteTensors(_results, [sample]),
             Position = position,
-            IsTest = isTest,
         };
-        var answer = child.Call<Measured>("measure_sample", request, _rows.Handle, _results.Handle);
-        return (isTest ? Measures.None : ReadMeasures(answer.Measures), Clean(answer.Failure));
+        var answer = child.Call<AnsweredMeasures>("measure_sample", request, _rows.Handle, _results.Handle);
+        return ReadMeasures(answer);
     }
 
     /// <inheritdoc cref="Sampler.Reduce"/>
@@ -322,20 +312,12 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         MeasureProbe? Measure,
         int Rows,
         int? Passes,
+        Tiling? Tiling,
         double? SampleRate,
         IReadOnlyDictionary<string, double> SampleRates
     );
 
-    private sealed record Tested(
-        IReadOnlyList<TensorEntry> Outputs,
-        string? Failure,
-        long Largest,
-        IReadOnlyList<long> Attended
-    );
-
     private sealed record AnsweredMeasures(IReadOnlyDictionary<string, double> Numbers, long Offset, long Bytes);
-
-    private sealed record Measured(AnsweredMeasures Measures, string? Failure);
 
     private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, AnsweredMeasures Measures);
 }

@@ -392,10 +392,6 @@ class Worker:
         with self._checking_device():
             return self._session.sample(file, results, **fields)
 
-    def test_sample(self, file: int, **fields: Any) -> Json:
-        with self._checking_device():
-            return self._session.test_sample(file, **fields)
-
     def measure_sample(self, file: int, results: int, **fields: Any) -> Json:
         with self._checking_device():
             return self._session.measure(file, results, **fields)

@@ -14,8 +14,9 @@ from torch.utils import _pytree as pytree
 
 from divco._child.data.rows import Request, Rows
 from divco._child.evaluation import image_features
-from divco._child.evaluation.costs import CostWatch, counting_calls
+from divco._child.evaluation.call_counts import counting_calls
 from divco._child.evaluation.measuring import PROBE, REDUCE, Measurer, Measures
+from divco._child.evaluation.tiling import read_tiling
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training import object_graph, serialization
@@ -25,7 +26,7 @@ from divco._child.training.state import StoredFile, read_tree
 from divco._child.training.step import CONSTANT, Step
 from divco._core import tensors
 from divco._core.batch import Batch, create_batch
-from divco._core.errors import ChangedError, StepError, format_names, summarize
+from divco._core.errors import ChangedError, StepError, format_names
 
 Json = dict[str, Any]
 
@@ -160,6 +161,7 @@ class Session:
             "measure": The fields of the server's MeasureProbe. None if `measure` wasn't called.
             "rows": The most rows that a batch may have: `count`, or 1.
             "passes": The most calls of one layer, such as 50 for 50 denoising steps. None if none was seen.
+            "tiling": See `read_tiling`.
             "sample_rate", "sample_rates": The step's attribute if it's a number, and if it's a dictionary.
         """
         single = self._read(file, batch)
@@ -185,6 +187,7 @@ class Session:
             "measure": self._probe_measure(single, sample) if measures else None,
             "rows": count,
             "passes": max(calls.values(), default=None) if results else 0,
+            "tiling": read_tiling(self._step),
             **_read_sample_rate(self._step),
         }
 
@@ -219,49 +222,11 @@ class Session:
                 rows[position].measures = self._call_measure(single, rows[position].tensors, first + position)
         return _write(results, rows[:count], names)
 
-    def test_sample(self, file: int, batch: Json) -> Json:
-        """Calls `sample` on a row whose size it may not take. Without that method, calls `measure`.
-
-        Returns:
-            "outputs": The name, type and shape of each tensor of the sample.
-            "failure": The first line of its exception, or None.
-            "largest", "attended": See `CostWatch`.
-        """
-        row = self._read(file, batch)
-        given = [value.numel() for value in row.values() if isinstance(value, Tensor)]
-        watch = CostWatch()
-        sample = {}
-        self._generators.seed("probe")
-        with self._catching() as failures, watch:
-            sample = self._split_samples(self._call_sample(create_batch(row, self._number)), 1)[0]
-            if not sample:
-                self._call_measure(row, sample, PROBE)
-        return {
-            "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
-            "failure": failures[0] if failures else None,
-            "largest": max([watch.largest, *given]),
-            "attended": sorted(watch.attended),
-        }
-
-    def measure(self, file: int, results: int, batch: Json, sample: list[Json], position: int, is_test: bool) -> Json:
-        """Returns the "measures" of a row and its sample. With `is_test`, an exception becomes the "failure"."""
+    def measure(self, file: int, results: int, batch: Json, sample: list[Json], position: int) -> Json:
+        """Returns the results of `measure` for a row and its sample."""
         row = self._read(file, batch)
         outputs = {entry["name"]: tensors.read(results, entry)[0].to(self._device.name) for entry in sample}
-        measures = Measures()
-        with self._catching() if is_test else contextlib.nullcontext([]) as failures:
-            measures = self._call_measure(row, outputs, position)
-        return {"measures": measures.write(results, 0), "failure": failures[0] if failures else None}
-
-    @contextlib.contextmanager
-    def _catching(self) -> Iterator[list[str]]:
-        """Yields a list that gets the summary of an exception. Faults of the device say nothing about the step."""
-        failures = []
-        try:
-            yield failures
-        except Exception as error:
-            if self._device.explain(error):
-                raise
-            failures.append(summarize(error))
+        return self._call_measure(row, outputs, position).write(results, 0)
 
     def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
         if "tensors" in batch:
