@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Connection;
@@ -6,7 +7,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
@@ -232,37 +232,26 @@ public sealed class SweepSourceTests : IDisposable
     }
 
     [Fact]
-    public async Task A_pack_of_tensors_chooses_its_task_needs_a_step_and_has_no_settings_for_images()
+    public async Task A_pack_of_another_kind_than_images_is_refused()
     {
-        var pack = At("waves.pack");
-        var stream = new PackStream(
-            [new("wave", "int16", [4], Cropped: [0], Mirrored: [])],
-            [4],
-            [
-                [6],
-            ]
-        );
-        using (var file = File.Create(pack))
-        {
-            var sample = new byte[12];
-            file.Write(sample);
-            PackIndex.Create([PackRow.For(sample, 0)], new(DatasetKind.Tensors, [], [], Streams: [stream])).Write(file);
-        }
+        var description = """{"kind": "tensors", "names": [], "parts": [], "streams": []}"""u8.ToArray();
+        byte[] lengths = [.. BitConverter.GetBytes(0L), .. BitConverter.GetBytes(description.LongLength)];
+        File.WriteAllBytes(At("waves.pack"), [.. description, .. lengths, .. SHA256.HashData(description), .. "DIVCOPK1"u8]);
 
-        string[] shapes = ["shapes", "--missing", "step"];
-        foreach (var source in new[] { pack, $"{{task: tensors, batch_size: 1, dataset: {{path: {pack}}}}}" })
-        {
-            var found = await Divco.RunAsync([.. shapes, source, "--examples", At("batch")]);
-            Assert.Mentions(found.Out + found.Error, "tensors", "wave", "[1, 4]", "int64");
-            Assert.Mentions((await Divco.RunAsync("validate", source)).Error, "trial.step", "tensors");
-        }
+        var refused = await Divco.RunAsync("validate", At("waves.pack"));
+        Assert.Mentions(refused.Error, "waves.pack", "kind", "classes", "Dataset");
+    }
 
-        Assert.Mentions((await Divco.RunAsync("init", pack, "--file", At("new.yaml"))).Error, "step=FILE");
-        foreach (var change in (string[])["dataset.flip=true", "model.image_size=64"])
-        {
-            var refused = await Divco.RunAsync([.. shapes, pack, "--set", change]);
-            Assert.Mentions(refused.Error, change.Split('=')[0], "write_tensor_pack");
-        }
+    [Theory]
+    [InlineData("dataset.flip=true", "Dataset")]
+    [InlineData("model.image_size=64", "Dataset")]
+    [InlineData("dataset.name=image-folder", "python")]
+    public async Task The_task_tensors_needs_a_step_and_has_no_settings_for_images(string change, string advice)
+    {
+        Assert.Mentions((await Divco.RunAsync("validate", "{task: tensors}")).Error, "trial.step", "tensors");
+
+        var refused = await Divco.RunAsync("shapes", "--missing", "step", "{task: tensors}", "--set", change);
+        Assert.Mentions(refused.Error, change.Split('=')[0], advice);
     }
 
     [Fact]

@@ -28,14 +28,13 @@ public abstract class BatchSource
 
     /// <summary>
     /// Returns the rows of a data set. Classes give <c>image</c> and <c>label</c>, pairs <c>input</c> and <c>target</c>, and domains <c>a</c> and
-    /// <c>b</c>. Images are [C, H, W] in [-1, 1]. A pack of tensors has its own names.
+    /// <c>b</c>. Images are [C, H, W] in [-1, 1].
     /// </summary>
     public static BatchSource For(Dataset dataset) =>
         dataset switch
         {
             LabelledImages images => new Labelled(images),
             ImagePairs pairs => new Pairs(pairs),
-            TensorRows rows => rows.ToBatchSource(),
             _ => new Domains((ImageDomains)dataset),
         };
 

@@ -6,7 +6,7 @@ namespace DivCo.Training.Data;
 
 /// <summary>
 /// Images for training or evaluation, read-only and shared by all devices of a process. Depending on the task, they are
-/// <see cref="LabelledImages"/>, <see cref="ImagePairs"/>, <see cref="ImageDomains"/> or <see cref="TensorRows"/>.
+/// <see cref="LabelledImages"/>, <see cref="ImagePairs"/> or <see cref="ImageDomains"/>.
 /// </summary>
 public abstract class Dataset(string name, int channels, ImageSize imageSize, string sha256)
 {
@@ -49,7 +49,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>True if divco draws the images itself, as plain shapes.</summary>
     internal bool IsSynthetic => Name is Modes.DatasetName or Fills.DatasetName;
 
-    /// <summary>Kind of data in the set: labelled images, pairs, two domains or tensors.</summary>
+    /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }
 
     /// <summary>Text that changes with every setting that gives other pixels, except for the model's size and channels.</summary>
@@ -68,7 +68,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
         where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(this, task);
 
     /// <summary>Returns the name of a row for users: its file below the data set's folder, its name in a pack, or otherwise its number, as in "row 1844".</summary>
-    /// <param name="stream">0, except for domain B and for the further streams of a pack.</param>
+    /// <param name="stream">0, except for domain B.</param>
     internal virtual string NameRow(int stream, int index) => Packed?.FindFile(index) ?? $"row {index}";
 
     /// <summary>Returns the tensors of a row that training crops at their own scale, without that crop. Resized images aren't among them.</summary>
@@ -76,7 +76,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     internal virtual IEnumerable<WholeTensor> ListWhole(int index) => [];
 
     /// <summary>Returns true if divco itself scales a tensor of the batch to [-1, 1], so that its values needn't show their range.</summary>
-    internal virtual bool IsScaled(string tensor)
+    internal bool IsScaled(string tensor)
     {
         var format = tensor == "input" ? Preparation?.InputFormat : Preparation?.Format;
         return format is not { Type: PixelFormat.Floats, Range: null };

@@ -16,8 +16,4 @@ public enum DatasetKind
     /// <summary><see cref="Data.ImageDomains"/>.</summary>
     [JsonStringEnumMemberName("domains")]
     ImageDomains,
-
-    /// <summary><see cref="TensorRows"/>.</summary>
-    [JsonStringEnumMemberName("tensors")]
-    Tensors,
 }

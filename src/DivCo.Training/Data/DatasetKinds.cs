@@ -13,7 +13,6 @@ public static class DatasetKinds
         {
             Tasks.Paired => DatasetKind.ImagePairs,
             Tasks.Unpaired => DatasetKind.ImageDomains,
-            Tasks.Tensors => DatasetKind.Tensors,
             _ => DatasetKind.LabelledImages,
         };
 
@@ -23,7 +22,6 @@ public static class DatasetKinds
         {
             DatasetKind.ImagePairs => Tasks.Paired,
             DatasetKind.ImageDomains => Tasks.Unpaired,
-            DatasetKind.Tensors => Tasks.Tensors,
             _ => Tasks.ClassConditional,
         };
 

@@ -83,7 +83,6 @@ public sealed record ValueRange(double Low, double High)
         var canScale = (Low, High) == (-1, 1) && data?.IsScaled(name) == false;
         return data switch
         {
-            TensorRows when canScale => $"write the pack with range={{\"{name}\": ({limits})}}",
             not null when canScale => $"set dataset.{(name == "input" ? "input_" : "")}range: [{limits}]",
             not null => $"divco gives it in {found?.ToString() ?? "that range"}, so convert it inside the step",
             _ when found is not null => $"let the Dataset return {WriteConversion(name, found)}",

@@ -85,7 +85,7 @@ public sealed record SampleCheck(
     {
         var (field, advice) = training.Dataset is null
             ? ("trial.step", "give divco.Data the argument held_out")
-            : ("trial.dataset.path", "add a folder test (or testA and testB), or write the pack with held_out");
+            : ("trial.dataset.path", "add a folder test (or testA and testB), or write test.pack beside train.pack");
         if (heldOut is null && probe.HasMeasure)
         {
             yield return $"{field}: there are no held-out rows, so measure gets training rows and can't show overfitting; {advice}";

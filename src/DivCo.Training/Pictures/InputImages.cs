@@ -126,11 +126,6 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         var pack = DataPack.Map(path, "--input");
         var rows = pack.Index.Rows;
         var kind = pack.Index.Description.Kind;
-        if (kind == DatasetKind.Tensors)
-        {
-            throw new DatasetException($"--input: {path} has named tensors, but this model needs images.");
-        }
-
         var names = ResultNames.Choose(pack.Index.Description.RowNames ?? new string[rows.Length]);
         return from number in Enumerable.Range(0, rows.Length)
             let row = rows[number]

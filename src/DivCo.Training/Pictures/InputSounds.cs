@@ -9,7 +9,7 @@ namespace DivCo.Training.Pictures;
 /// <param name="LeftOut">The other files and folders, each with the reason.</param>
 public sealed record InputSounds(IReadOnlyList<DataRow> Rows, IReadOnlyList<string> LeftOut)
 {
-    /// <summary>Returns true if the paths are meant as sounds: they are WAV files or folders, and no pack.</summary>
+    /// <summary>Returns true if the paths are meant as sounds: they are WAV files or folders.</summary>
     public static bool AreMeant(IEnumerable<string> paths) =>
         paths.Any(path => WavFile.IsNamed(path) || Directory.Exists(path));
 

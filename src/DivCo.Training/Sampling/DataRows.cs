@@ -27,27 +27,24 @@ public sealed class DataRows
 
     private readonly Reader _read;
     private readonly bool _isHeldOut;
-    private readonly bool _hasOwnCrop;
     private readonly Lazy<RowGrid?> _grid;
     private readonly Func<int, string>? _askName;
     private List<(int Index, int Class)>? _classes;
 
     /// <summary>Creates the rows of a folder or a pack.</summary>
-    /// <param name="training">The tensors of the training's rows. Null unless it had other data than this pack.</param>
-    public DataRows(Dataset dataset, IReadOnlyList<TensorField>? training = null)
+    public DataRows(Dataset dataset)
     {
         var source = BatchSource.For(dataset);
-        _hasOwnCrop = training is null;
         _grid = new(InferGrid, LazyThreadSafetyMode.PublicationOnly);
         Dataset = dataset;
         Count = source.Count;
         _read = (indexes, names) => [.. indexes.Select(index => ReadRow(source, index, names))];
 
         RowGrid? InferGrid() =>
-            RowGrid.Infer(training ?? source.Fields, Choose(MostSearchedRows).SelectMany(ListFields));
+            RowGrid.Infer(source.Fields, Choose(MostSearchedRows).SelectMany(ListFields));
 
         IEnumerable<TensorField> ListFields(int index) =>
-            dataset.ListWhole(index).Select(tensor => tensor.Field).Concat(source.Fields);
+            dataset.ListWhole(index).Select(tensor => tensor.Field);
     }
 
     private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName, Func<RowGrid?> inferGrid)
@@ -70,7 +67,7 @@ public sealed class DataRows
     internal Dataset? Dataset { get; }
 
     /// <summary>True if the source doesn't crop its rows to the training's size itself.</summary>
-    private bool NeedsCut => !_hasOwnCrop && Grid is not null;
+    private bool NeedsCut => Dataset is null && Grid is not null;
 
     /// <summary>Returns rows of a Python step's Dataset, which only its child can read. Null if there are none of that kind.</summary>
     /// <param name="getStep">Returns the step. Its child may change between two calls.</param>

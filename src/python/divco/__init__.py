@@ -41,7 +41,6 @@ __all__ = [
     "uniform",
     "update",
     "write_pack",
-    "write_tensor_pack",
 ]
 
 _IMPORTED_LATER = {
@@ -49,11 +48,10 @@ _IMPORTED_LATER = {
     "number": ".steps",
     "update": ".steps",
     "write_pack": ".packs",
-    "write_tensor_pack": ".packs",
 }
 
 if typing.TYPE_CHECKING:
-    from divco.packs import write_pack, write_tensor_pack
+    from divco.packs import write_pack
     from divco.steps import after, number, update
 else:
 

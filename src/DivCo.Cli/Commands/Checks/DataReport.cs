@@ -55,15 +55,6 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
 
         DatasetCatalog.CheckSmallPacks(request);
         var (images, training) = FolderReport.Open(request, withPixels);
-        if (images is TensorRows tensors)
-        {
-            return preview is null
-                ? DescribeTensors(trial, tensors, training, withPixels)
-                : throw new DatasetException(
-                    "--preview only draws images; to look at a batch of tensors, run 'divco shapes' with --examples FILE"
-                );
-        }
-
         WritePreview(preview, images, trial);
         CheckBatch(trial, training);
         var (heldOut, test, missing) = InspectTestImages(trial, training, needsTest, withPixels);
@@ -125,34 +116,6 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
 
     private static string DescribeHeldOut(DataSurvey survey) =>
         survey.HeldOut is { } rows ? $"{CountText.Format(rows.Count, "row")} held out for testing" : NoneHeldOut;
-
-    private static DataReport DescribeTensors(TrialSpec trial, TensorRows rows, FolderReport training, bool withPixels)
-    {
-        CheckBatch(trial, training);
-        var (heldOut, test, missing) = InspectTestImages(trial, training, isNeeded: false, withPixels);
-        var survey = DataSurvey.Create(rows, heldOut);
-        string[] warnings = [.. survey.FindWarnings().Append(DataSurvey.FindLongRows(rows)).OfType<string>()];
-        var tensors = BatchSource.For(rows).Fields;
-        var json = JsonOutput.ToJson(
-            new
-            {
-                path = trial.Dataset.Path,
-                tensors,
-                training,
-                test,
-                missing,
-                survey,
-                warnings,
-            }
-        );
-        string[] lines =
-        [
-            .. rows.Describe(survey.Training),
-            .. FolderReportText.DescribeSkipped(training),
-            DescribeHeldOut(survey),
-        ];
-        return new(json, lines, warnings);
-    }
 
     private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded, bool withPixels)
     {
@@ -231,7 +194,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         var images = trial.Task switch
         {
             Tasks.Unpaired when !trial.HasStep => training.Folders.Min(folder => folder.Value),
-            Tasks.Unpaired or Tasks.Tensors => training.Folders.Max(folder => folder.Value),
+            Tasks.Unpaired => training.Folders.Max(folder => folder.Value),
             _ => training.Count,
         };
         var batches = Tasks.ImagesPerCondition(trial);

@@ -141,7 +141,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var isMissing = ofTwoFolders.Any(name =>
             error.Message.StartsWith($"KeyError: '{name}'", StringComparison.Ordinal)
         );
-        return isMissing && trial.Dataset.Name == KnownDataset.ImageFolder && trial.Task != Tasks.Tensors
+        return isMissing && trial.Dataset.Name == KnownDataset.ImageFolder
             ? $"\n{trial.Dataset.Path} was read for task {trial.Task}. For input and target, name its folders trainA and trainB (and testA and testB), "
                 + "and give the two files of a pair the same name. For a and b, use these folders, and set task: unpaired"
             : "";

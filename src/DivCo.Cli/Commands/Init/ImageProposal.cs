@@ -106,11 +106,6 @@ internal sealed record ImageProposal(
     {
         var hours = options.Hours ?? UsualHours;
         var guess = FolderGuess.Create(folder, options.Task);
-        if (guess.Kind == DatasetKind.Tensors)
-        {
-            return new(folder, guess, TrainingSize.ForTensors(guess.Images, hours), new([], []), hasGpus);
-        }
-
         var (values, isPack) = guess.Survey(folder);
 
         // Resizing would remove the blur and the noise that a model should learn to undo.

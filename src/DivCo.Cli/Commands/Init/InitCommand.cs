@@ -73,12 +73,11 @@ internal static class InitCommand
         var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel);
         var hasGpus = machine.Gpus.Count > 0;
         var proposal = await ImageProposal.CreateAsync(folder, hasGpus, options, cancel);
-        if (proposal.Guess is { Kind: DatasetKind.Tensors } or { Scales: not null })
+        if (proposal.Guess.Scales is { } scales)
         {
-            var data = proposal.Guess.Scales is { } scales ? $"pairs whose sizes are {scales}" : "named tensors";
             throw new CommandException(
                 ExitCode.Usage,
-                $"{folder} has {data}, which need your own step; run '{Display.Program} run {Display.FormatPath(folder)} --set step=FILE.py:CLASS'"
+                $"{folder} has pairs whose sizes are {scales}, which need your own step; run '{Display.Program} run {Display.FormatPath(folder)} --set step=FILE.py:CLASS'"
             );
         }
 

@@ -25,10 +25,6 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
     /// <summary>Returns a copy with the time of a step that has led to this value of <see cref="Steps"/>.</summary>
     public TrainingSize WithSteps(int steps) => this with { StepSeconds = Hours * 3600 / steps };
 
-    /// <summary>Returns the sizes for a pack of tensors. Only the user's step knows the networks, so the time of a step is a guess.</summary>
-    public static TrainingSize ForTensors(int rows, double hours) =>
-        new(Image: default, Width: 64, Batch: 1 << int.Log2(Math.Min(rows, 16)), hours, StepSeconds: 0.3);
-
     /// <summary>Returns the largest images and networks that get enough steps in the given time, or the smallest ones.</summary>
     /// <param name="images">Number of training images. The batch can't be larger.</param>
     /// <param name="shortest">Shortest side of the training images. They are enlarged only up to 32 pixels.</param>

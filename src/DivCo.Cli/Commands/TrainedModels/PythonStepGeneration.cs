@@ -22,6 +22,9 @@ internal sealed class PythonStepGeneration(
 {
     private const int UsualLabels = 10;
 
+    private const string OtherInputs =
+        "for other inputs, hold them out in its Dataset, or call the step in Python after trial.load_into(step)";
+
     private readonly List<string> _leftOut = [];
 
     /// <summary>Null unless the rows have other sizes than in the training, and are translated as a whole.</summary>
@@ -67,28 +70,15 @@ internal sealed class PythonStepGeneration(
         {
             null or [] => OpenRows(inference, arguments).Get(0),
             var paths when InputSounds.AreMeant(paths) => DataRow.CreateBlank(inference.TrainingFields),
-            var paths => OpenPack(paths, inference).Get(0),
+            var paths => throw new CommandException(
+                ExitCode.Usage,
+                $"--input {string.Join(' ', paths)}: a step that has trained on a Dataset takes only WAV files; {OtherInputs}"
+            ),
         };
     }
 
     private static DataRows OpenRows(PythonStepInference inference, ParseResult arguments) =>
         inference.OpenRows(arguments.IsGiven(Part) ? arguments.GetValue(Part) : null);
-
-    private static DataRows OpenPack(string[] paths, PythonStepInference inference)
-    {
-        var config = inference.Checkpoint.Config;
-        if (paths is not [var path] || !File.Exists(path) || !DatasetCatalog.Exists(path))
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--input {string.Join(' ', paths)}: expected WAV files, or one file NAME.pack with the tensors that the step's sample reads; write it with divco.write_tensor_pack"
-            );
-        }
-
-        var dataset = config.Dataset with { Name = KnownDataset.ImageFolder, Path = Path.GetFullPath(path) };
-        var pack = DatasetCatalog.Open(config with { Dataset = dataset }, Split.Train, dataRoot: null);
-        return new DataRows(pack, inference.TrainingFields);
-    }
 
     /// <summary>Returns the number of files written.</summary>
     private long Generate()
@@ -219,12 +209,7 @@ internal sealed class PythonStepGeneration(
 
         if (arguments.GetValue(Input) is { Length: > 0 } paths)
         {
-            return Config.Task switch
-            {
-                Tasks.Tensors when InputSounds.AreMeant(paths) => ReadSounds(paths),
-                Tasks.Tensors => ReadPack(paths),
-                _ => ReadImages(paths),
-            };
+            return Config.Task == Tasks.Tensors ? ReadSounds(paths) : ReadImages(paths);
         }
 
         var data = OpenRows(inference, arguments);
@@ -306,12 +291,6 @@ internal sealed class PythonStepGeneration(
         }
     }
 
-    private List<DataRow> ReadPack(string[] paths)
-    {
-        var rows = OpenPack(paths, inference);
-        return GetRows(rows, [.. Enumerable.Range(0, rows.Count)]);
-    }
-
     private List<DataRow> ReadSounds(string[] paths)
     {
         var sound = Probe.Batch.FirstOrDefault(field => Data is [var only] && field.Name == only);
@@ -320,7 +299,7 @@ internal sealed class PythonStepGeneration(
             throw new CommandException(
                 ExitCode.Usage,
                 $"--input {string.Join(' ', paths)}: WAV files need a sample that reads one sound of the step's sample_rate, but it reads {string.Join(" and ", Data)}; "
-                    + "give one file NAME.pack instead, written with divco.write_tensor_pack"
+                    + OtherInputs
             );
         }
 

@@ -24,15 +24,11 @@ internal static class ImageFolder
             return request.HeldOut == 0
                 ? new DataPack(root, request)
                 : throw new DatasetException(
-                    $"dataset.held_out is {request.HeldOut}, but {root} is a pack, which has its own test rows; remove the field, and pass held_out to divco.write_tensor_pack."
+                    $"dataset.held_out is {request.HeldOut}, but {root} is a pack, which has its own test rows; remove the field, and write them into test.pack beside train.pack."
                 );
         }
 
-        return request.Kind != DatasetKind.Tensors
-            ? new FolderSource(FolderTree.Open(root), request)
-            : throw new DatasetException(
-                $"dataset.path: {root} has no train.pack, which task tensors needs; write one with divco.write_tensor_pack, or use another task for images."
-            );
+        return new FolderSource(FolderTree.Open(root), request);
     }
 
     /// <summary>Returns the shape of a condition, [classes] or [C, H, W], without reading the images.</summary>

@@ -25,9 +25,7 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
 
     /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>
     public static ImageForm For(DatasetRequest request, bool crop, PackDescription pack) =>
-        pack.Kind == DatasetKind.Tensors
-            ? new([], Size: null, Crop: false)
-            : For(request, crop, pack.Scales, pack.Parts);
+        For(request, crop, pack.Scales, pack.Parts);
 
     /// <param name="packed">The formats in a pack. Null for image files, which are converted to what the trial needs.</param>
     /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>

@@ -41,14 +41,6 @@ internal sealed class DataPack : IImageSource
         _request = request;
         _pack = Map(isFolder ? path : root);
         _training = isTest ? Map(Path.Combine(root, Train)).Index : _pack.Index;
-        if (DescribeStreams(_training) != DescribeStreams(_pack.Index))
-        {
-            throw Refusal(
-                path,
-                $"has {DescribeStreams(_pack.Index)}, but {Train} has {DescribeStreams(_training)}; write both with the same arguments. Metrics use held-out rows at their full size, whatever the crop"
-            );
-        }
-
         var names = _training.Description.ElementNames;
         var parts = _training.Description.Parts;
         if (
@@ -77,12 +69,7 @@ internal sealed class DataPack : IImageSource
     {
         var (rows, description, _) = Map(Directory.Exists(root) ? Path.Combine(root, Train) : root).Index;
         var inFirst = rows.Count(row => row.Label == 0);
-        var images = description.Kind switch
-        {
-            DatasetKind.ImageDomains => Math.Min(inFirst, rows.Length - inFirst),
-            DatasetKind.Tensors => rows.CountBy(row => row.Label).Max(stream => stream.Value),
-            _ => rows.Length,
-        };
+        var images = description.Kind == DatasetKind.ImageDomains ? Math.Min(inFirst, rows.Length - inFirst) : rows.Length;
         return new(description.Kind, Subfolders: false, images, CountTest(root)) { Scales = description.Scales };
     }
 
@@ -129,8 +116,7 @@ internal sealed class DataPack : IImageSource
         var rows = _pack.Index.Rows;
         var sha256 = _pack.Index.Sha256;
         var counts = rows.CountBy(row => Description.Vectors is null ? row.Label : 0).ToDictionary();
-        var names = Description.Streams?.Select(stream => $"{stream}") ?? Description.Names;
-        var named = names
+        var named = Description.Names
             .DefaultIfEmpty(Description.Vectors is null ? "pairs" : "the pack")
             .Index()
             .Where(name => counts.ContainsKey(name.Index))
@@ -141,12 +127,6 @@ internal sealed class DataPack : IImageSource
         }
 
         var folders = named.ConvertAll(name => KeyValuePair.Create(name.Item, counts[name.Index]));
-        if (Description.Kind == DatasetKind.Tensors)
-        {
-            var report = new FolderReport(folders, Sizes: [], Converted: 0, Crop: false, Skipped: []);
-            return new(_request, _pack.Index, _pack, new($"{sha256}", []) { Report = report }, source: null);
-        }
-
         var crop = _request.Crop ?? _training.Rows.DistinctBy(row => row.Size).Skip(1).Any();
         var form = ImageForm.For(_request, crop, Description);
         var facts = new SourceFacts($"{sha256}", [])
@@ -196,9 +176,6 @@ internal sealed class DataPack : IImageSource
             );
         }
     }
-
-    private static string DescribeStreams(PackIndex index) =>
-        index.Description.Streams is { } streams ? string.Join(", and independently ", streams) : "images";
 
     private static int CountTest(string root) =>
         Path.Combine(root, Test) is var path && File.Exists(path) ? Map(path).Index.Rows.Length : 0;

@@ -7,11 +7,10 @@ namespace DivCo.Training.Data.Packs;
 
 /// <summary>The meaning of a pack's samples.</summary>
 /// <param name="Names">Names of the classes or domains. Empty for pairs, and with attributes.</param>
-/// <param name="Parts">The images of a sample: two for pairs, none for tensors, otherwise one.</param>
+/// <param name="Parts">The images of a sample: two for pairs, otherwise one.</param>
 /// <param name="Attributes">Names of the elements of the vectors. Null if labels are no vectors.</param>
 /// <param name="Vectors">The different vectors of attributes, the most common first. Null without attributes.</param>
 /// <param name="Scales">Null unless the images of a pair differ in size. A row then has the smaller size.</param>
-/// <param name="Streams">Null unless the pack has tensors.</param>
 /// <param name="RowNames">The name of each sample for users, such as its file. Null if samples have only their numbers.</param>
 internal sealed record PackDescription(
     DatasetKind Kind,
@@ -20,7 +19,6 @@ internal sealed record PackDescription(
     IReadOnlyList<string>? Attributes = null,
     IReadOnlyList<float[]>? Vectors = null,
     PairScales? Scales = null,
-    IReadOnlyList<PackStream>? Streams = null,
     IReadOnlyList<string>? RowNames = null
 )
 {
@@ -38,8 +36,7 @@ internal sealed record PackDescription(
     public long BytesOf(ImageSize size, int part) =>
         (long)size.Pixels * ScaleOf(part) * ScaleOf(part) * Parts[part].Channels * Parts[part].ValueBytes;
 
-    public long BytesOf(PackRow row) =>
-        Streams?[row.Label] is { } stream ? (long)stream.CountBytes(stream.Sizes[row.Height]) : BytesOf(row.Size);
+    public long BytesOf(PackRow row) => BytesOf(row.Size);
 
     public int ScaleOf(int part) => Scales?.OfPart(part) ?? 1;
 
@@ -52,20 +49,11 @@ internal sealed record PackDescription(
     }
 
     /// <summary>Returns true if a row has a valid size and label.</summary>
-    public bool Allows(PackRow row)
-    {
-        if (Streams is not null)
-        {
-            return (uint)row.Label < Streams.Count
-                && (uint)row.Height < Streams[row.Label].Sizes.Count
-                && row.Width == 0;
-        }
-
-        return row.Size.Shorter > 0
+    public bool Allows(PackRow row) =>
+row.Size.Shorter > 0
             && row.Size.Longer <= ImageLimits.MaxSide / (Scales?.Factor ?? 1)
             && BytesOf(row) <= ImageLimits.MaxSampleBytes
             && (uint)row.Label < Math.Max(1, Vectors?.Count ?? Names.Count);
-    }
 
     /// <summary>Returns what is wrong with the description, or what this version can't read. Null if there is nothing.</summary>
     public string? FindFault() =>
@@ -74,10 +62,6 @@ internal sealed record PackDescription(
             _ when Parts.Count != CountParts(Kind) => $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
             { Scales.IsValid: false } or { Scales: not null, Kind: not DatasetKind.ImagePairs } =>
                 $"has the scales {Scales}; they need kind pairs, a 1, and a factor from 2 to {PairScales.MaxFactor}",
-            { Kind: DatasetKind.Tensors, Streams: not null, Names.Count: 0, Attributes: null, Vectors: null } =>
-                PackStream.FindFault(Streams),
-            { Kind: DatasetKind.Tensors } or { Streams: not null } =>
-                "mixes tensors and images; kind tensors needs streams and no labels, and other kinds have no streams",
             { Kind: DatasetKind.LabelledImages, Names.Count: 0, Attributes.Count: > 0, Vectors.Count: > 0 }
                 when Vectors.All(vector =>
                     vector.Length == Attributes.Count && Array.TrueForAll(vector, float.IsFinite)
@@ -92,10 +76,5 @@ internal sealed record PackDescription(
         };
 
     private static int CountParts(DatasetKind kind) =>
-        kind switch
-        {
-            DatasetKind.Tensors => 0,
-            DatasetKind.ImagePairs => 2,
-            _ => 1,
-        };
+kind == DatasetKind.ImagePairs ? 2 : 1;
 }

@@ -61,10 +61,6 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
 
         Require(offset == start, $"has {start} bytes before its index, but its rows describe {offset}");
         Require(
-            description.Streams is null || rows.DistinctBy(row => row.Label).Count() == description.Streams.Count,
-            "has a stream without rows"
-        );
-        Require(
             description.RowNames is null || description.RowNames.Count == rows.Length,
             $"has {description.RowNames?.Count} row_names for {rows.Length} rows"
         );
@@ -101,7 +97,7 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         return index;
     }
 
-    /// <summary>Returns the numbers of the samples of a domain or a stream.</summary>
+    /// <summary>Returns the numbers of the samples of a domain.</summary>
     public int[] FindSamples(int label) =>
         [.. Enumerable.Range(0, Rows.Length).Where(number => Rows[number].Label == label)];
 
@@ -119,6 +115,13 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         try
         {
             description = UntrustedJson.Parse<PackDescription>(json, _json);
+        }
+        catch (InvalidDataException e) when (e.InnerException is JsonException { Path: "$.kind" })
+        {
+            throw new InvalidDataException(
+                "has an unknown kind; a pack holds images as classes, pairs or domains. For other data, give your step a Dataset",
+                e
+            );
         }
         catch (InvalidDataException e)
         {

@@ -40,11 +40,6 @@ internal sealed class PackedImages(
     {
         get
         {
-            if (index.Description.Kind == DatasetKind.Tensors)
-            {
-                return null;
-            }
-
             var formats = Form.Formats.Select(format => format.IsPhoto ? null : format).ToList();
             var (input, image) = request.IsReversed ? (formats[^1], formats[0]) : (formats[0], formats[^1]);
             var height = (Form.Size?.Multiply(Form.ScaleOf(1 - InputPart)) ?? request.ImageSize).Height;
@@ -72,7 +67,6 @@ internal sealed class PackedImages(
         {
             DatasetKind.ImagePairs => new Pairs(this),
             DatasetKind.ImageDomains => new Domains(this),
-            DatasetKind.Tensors => new TensorRows(this),
             _ => new Labelled(this),
         };
 
@@ -109,22 +103,10 @@ internal sealed class PackedImages(
             select (row.Index, first[row.Item.Sha256]);
     }
 
-    /// <summary>Returns the error for a sample that matches its checksum, but has values that no writer may store.</summary>
-    public DatasetException RefuseSample(int number, string values) =>
-        new(
-            $"dataset.path: {pack?.Path} is invalid: sample {number} has {values}; write it again with divco.write_pack."
-        );
-
     /// <summary>Reads all samples of a pack that has no source files. Others need no check, because training repairs them.</summary>
     /// <exception cref="DatasetException">A sample is damaged.</exception>
     public void CheckPixels()
     {
-        if (index.Description.Kind == DatasetKind.Tensors)
-        {
-            new TensorRows(this).CheckSamples();
-            return;
-        }
-
         var count = source is null ? index.Rows.Length : 0;
         for (var number = 0; number < count; number++)
         {
@@ -185,7 +167,7 @@ internal sealed class PackedImages(
     private Pixels Slice(byte[] sample, int number, int part)
     {
         var image = index.Description.Slice(sample, index.Rows[number], part) with { Format = Form.Formats[part] };
-        return image.IsValid() ? image : throw RefuseSample(number, "an unknown label, NaN or an infinite value");
+        return image.IsValid() ? image : throw new DatasetException($"dataset.path: {pack?.Path} is invalid: sample {number} has an unknown label, NaN or an infinite value; write it again with divco.write_pack.");
     }
 
     /// <summary>Copies the bytes of a sample.</summary>

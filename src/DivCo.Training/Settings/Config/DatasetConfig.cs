@@ -90,7 +90,7 @@ public sealed record DatasetConfig
 
     internal static FieldDefault NameDefault =>
         new(
-            "fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: image-folder with dataset.path, else python"
+            "fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: python"
         )
         {
             OfTrial = trial =>
@@ -98,7 +98,6 @@ public sealed record DatasetConfig
                 {
                     Tasks.Paired => "edges-to-fashion",
                     Tasks.Unpaired => "sneakers-to-boots",
-                    Tasks.Tensors when trial.Dataset?.HasPath == true => KnownDataset.ImageFolder,
                     Tasks.Tensors => KnownDataset.Python,
                     "" when trial is { HasStep: true, Dataset: null or { HasPath: false } } => KnownDataset.Python,
                     _ => "fashion-mnist",

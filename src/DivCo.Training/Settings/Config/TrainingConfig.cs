@@ -14,7 +14,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "task",
-        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own step, on a pack of named tensors or on its Dataset.",
+        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own step, on the named tensors of its Dataset.",
         Values = [Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired, Tasks.Tensors],
         DefaultFrom = nameof(TaskDefault)
     )]

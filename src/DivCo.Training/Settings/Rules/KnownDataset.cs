@@ -35,8 +35,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
             null,
             Settings.Tasks.ClassConditional,
             Settings.Tasks.Paired,
-            Settings.Tasks.Unpaired,
-            Settings.Tasks.Tensors
+            Settings.Tasks.Unpaired
         )
         {
             IsMirrored = true,

@@ -77,16 +77,16 @@ public static class PythonStepFields
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
 
-    /// <summary>Returns true if a field describes images, but the trial has a pack of tensors.</summary>
-    internal static bool IsSetByPack(string path, TrialSpec trial) =>
+    /// <summary>Returns true if a field describes images, but the trial has a Dataset.</summary>
+    internal static bool IsSetByDataset(string path, TrialSpec trial) =>
         trial.Task == Tasks.Tensors && path.Split('.') is ["model", _] or ["dataset", not ("name" or "path")];
 
-    /// <summary>Returns the error for a field that a trial's own step or its pack replaces.</summary>
+    /// <summary>Returns the error for a field that a trial's own step or its Dataset replaces.</summary>
     internal static string DescribeUnused(string path)
     {
         if (IsShared(path))
         {
-            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset or to divco.write_tensor_pack";
+            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset";
         }
 
         return "belongs to DivCo's step, but this trial has its own; remove it. A step's own settings are below arguments, weights, numbers and optimizers";

@@ -31,7 +31,7 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     /// <summary>Like <see cref="IsReplacedIn"/>, but false for the fields of optimizers: a Python step only replaces their defaults.</summary>
     internal bool BelongsToOtherWay(TrialSpec trial) => IsReplacedIn(trial) && !OptimizerFields.Contains(Path);
 
-    /// <summary>Returns true if the field is replaced by the trial's own step, or by its pack of tensors. The field then has no default.</summary>
+    /// <summary>Returns true if the field is replaced by the trial's own step, or by its Dataset. The field then has no default.</summary>
     internal bool IsReplacedIn(TrialSpec trial) =>
-        trial.HasStep && (!PythonStepFields.IsShared(Path) || PythonStepFields.IsSetByPack(Path, trial));
+        trial.HasStep && (!PythonStepFields.IsShared(Path) || PythonStepFields.IsSetByDataset(Path, trial));
 }

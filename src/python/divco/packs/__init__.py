@@ -18,9 +18,8 @@ import numpy as np
 
 from divco.packs._file import PackFile, check_floats, check_range
 from divco.packs._rows import BadRows, Rows, check_readable
-from divco.packs._tensors import write_tensors
 
-__all__ = ["write_pack", "write_tensor_pack"]
+__all__ = ["write_pack"]
 
 _TYPES = ("uint8", "uint16", "int16", "float32")
 _MAX_CHANNELS = 256
@@ -81,7 +80,7 @@ def write_pack(
     }
     images = Rows(images)
     if images.have_names():
-        raise ValueError("images has rows of several or named tensors; give arrays, or call divco.write_tensor_pack")
+        raise ValueError("images has rows of several or named tensors; give arrays, or pass the Dataset to divco.run")
     if len(given) > 1:
         raise ValueError(f"{' and '.join(given)} can't be combined; give one of them")
     if inputs is None and (input_range is not None or input_label_map is not None):
@@ -126,37 +125,6 @@ def write_pack(
         rows = [(*size, positions.get(label, 0)) for size, label in zip(sizes, labels)]
         description = {"kind": kind, **meaning, "parts": [part.description for part in parts]}
         return pack.finish(rows, description, titles if all(titles) else None)
-
-
-def write_tensor_pack(path, rows, *, names=None, crop=None, mirror=None, range=None, independent=None, held_out=None):
-    """Writes a pack of named tensors of any rank for your own step, and returns its SHA-256. See docs/packs.md.
-
-    The step gets floats as float32, and whole numbers as int64. If anything fails, an existing pack stays as it was.
-
-    Args:
-        path: File to write or replace. Its name ends with .pack.
-        rows: Any `Dataset` or iterable of dictionaries, tuples or arrays.
-            A text such as "file" or "name" becomes the row's name, as do the files that a `Dataset` lists.
-        names: The names of the elements of tuples. By default "image", "image" and "label", or "input" and "target".
-        crop: The size of each tensor's random crop along its last axes, such as {"wave": 8192, "mel": 32} or
-            {"video": (8, None, 64, 64)}. None keeps an axis whole.
-            The crops of a row show the same part, and rows may differ in size along these axes.
-        mirror: The axes that are mirrored together at random, such as {"small": -1, "large": -1}.
-        range: The two values of a tensor that become -1 and 1, such as {"image": (0, 255)}.
-        independent: A list of more data sets with other tensors, whose rows are drawn independently.
-        held_out: The number of rows of each data set, or their share, to hold out for testing.
-            `path` is then a folder, which gets train.pack and test.pack. The result is the hash of train.pack.
-
-    Raises:
-        ValueError: An argument or some rows can't be used. The message names them all, and says what to do.
-    """
-    if not isinstance(independent, (list, tuple, type(None))):
-        raise ValueError(
-            f"independent is a {type(independent).__name__}; give a list of data sets, such as independent=[paintings]"
-        )
-    streams = [Rows(rows), *map(Rows, independent or [])]
-    options = {"names": names, "crop": crop, "mirror": mirror, "ranges": range, "held_out": held_out}
-    return write_tensors(pathlib.Path(path), streams, **options)[0]
 
 
 class _Part:
@@ -252,7 +220,7 @@ def _write_sample(pack, place, parts, images):
     if first != last:
         raise ValueError(
             f"inputs{place} has height and width {first}, but images{place} has {last}; resize one of them, "
-            "or call divco.write_tensor_pack for your own step"
+            "or give your own step a Dataset"
         )
     pack.append(f"images{place}", arrays)
     return first

@@ -1,4 +1,4 @@
-"""The file of a pack, and the checks that images and named tensors share. docs/pack-format.md defines it."""
+"""The file of a pack, and the checks of its numbers. docs/pack-format.md defines it."""
 
 import hashlib
 import json
@@ -49,10 +49,6 @@ class PackFile:
         sample = b"".join(array.astype(array.dtype.newbyteorder("<"), copy=False).tobytes() for array in arrays)
         self._samples.append((self._file.tell(), zlib.crc32(sample), hashlib.sha256(sample).digest()))
         self._file.write(sample)
-
-    def list_hashes(self):
-        """Returns the SHA-256 of each sample so far."""
-        return [sha256 for _, _, sha256 in self._samples]
 
     def finish(self, rows, description, names):
         """Writes the index, and returns the pack's hash.

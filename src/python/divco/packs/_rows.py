@@ -20,12 +20,7 @@ class Unreadable:
 
 
 class Rows:
-    """One pass over a `Dataset` or an iterable. It yields `Unreadable` for a row that the Dataset can't read.
-
-    Attributes:
-        first: A list with the first row that can be read. Empty if there is none.
-        count: The number of rows. None if it's unknown.
-    """
+    """One pass over a `Dataset` or an iterable. It yields `Unreadable` for a row that the Dataset can't read."""
 
     def __init__(self, source):
         if isinstance(source, (Mapping, str)) or not (isinstance(source, Iterable) or hasattr(source, "__getitem__")):
@@ -33,26 +28,26 @@ class Rows:
         loaders = sys.modules.get("torch.utils.data")
         if loaders and isinstance(source, loaders.DataLoader) and source.batch_sampler is not None:
             raise ValueError("this DataLoader gives batches, not rows; pass its dataset, or set batch_size=None")
-        self.count = len(source) if isinstance(source, Sized) else None
+        count = len(source) if isinstance(source, Sized) else None
 
         # Many a Dataset never raises IndexError, so a plain loop over it wouldn't end.
         self._source = source
-        self._is_indexed = self.count is not None and not isinstance(source, Iterable)
-        self._rest = map(self._read, range(self.count)) if self._is_indexed else iter(source)
+        self._is_indexed = count is not None and not isinstance(source, Iterable)
+        self._rest = map(self._read, range(count)) if self._is_indexed else iter(source)
         self._unreadable = []
-        self.first = []
+        self._first = []
         for row in self._rest:
             if not isinstance(row, Unreadable):
-                self.first.append(row)
+                self._first.append(row)
                 break
             self._unreadable.append(row)
 
     def __iter__(self):
-        return itertools.chain(self._unreadable, self.first, self._rest)
+        return itertools.chain(self._unreadable, self._first, self._rest)
 
     def have_names(self):
         """Returns true if the rows have several tensors or named ones, and aren't just arrays."""
-        return any(isinstance(row, Mapping) or is_tuple(row) for row in self.first)
+        return any(isinstance(row, Mapping) or _is_tuple(row) for row in self._first)
 
     def find_name(self, number):
         """Returns a row's name if the Dataset lists its files. Otherwise None."""
@@ -98,6 +93,6 @@ def check_readable(place, row):
         raise ValueError(f"{place} can't be read: {summarize(row.error)}") from row.error
 
 
-def is_tuple(row):
+def _is_tuple(row):
     """A DataLoader turns tuples into lists of tensors. Other lists are arrays."""
     return isinstance(row, tuple) or (isinstance(row, list) and any(hasattr(value, "detach") for value in row))

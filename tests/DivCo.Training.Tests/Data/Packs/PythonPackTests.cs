@@ -125,7 +125,7 @@ public sealed class PythonPackTests : IDisposable
                 ("channels_last", [np.zeros((8, 8, 3), np.uint8)], {}),
                 ("[8]", good, {}),
                 ("0 arrays", [], {}),
-                ("write_tensor_pack", [{"x": good}], {}),
+                ("Dataset", [{"x": good}], {}),
                 ("[9]", [good + 9], {"label_map": [0, 1]}),
                 ("label_map", [good], {"label_map": [0, -1]}),
                 ("range", [good], {"range": (5, 5)}),
