@@ -24,7 +24,7 @@ public sealed class GeneratedFileTests
     };
 
     [Fact]
-    public void The_proto_of_a_trial_is_up_to_date() => Compare("protos/divco/v1/trial.proto", Proto());
+    public void The_proto_of_a_trial_is_up_to_date() => Compare("protos/divco_api/v1/trial.proto", Proto());
 
     [Fact]
     public async Task The_schema_and_the_page_of_fields_are_up_to_date()

@@ -1,6 +1,6 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>A client that has nothing of ours but the files in protos: Python's gRPC, with code from protoc.</summary>
+/// <summary>A client that protoc generates from the files in protos, for Python's gRPC. It must work beside our package.</summary>
 public sealed class ForeignClientTests
 {
     private const string Python = "/usr/bin/python3",
@@ -11,10 +11,15 @@ public sealed class ForeignClientTests
         import grpc
         from google.protobuf import json_format
 
-        protos = sys.argv[1]
+        sys.dont_write_bytecode = True
+        sys.path.append(sys.argv[1] + "/src/python")
+        import divco
+        assert callable(divco.run)
+
+        protos = sys.argv[1] + "/protos"
         subprocess.run(["protoc", "--plugin=protoc-gen-grpc_python={{Plugin}}", "-I" + protos, "--python_out=.", "--grpc_python_out=.",
-                        *glob.glob(protos + "/divco/v1/*.proto")], check=True)
-        from divco.v1 import sweep_pb2, sweep_service_pb2, sweep_service_pb2_grpc
+                        *glob.glob(protos + "/divco_api/v1/*.proto")], check=True)
+        from divco_api.v1 import sweep_pb2, sweep_service_pb2, sweep_service_pb2_grpc
 
         credentials = grpc.composite_channel_credentials(
             grpc.ssl_channel_credentials(open(os.environ["DIVCO_CA"], "rb").read()), grpc.access_token_call_credentials(os.environ["DIVCO_TOKEN"]))
@@ -46,7 +51,7 @@ public sealed class ForeignClientTests
         var client = scenario.Start(
             "client",
             Python,
-            [scenario.Write("client.py", Client), Path.Combine(Installation.Repository, "protos")]
+            [scenario.Write("client.py", Client), Installation.Repository]
         );
         Assert.True(await client.WaitForExit(Deadline.Training) == 0, $"{client}");
         var printed = client.Output.Lines[0].Split(' ');
