@@ -236,7 +236,10 @@ public sealed class SweepSourceTests : IDisposable
     {
         var description = """{"kind": "tensors", "names": [], "parts": [], "streams": []}"""u8.ToArray();
         byte[] lengths = [.. BitConverter.GetBytes(0L), .. BitConverter.GetBytes(description.LongLength)];
-        File.WriteAllBytes(At("waves.pack"), [.. description, .. lengths, .. SHA256.HashData(description), .. "DIVCOPK1"u8]);
+        File.WriteAllBytes(
+            At("waves.pack"),
+            [.. description, .. lengths, .. SHA256.HashData(description), .. "DIVCOPK1"u8]
+        );
 
         var refused = await Divco.RunAsync("validate", At("waves.pack"));
         Assert.Mentions(refused.Error, "waves.pack", "kind", "classes", "Dataset");

@@ -40,11 +40,9 @@ public sealed class DataRows
         Count = source.Count;
         _read = (indexes, names) => [.. indexes.Select(index => ReadRow(source, index, names))];
 
-        RowGrid? InferGrid() =>
-            RowGrid.Infer(source.Fields, Choose(MostSearchedRows).SelectMany(ListFields));
+        RowGrid? InferGrid() => RowGrid.Infer(source.Fields, Choose(MostSearchedRows).SelectMany(ListFields));
 
-        IEnumerable<TensorField> ListFields(int index) =>
-            dataset.ListWhole(index).Select(tensor => tensor.Field);
+        IEnumerable<TensorField> ListFields(int index) => dataset.ListWhole(index).Select(tensor => tensor.Field);
     }
 
     private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName, Func<RowGrid?> inferGrid)

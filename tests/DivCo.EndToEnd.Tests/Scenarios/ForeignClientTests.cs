@@ -48,11 +48,7 @@ public sealed class ForeignClientTests
 
         var tls = await scenario.Secure("submitter");
         await scenario.Server("only", options: ["--tls", tls, "--tokens", scenario.TokenFile()]);
-        var client = scenario.Start(
-            "client",
-            Python,
-            [scenario.Write("client.py", Client), Installation.Repository]
-        );
+        var client = scenario.Start("client", Python, [scenario.Write("client.py", Client), Installation.Repository]);
         Assert.True(await client.WaitForExit(Deadline.Training) == 0, $"{client}");
         var printed = client.Output.Lines[0].Split(' ');
         Assert.Equal(Hashes.From((await scenario.Sweep(printed[0]).TryGet())!).Weights, printed[1]);

@@ -69,7 +69,8 @@ internal sealed class DataPack : IImageSource
     {
         var (rows, description, _) = Map(Directory.Exists(root) ? Path.Combine(root, Train) : root).Index;
         var inFirst = rows.Count(row => row.Label == 0);
-        var images = description.Kind == DatasetKind.ImageDomains ? Math.Min(inFirst, rows.Length - inFirst) : rows.Length;
+        var images =
+            description.Kind == DatasetKind.ImageDomains ? Math.Min(inFirst, rows.Length - inFirst) : rows.Length;
         return new(description.Kind, Subfolders: false, images, CountTest(root)) { Scales = description.Scales };
     }
 
@@ -116,8 +117,8 @@ internal sealed class DataPack : IImageSource
         var rows = _pack.Index.Rows;
         var sha256 = _pack.Index.Sha256;
         var counts = rows.CountBy(row => Description.Vectors is null ? row.Label : 0).ToDictionary();
-        var named = Description.Names
-            .DefaultIfEmpty(Description.Vectors is null ? "pairs" : "the pack")
+        var named = Description
+            .Names.DefaultIfEmpty(Description.Vectors is null ? "pairs" : "the pack")
             .Index()
             .Where(name => counts.ContainsKey(name.Index))
             .ToList();

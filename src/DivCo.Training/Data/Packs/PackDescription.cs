@@ -50,10 +50,10 @@ internal sealed record PackDescription(
 
     /// <summary>Returns true if a row has a valid size and label.</summary>
     public bool Allows(PackRow row) =>
-row.Size.Shorter > 0
-            && row.Size.Longer <= ImageLimits.MaxSide / (Scales?.Factor ?? 1)
-            && BytesOf(row) <= ImageLimits.MaxSampleBytes
-            && (uint)row.Label < Math.Max(1, Vectors?.Count ?? Names.Count);
+        row.Size.Shorter > 0
+        && row.Size.Longer <= ImageLimits.MaxSide / (Scales?.Factor ?? 1)
+        && BytesOf(row) <= ImageLimits.MaxSampleBytes
+        && (uint)row.Label < Math.Max(1, Vectors?.Count ?? Names.Count);
 
     /// <summary>Returns what is wrong with the description, or what this version can't read. Null if there is nothing.</summary>
     public string? FindFault() =>
@@ -75,6 +75,5 @@ row.Size.Shorter > 0
             _ => null,
         };
 
-    private static int CountParts(DatasetKind kind) =>
-kind == DatasetKind.ImagePairs ? 2 : 1;
+    private static int CountParts(DatasetKind kind) => kind == DatasetKind.ImagePairs ? 2 : 1;
 }

@@ -167,7 +167,11 @@ internal sealed class PackedImages(
     private Pixels Slice(byte[] sample, int number, int part)
     {
         var image = index.Description.Slice(sample, index.Rows[number], part) with { Format = Form.Formats[part] };
-        return image.IsValid() ? image : throw new DatasetException($"dataset.path: {pack?.Path} is invalid: sample {number} has an unknown label, NaN or an infinite value; write it again with divco.write_pack.");
+        return image.IsValid()
+            ? image
+            : throw new DatasetException(
+                $"dataset.path: {pack?.Path} is invalid: sample {number} has an unknown label, NaN or an infinite value; write it again with divco.write_pack."
+            );
     }
 
     /// <summary>Copies the bytes of a sample.</summary>

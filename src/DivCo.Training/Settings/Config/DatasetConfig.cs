@@ -89,9 +89,7 @@ public sealed record DatasetConfig
     internal static FieldRule NameRule => new FieldRule.Names([.. KnownDataset.Names(_ => true)]);
 
     internal static FieldDefault NameDefault =>
-        new(
-            "fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: python"
-        )
+        new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: python")
         {
             OfTrial = trial =>
                 trial.Task switch

@@ -30,13 +30,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
             Form = new(32, "its images are 32x32", 1, "its images are grey"),
         },
         new("sneakers-to-boots", 6000, Settings.Tasks.Unpaired) { IsMirrored = true, Form = _greyClothes },
-        new(
-            ImageFolder,
-            null,
-            Settings.Tasks.ClassConditional,
-            Settings.Tasks.Paired,
-            Settings.Tasks.Unpaired
-        )
+        new(ImageFolder, null, Settings.Tasks.ClassConditional, Settings.Tasks.Paired, Settings.Tasks.Unpaired)
         {
             IsMirrored = true,
         },
