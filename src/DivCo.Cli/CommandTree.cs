@@ -371,19 +371,17 @@ internal static class CommandTree
                 Arguments.Workers,
             }.WithAction(invoke, PlanCommand.RunAsync),
             new Subcommand(
-                "shapes",
+                "first-trial",
                 SweepSource.NamesImages,
-                "Show the shapes of the tensors that a sweep's step gets."
+                "Print the arguments of the first trial for Python's divco.run."
             )
             {
                 Arguments.Source,
                 Arguments.Set,
-                ShapesCommand.Missing,
-                ShapesCommand.Examples,
-                ShapesCommand.ForRun,
+                FirstTrialCommand.ForRun,
                 Arguments.OneDevice,
             }
-                .WithAction(invoke, ShapesCommand.RunAsync)
+                .WithAction(invoke, FirstTrialCommand.RunAsync)
                 .Hide(),
             new Subcommand("batch", Computes.Never, "Write the rows of a step for Python's Trial.batch.")
             {

@@ -217,18 +217,15 @@ public sealed class SweepSourceTests : IDisposable
     }
 
     [Fact]
-    public async Task Shapes_describes_the_tensors_of_a_step_that_is_not_packed_yet()
+    public async Task The_first_trial_has_fixed_and_searched_arguments_before_the_step_is_packed()
     {
-        string[] shapes = ["shapes", "--missing", "step", "-o", "json"];
-        var photos = JsonNode.Parse(
-            (await Divco.RunAsync([.. shapes, Photos.Write(At("photos")), "--set", "model.image_size=[16, 24]"])).Out
-        )!;
-        Assert.Equal((2, 3), ((int)photos["labels"]!, (int)photos["channels"]!));
-        Assert.Equal("[16,24]", photos["image_size"]!.ToJsonString());
-        Assert.Contains("model.image_size", photos["given"]!.AsArray().GetValues<string>());
-
-        var modes = JsonNode.Parse((await Divco.RunAsync([.. shapes, "{dataset: {name: modes}}"])).Out)!;
-        Assert.Equal(Modes.Create(32, 1, Split.Test).Classes, (int)modes["labels"]!);
+        const string Sweep =
+            "{dataset: {name: python}, arguments: {depth: 4}, parameters: {arguments.table: [a.csv, b.csv]}}";
+        var trial = JsonNode.Parse((await Divco.RunAsync("first-trial", Sweep, "-o", "json")).Out)!;
+        Assert.Equal(4, (int)trial["arguments"]!["depth"]!);
+        Assert.Equal("a.csv", (string?)trial["arguments"]!["table"]);
+        Assert.Equal(["b.csv"], trial["named_files"]!.AsArray().GetValues<string>());
+        Assert.True((bool)trial["loads_data"]!);
     }
 
     [Fact]
@@ -267,8 +264,9 @@ public sealed class SweepSourceTests : IDisposable
             File.WriteAllBytes(At($"{folder}/0{ending}"), bytes);
         }
 
-        var found = await Divco.RunAsync("shapes", At("pairs"), "--missing", "step");
-        Assert.Mentions(found.Out + found.Error, "input", "[1, 1, 10, 10]", "target", "[1, 1, 30, 30]");
+        var withStep = await Resolve(At("pairs"), $"step={new string('a', 64)}");
+        Assert.Empty(withStep.Errors);
+        Assert.Equal(30, withStep.Spec.Trial.Model.ImageSize.NumberValue);
         Assert.Mentions((await Divco.RunAsync("validate", At("pairs"))).Error, "1 to 3", "step=FILE");
     }
 

@@ -38,18 +38,6 @@ public abstract class BatchSource
             _ => new Domains((ImageDomains)dataset),
         };
 
-    /// <summary>Returns the values that shard 0 gets in step 0, in the order of <see cref="Fields"/>. Rounds integers above 2^24. Needs no libtorch.</summary>
-    /// <inheritdoc cref="CreateReader"/>
-    public float[][] ReadExamples(TrainingConfig config)
-    {
-        return [.. Fields.Zip(CreateReader(config)(0, 0), ToFloats)];
-
-        static float[] ToFloats(TensorField field, byte[] bytes) =>
-            field.IsInteger
-                ? Array.ConvertAll(MemoryMarshal.Cast<byte, long>(bytes).ToArray(), value => (float)value)
-                : MemoryMarshal.Cast<byte, float>(bytes).ToArray();
-    }
-
     /// <summary>
     /// Returns a pure function from a step and a shard to the bytes of each of the <see cref="Fields"/>, [batch_size / shards.data, ...]. Each call
     /// overwrites the result of the one before. An epoch is one pass over the longest stream. The rows of other streams are drawn with replacement.

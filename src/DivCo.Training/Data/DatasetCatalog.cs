@@ -72,12 +72,6 @@ public static class DatasetCatalog
             ? ImageFolder.GetConditionShape(DatasetRequest.For(config, Split.Train, dataRoot))
             : Open(config, Split.Train, dataRoot).ConditionShape;
 
-    /// <summary>Returns the number of classes or attributes of a trial with labels. Decodes no images, and needs no files of a data set with a name.</summary>
-    /// <exception cref="DatasetException">The folder can't be used.</exception>
-    public static long CountLabels(TrainingConfig config, string? dataRoot) =>
-        KnownDataset.All.Single(set => set.Name == config.Dataset.Name).Classes
-        ?? GetConditionShape(config, dataRoot)[0];
-
     /// <summary>Reads all samples if a request names small packs. Training finds the damaged samples of large ones. Does nothing for other requests.</summary>
     /// <exception cref="DatasetException">A pack is damaged.</exception>
     public static void CheckSmallPacks(DatasetRequest request)

@@ -6,7 +6,7 @@ There are two ways to train: DivCo's built-in GANs, or a step in PyTorch. docs/p
 
     sweep = divco.run("photos", parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)  # a built-in GAN
     sweep = divco.run("photos", step=MyStep)                                               # your step
-    sweep = divco.run("photos", generator=G, discriminator=D)           # your networks in a step of divco.recipes
+    sweep = divco.run("photos", step=divco.recipes.Classes(G, D, 10))                      # your networks
     sweep.best.load_into(G)
 
 The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs

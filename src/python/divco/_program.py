@@ -137,10 +137,13 @@ def to_json(value: object, field: str) -> str:
             return os.fspath(other)
         if hasattr(other, "tolist"):  # NumPy and PyTorch
             return other.tolist()
-        advice = "; to train with other modules, write a step, as docs/steps.md shows" if callable(other) else ""
-        raise TypeError(
-            f"{field}: expected a number, a text, a list or a dictionary, found {type(other).__name__}{advice}"
-        )
+        message = f"{field}: expected a number, a text, a list or a dictionary, found {type(other).__name__}"
+        if callable(other):
+            message += (
+                "; your networks and losses go into a step, as in step=divco.recipes.Classes(G, D, classes). "
+                "See docs/networks.md for the recipes, and docs/steps.md for your own step"
+            )
+        raise TypeError(message)
 
     return json.dumps(value, default=convert, ensure_ascii=False)
 

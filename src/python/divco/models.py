@@ -1,4 +1,4 @@
-"""Small networks to start from, for the recipes and for `divco.run(folder, generator=...)`. See docs/recipes.md.
+"""Small networks to start from, for the recipes. See docs/recipes.md.
 
     from divco import models
 

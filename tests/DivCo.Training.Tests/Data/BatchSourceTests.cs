@@ -23,19 +23,13 @@ public sealed class BatchSourceTests : IDisposable
     public void Dispose() => _tree.Dispose();
 
     [Fact]
-    public void Classes_can_be_balanced_and_the_examples_are_the_first_batch()
+    public void Classes_can_be_balanced()
     {
         AddImages(a: 7, b: 1);
         var source = Open(_tree.Request(DatasetKind.LabelledImages, 4));
         var rows = BatchValues.Draw(source, steps: 50);
         Assert.Equal(25, rows.Sum(row => row["label"][0]));
         Assert.InRange(BatchValues.Draw(source, steps: 50, balance: true).Sum(row => row["label"][0]), 75, 125);
-        Assert.Equal(
-            source.Fields.Select(field =>
-                rows[..4].SelectMany(row => row[field.Name]).Select(Convert.ToSingle).ToArray()
-            ),
-            source.ReadExamples(PairedTrials.Config())
-        );
     }
 
     [Fact]

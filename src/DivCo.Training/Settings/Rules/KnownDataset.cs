@@ -15,11 +15,10 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
 
     public static readonly IReadOnlyList<KnownDataset> All =
     [
-        new("fashion-mnist", 60_000, Settings.Tasks.ClassConditional) { Classes = 10, Form = _greyClothes },
-        new("modes", 8192, Settings.Tasks.ClassConditional) { Classes = 4, HasModes = true },
+        new("fashion-mnist", 60_000, Settings.Tasks.ClassConditional) { Form = _greyClothes },
+        new("modes", 8192, Settings.Tasks.ClassConditional) { HasModes = true },
         new("cifar-10", 50_000, Settings.Tasks.ClassConditional)
         {
-            Classes = 10,
             IsMirrored = true,
             Form = new(32, "its images are 32x32", 3, "its images are in colour"),
         },
@@ -44,9 +43,6 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
     /// and for Fashion-MNIST, where all shoes point the same way.
     /// </summary>
     public bool IsMirrored { get; init; }
-
-    /// <summary>Number of classes. Null for pairs, domains and the user's own images.</summary>
-    public int? Classes { get; init; }
 
     /// <summary>True if all possible images of a condition are known, so that the modes that a generator reaches can be counted.</summary>
     public bool HasModes { get; init; }

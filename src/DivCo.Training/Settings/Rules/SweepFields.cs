@@ -352,7 +352,7 @@ public static class SweepFields
             [.., "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"] =>
                 "the learning rate of the discriminator is optimizers.D.lr",
             [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
-                "your own networks train in Python: call divco.run(folder, generator=G, discriminator=D), or name a step in trial.step; see docs/networks.md",
+                "your own networks train in Python: call divco.run(folder, step=divco.recipes.Classes(G, D, classes)), or name a step in trial.step; see docs/networks.md",
             _ => AdviseStep(name),
         };
 

@@ -162,7 +162,6 @@ def read_version(library: str) -> str | None:
     if library == "divco":
         package = pathlib.Path(__file__).parents[1]
         files = [package / "losses.py", package / "models.py", *sorted(package.glob("recipes/*.py"))]
-        files += [package / "_client/own_networks.py", package / "_client/calls.py"]
         return hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
     with contextlib.suppress(importlib.metadata.PackageNotFoundError):
         return importlib.metadata.version(library)

@@ -345,8 +345,6 @@ def _describe_changes(name: str, target: Any, before: Mapping[str, str] | None, 
     remark = f"{name} differs from the last step of this name in {format_names(changed)}"
     if isinstance(target, nn.Module) and all(part.startswith("step.") for part in changed):
         return f"{remark}; if only its random weights differ, call torch.manual_seed first, or give its class"
-    if "step.networks" in changed and all(part.startswith("step.") for part in changed):  # from generator=
-        return f"{remark}; if only random weights differ, call torch.manual_seed before you create the networks"
     return remark
 
 

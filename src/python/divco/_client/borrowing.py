@@ -1,4 +1,4 @@
-"""Lets the package call and pack a user's modules, and leaves them as they were."""
+"""Lets the package call a user's modules, and leaves them as they were."""
 
 import collections
 import contextlib

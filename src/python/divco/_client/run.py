@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from torch.utils.data import Dataset
 
     from divco._bundle.packing import Request
-    from divco._client.own_networks import Settings
     from divco.data import Data
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
@@ -51,15 +50,10 @@ def run(
     *,
     step: Module | Callable[..., Module] | str | None = None,
     arguments: Mapping[str, Any] | None = None,
-    generator: Module | tuple[Module, Module] | None = None,
-    discriminator: Module | tuple[Module, Module] | None = None,
-    encoder: Module | str | None = None,
     metrics: Mapping[str, Module | str] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
     goal: str | Sequence[str] | None = None,
-    inputs: Mapping[str, Any] | None = None,
-    features: str | None = None,
     name: str | None = None,
     results: AnyPath = "results",
     devices: str | None = None,
@@ -84,13 +78,9 @@ def run(
         step: Your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.
             Give an instance, or its class or a function that returns it, or name one of these as "train.py:Step".
             The workers get an instance with its weights, and construct the others with the trial's seed.
+            For your own generator and discriminator, give one of `divco.recipes`. See docs/networks.md.
         arguments: For the step's class or function: numbers, texts, booleans, and lists of these.
             Search them as "arguments.NAME" in `parameters`.
-        generator, discriminator: Your own networks, for the recipe of the data's task. See docs/networks.md.
-            Two domains need two of each: (a_to_b, b_to_a) and (for_a, for_b). If you leave one out, it comes from
-            `divco.models`. Without any network of yours, the built-in task trains.
-        encoder: Your own network whose features the contrastive term compares, or latent regression reads.
-            A text sets the field of this name.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`.
@@ -99,9 +89,6 @@ def run(
             "maximize" or "minimize".
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
-        inputs: Example inputs, if `run` can't work out their shapes: {"generator": (latents, labels)}.
-        features: The discriminator's layer whose input the contrastive term compares, or latent regression reads.
-            By default, its second result, or else the input of its last linear layer or convolution.
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
         results: The folder in which the sweep gets its folder.
         devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
@@ -115,9 +102,8 @@ def run(
             1e-4}`. None removes a field.
 
     Raises:
-        InputError: The settings, the data, the step or the networks can't be trained.
+        InputError: The settings, the data or the step can't be trained.
             This ValueError lists all errors, also in its attribute `errors`.
-        ValueError: One of your networks can't be called.
         FileNotFoundError: `source` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.
         RuntimeError: The sweep has failed, or can't continue.
@@ -134,22 +120,6 @@ def run(
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
 
-    if isinstance(encoder, str):
-        settings["encoder"] = encoder
-        encoder = None
-    networks = _drop_none({"generator": generator, "discriminator": discriminator, "encoder": encoder})
-    if step is not None and networks:
-        raise ValueError(f"step= has its own networks; remove {' and '.join(f'{role}=' for role in networks)}")
-    if not networks and (inputs or features):
-        raise ValueError("inputs= and features= describe generator= and discriminator=; give these, or remove them")
-    if networks:
-        from divco._client.own_networks import Settings
-
-        own = Settings.translate(settings | _drop_none({"arguments": arguments}), parameters or {})
-        settings = own.fixed
-        parameters = own.searched or None
-        arguments = None
-
     has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
     described = _describe_python_data(step) if has_python_data else source
     directions = {key: getattr(metric, "goal", None) for key, metric in (metrics or {}).items()}
@@ -157,12 +127,10 @@ def run(
     changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
     changes += [(f"metrics.{key}", _pack_metric(key, metric)) for key, metric in (metrics or {}).items()]
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
-    planned = [*sweep, *to_options(for_run=results if server is None else None)]
     data = source if has_python_data else None
     if step is not None:
+        planned = [*sweep, *to_options(for_run=results if server is None else None)]
         sweep += to_changes([("step", _pack_step(step, data, planned, has_python_data))])
-    elif networks:
-        sweep += to_changes(_pack_networks(networks, inputs or {}, features, own, planned).items())
 
     sweep += to_options(trust_code=trust_code, approximate=approximate)
     if server is None:
@@ -201,7 +169,7 @@ def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) ->
     # Only the program knows the first trial's arguments, and whether a sweep file names other data.
     trial: Json = {"loads_data": has_python_data}
     if not isinstance(step, Module) or (hasattr(step, "load_data") and not has_python_data):
-        trial = call("shapes", *sweep, *to_options(missing=["step"]))["step"]
+        trial = call("first-trial", *sweep)
     return _pack(Request(step, data=data, **trial))
 
 
@@ -225,20 +193,6 @@ def _locate_step(step: Any) -> Any:
     if not file or (file.endswith(".py") and not os.path.isfile(os.path.expanduser(file))):
         raise FileNotFoundError(f"step: found no file for {step!r}; expected a file and a name, as in train.py:Step")
     return f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
-
-
-def _pack_networks(
-    networks: Json, inputs: Mapping[str, Any], features: str | None, settings: Settings, sweep: list[str]
-) -> Json:
-    """Returns the field `step` for the user's networks, and the sizes that their generator needs."""
-    from divco._bundle.packing import Request
-    from divco._client.borrowing import borrow
-    from divco._client.own_networks import prepare
-
-    shapes = call("shapes", *sweep, *to_options(missing=["step"]))
-    builder, sizes = prepare(networks, inputs, features, shapes, settings)
-    with borrow(*builder.list_modules()):
-        return sizes | {"step": _pack(Request(builder, **shapes["step"]))}
 
 
 def _pack_metric(name: str, metric: Module | str) -> str:
