@@ -1,16 +1,21 @@
-"""Tests the null GPU itself with PyTorch for CUDA: tests/null-gpu/run PYTHON tests/null-gpu/test_pytorch.py"""
+"""Tests the null GPU itself with PyTorch for CUDA. README.md has the command."""
 
 import copy
 import ctypes
 import json
-import pathlib
-import tempfile
-import unittest
 
-import torch
-from torch import nn
+import pytest
+
+torch = pytest.importorskip("torch", reason="needs PyTorch for CUDA; see tests/null-gpu/README.md")
+nn = torch.nn
 
 null_gpu = ctypes.CDLL(None)
+
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.null_gpu,
+    pytest.mark.skipif(not hasattr(null_gpu, "nullgpu_set"), reason="needs a null GPU; see tests/null-gpu/README.md"),
+]
 
 
 def configure(name, value):
@@ -27,11 +32,13 @@ def capture(graph, **options):
     return torch.cuda.graph(graph, capture_error_mode="thread_local", **options)
 
 
-class NullGpuTest(unittest.TestCase):
-    def setUp(self):
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.addCleanup(null_gpu.nullgpu_reset)
-        configure("log", str(self.folder))
+class NullGpuTest:
+    @pytest.fixture(autouse=True)
+    def log(self, tmp_path):
+        self.folder = tmp_path
+        configure("log", str(tmp_path))
+        yield
+        null_gpu.nullgpu_reset()
 
     def logged(self, *kinds):
         events = [json.loads(line) for file in self.folder.iterdir() for line in file.read_text().splitlines()]
@@ -57,11 +64,11 @@ class Training:
         return torch.cat([tensor.flatten().float().cpu() for tensor in self.network.state_dict().values()])
 
 
-class GraphTests(NullGpuTest):
+class TestGraphs(NullGpuTest):
     def test_sizes_that_depend_on_values_are_right(self):
         values = torch.tensor([0.0, 2, 0, 3], device="cuda")
-        self.assertEqual([[1], [3]], values.nonzero().tolist())
-        self.assertEqual([2, 3], values.masked_select(values > 0).tolist())
+        assert values.nonzero().tolist() == [[1], [3]]
+        assert values.masked_select(values > 0).tolist() == [2, 3]
 
     def test_two_graphs_in_one_pool_train_like_eager_steps_and_like_the_cpu(self):
         torch.manual_seed(1)
@@ -83,21 +90,21 @@ class GraphTests(NullGpuTest):
             graphed.backward()
         with capture(update, pool=backward.pool()):
             graphed.adam.step()
-        self.assertTrue(torch.equal(before, graphed.weights()), "the capture has computed something")
+        assert torch.equal(before, graphed.weights()), "the capture has computed something"
 
         for batch in batches[1:]:
             graphed.images.copy_(batch)
             backward.replay()
             update.replay()
-        self.assertTrue(torch.equal(eager.weights(), graphed.weights()))
+        assert torch.equal(eager.weights(), graphed.weights())
         torch.testing.assert_close(graphed.weights(), on_cpu.weights())
-        self.assertEqual([], self.problems())
+        assert self.problems() == []
 
         # Each step has one mark, with and without graphs.
         marks = [event["counters"] for event in self.logged("update")]
-        self.assertEqual(10, len(marks))
-        self.assertEqual(2, marks[-1]["graph_launches"] - marks[-2]["graph_launches"])
-        self.assertEqual(0, marks[-1]["cudnn"] - marks[-2]["cudnn"])
+        assert len(marks) == 10
+        assert marks[-1]["graph_launches"] - marks[-2]["graph_launches"] == 2
+        assert marks[-1]["cudnn"] - marks[-2]["cudnn"] == 0
 
     def test_a_graph_freezes_host_scalars_but_reads_pinned_memory_again(self):
         scalar = torch.tensor(2.0)
@@ -108,7 +115,7 @@ class GraphTests(NullGpuTest):
         scalar.fill_(100)
         pinned.fill_(5)
         graph.replay()
-        self.assertEqual([10, 10, 10], result.tolist())
+        assert result.tolist() == [10, 10, 10]
 
     def test_a_replay_overwrites_memory_that_was_freed_and_used_again(self):
         target = torch.zeros(1 << 17, device="cuda")
@@ -119,7 +126,7 @@ class GraphTests(NullGpuTest):
         del target
         innocent = torch.zeros(1 << 17, device="cuda")
         graph.replay()
-        self.assertEqual((address, 7), (innocent.data_ptr(), innocent[0].item()))
+        assert (address, 7) == (innocent.data_ptr(), innocent[0].item())
 
     def test_work_in_another_stream_escapes_the_graph(self):
         count = torch.zeros(1, device="cuda")
@@ -129,20 +136,20 @@ class GraphTests(NullGpuTest):
             with torch.cuda.stream(torch.cuda.default_stream()):
                 count += 1
         graph.replay()
-        self.assertEqual(1, count.item())
-        self.assertEqual(["escaped"], self.problems())
+        assert count.item() == 1
+        assert self.problems() == ["escaped"]
 
     def test_memory_can_run_out_during_a_capture(self):
         configure("fail", "captured_malloc:2")
-        with self.assertRaises(torch.OutOfMemoryError), capture(torch.cuda.CUDAGraph()):
+        with pytest.raises(torch.OutOfMemoryError), capture(torch.cuda.CUDAGraph()):
             torch.ones(10, device="cuda")
 
 
-class FailedCaptureTests(NullGpuTest):
+class TestFailedCaptures(NullGpuTest):
     """Uses the runtime directly, because PyTorch's allocator and generator don't recover from a failed capture."""
 
-    def setUp(self):
-        super().setUp()
+    @pytest.fixture(autouse=True)
+    def streams(self, log):
         self.tensor = torch.ones(1, device="cuda")
         self.stream = torch.cuda.Stream()
         self.other = torch.cuda.Stream()
@@ -153,7 +160,7 @@ class FailedCaptureTests(NullGpuTest):
         handle = ctypes.c_void_p(self.stream.cuda_stream)
         thread_local = 1
         with torch.cuda.stream(self.stream):
-            self.assertEqual(0, null_gpu.cudaStreamBeginCapture(handle, thread_local))
+            assert null_gpu.cudaStreamBeginCapture(handle, thread_local) == 0
             try:
                 work()
             except RuntimeError:
@@ -167,7 +174,7 @@ class FailedCaptureTests(NullGpuTest):
             pointers = ctypes.c_void_p(self.tensor.data_ptr()), ctypes.byref(ctypes.c_float())
             null_gpu.cudaMemcpyAsync(*pointers, ctypes.c_size_t(4), 1, ctypes.c_void_p(self.stream.cuda_stream))
 
-        self.assertEqual(0, self.end_of_capture(self.tensor.neg_))
+        assert self.end_of_capture(self.tensor.neg_) == 0
         for name, work in {
             "a read": self.tensor.item,
             "a wait for the GPU": torch.cuda.synchronize,
@@ -176,8 +183,7 @@ class FailedCaptureTests(NullGpuTest):
             "the default stream joins": lambda: torch.cuda.default_stream().wait_stream(self.stream),
             "work outside of the capture": lambda: self.stream.wait_stream(self.other),
         }.items():
-            with self.subTest(name):
-                self.assertEqual(901, self.end_of_capture(work))
+            assert self.end_of_capture(work) == 901, name
 
     def test_a_forked_stream_must_join_again(self):
         def fork(joins):
@@ -187,15 +193,15 @@ class FailedCaptureTests(NullGpuTest):
             if joins:
                 self.stream.wait_stream(self.other)
 
-        self.assertEqual(0, self.end_of_capture(lambda: fork(joins=True)))
-        self.assertEqual(904, self.end_of_capture(lambda: fork(joins=False)))
+        assert self.end_of_capture(lambda: fork(joins=True)) == 0
+        assert self.end_of_capture(lambda: fork(joins=False)) == 904
 
     def test_a_failure_can_be_injected(self):
         configure("fail", "captured_launch:900:2")
-        self.assertEqual([0, 901, 0], [self.end_of_capture(self.tensor.neg_) for _ in range(3)])
+        assert [self.end_of_capture(self.tensor.neg_) for _ in range(3)] == [0, 901, 0]
 
 
-class OrderTests(NullGpuTest):
+class TestOrder(NullGpuTest):
     def read_in_another_stream(self, waits):
         written = torch.ones(100, device="cuda")
         other = torch.cuda.Stream()
@@ -205,28 +211,26 @@ class OrderTests(NullGpuTest):
             written.sum()
         return written
 
-    def tearDown(self):
+    @pytest.fixture(autouse=True)
+    def finished_work(self, log):
+        yield
         torch.cuda.synchronize()
 
     def test_a_read_that_waits_is_no_race(self):
         self.read_in_another_stream(waits=True)
-        self.assertEqual([], self.problems())
+        assert self.problems() == []
 
     def test_a_read_that_does_not_wait_is_a_race(self):
         self.read_in_another_stream(waits=False)
-        self.assertEqual(["race"], self.problems())
+        assert self.problems() == ["race"]
 
     def test_memory_that_is_reused_while_another_stream_reads_it_is_a_race(self):
         self.read_in_another_stream(waits=True)
         torch.zeros(100, device="cuda")
-        self.assertEqual(["race"], self.problems())
+        assert self.problems() == ["race"]
 
     def test_only_copies_that_wait_for_each_other_form_a_chain(self):
         tensors = [torch.ones(4, device=gpu) for gpu in range(4)]
         tensors[0].to(1), tensors[2].to(3)
-        self.assertEqual(4, tensors[1].to(2).sum().item())
-        self.assertEqual((2, 16), (counters(2)["chain"], counters(2)["peer_bytes"]))
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert tensors[1].to(2).sum().item() == 4
+        assert (counters(2)["chain"], counters(2)["peer_bytes"]) == (2, 16)

@@ -1,8 +1,6 @@
 """Opens steps without a checkpoint, for a built-in task, a Python step with a folder, and one with a Dataset.
 
-The reference is a trial that has saved every step. PythonAnyStepTests runs this file; by hand:
-
-PYTHONPATH=src/python python tests/python/test_any_step.py StepWithDataset -k replay
+The reference is a trial that has saved every step.
 """
 
 import contextlib
@@ -12,23 +10,25 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import traceback
-import unittest
 from unittest import mock
 
 import divco
 import opened_steps
+import pytest
 import torch
 import torch._dynamo  # a replay imports it, which sets an environment variable
 from divco import _program
 from opened_steps import BLANK, SIZE, draw_image
 from PIL import Image
 from safetensors.torch import load_file
+
+pytestmark = pytest.mark.long
 
 FOLDER = {"task": "class_conditional", "dataset": {"name": "image-folder", "path": "images", "flip": True}}
 STEPS = 12
@@ -41,25 +41,6 @@ def name_file(index):
 def write_image(file, index):
     pathlib.Path(file).parent.mkdir(parents=True, exist_ok=True)
     Image.frombytes("L", (SIZE, SIZE), bytes(draw_image(index).flatten().tolist())).save(file)
-
-
-def setUpModule():
-    unittest.enterModuleContext(contextlib.chdir(unittest.enterModuleContext(tempfile.TemporaryDirectory())))
-    unittest.enterModuleContext(mock.patch.dict(os.environ, DIVCO_CACHE=os.path.abspath("cache")))
-    for index in range(24):
-        write_image(f"images/{name_file(index)}", index)
-
-    options = ["--results=results", "--devices=cpu:2", "--ready-file=ready", "--allow-code"]
-    options += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
-    with open("server.log", "w") as log:
-        server = subprocess.Popen([_program.find_program(), "serve", "--no-restart", *options], stdout=log, stderr=log)
-    unittest.addModuleCleanup(server.wait)
-    unittest.addModuleCleanup(server.terminate)
-    deadline = time.monotonic() + 120
-    while not os.path.exists("ready"):
-        assert server.poll() is None and time.monotonic() < deadline, pathlib.Path("server.log").read_text()
-        time.sleep(0.05)
-    Way.server = json.loads(pathlib.Path("ready").read_text())["api"]
 
 
 def read_manifest(folder):
@@ -87,12 +68,15 @@ def adding(file, write=pathlib.Path.touch):
 class Way:
     """A way to train, with a trial that has saved every step, and the same trial with checkpoints at 5, 10 and 12."""
 
-    server: str
     source: object
     own_settings: dict
 
+    @pytest.fixture(scope="class", autouse=True)
     @classmethod
-    def setUpClass(cls):
+    def trained(cls, server):
+        for index in range(24):
+            write_image(f"images/{name_file(index)}", index)
+        cls.server = server
         cls.reference = cls.train(checkpoint={"every": 1, "keep_last": STEPS})
         cls.sweep = cls.train()
 
@@ -102,7 +86,8 @@ class Way:
         common |= {"checkpoint": {"every": 5, "keep_last": 9}, "optimizer": {"warmup": 9, "average": 0.9}}
         return divco.run(cls.source, server=cls.server, progress=False, **(common | cls.own_settings | settings))
 
-    def setUp(self):
+    @pytest.fixture(autouse=True)
+    def nothing_recomputed(self):
         shutil.rmtree("cache/recomputed", ignore_errors=True)
 
     def export(self, address, *options):
@@ -116,20 +101,20 @@ class Way:
 
     def assert_opens(self, address, expected, *options):
         answer, messages = self.export(address, *options)
-        self.assertEqual(0, answer.code, messages)
+        assert answer.code == 0, messages
         found, saved = read_manifest(answer.result["checkpoint"]), read_manifest(expected)
         for field in ("step", "state_sha256", "skips", "inexact", "approximation"):
-            self.assertEqual(saved.get(field), found.get(field), field)
+            assert saved.get(field) == found.get(field), field
         return messages
 
     def assert_only_approximates(self, address, reason):
         answer, messages = self.export(address)
-        self.assertEqual(1, answer.code, messages)
-        self.assertRegex(messages, f"{reason}.*--approximate")
+        assert answer.code == 1, messages
+        assert re.search(f"{reason}.*--approximate", messages)
         answer, messages = self.export(address, "--approximate")
-        self.assertRegex(messages, f"warning.*approximation.*{reason}")
-        self.assertRegex(answer.result["approximation"], reason)
-        self.assertTrue(read_manifest(answer.result["checkpoint"])["inexact"])
+        assert re.search(f"warning.*approximation.*{reason}", messages)
+        assert re.search(reason, answer.result["approximation"])
+        assert read_manifest(answer.result["checkpoint"])["inexact"]
         return answer.result["checkpoint"]
 
 
@@ -139,26 +124,26 @@ class Checkpoints(Way):
         before = hash_files(trial)
         for step, first in [(9, 5), (4, 0)]:
             messages = self.assert_opens(f"{self.sweep.id}@{step}", find_checkpoint(self.reference, step))
-            self.assertRegex(messages, rf"from step {first} .* about \d+:\d\d")
+            assert re.search(rf"from step {first} .* about \d+:\d\d", messages)
         again = self.assert_opens(f"{self.sweep.id}/0@9", find_checkpoint(self.reference, 9), "--results", "results")
-        self.assertIn("recomputed before", again)
-        self.assertEqual(before, hash_files(trial))
+        assert "recomputed before" in again
+        assert before == hash_files(trial)
 
     def test_a_fork_that_changes_nothing_ends_with_the_hash_of_its_source(self):
         fork = self.train(start_from=f"{self.sweep.id}/0@7")
-        self.assertEqual(
-            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"],
-            read_manifest(find_checkpoint(fork, STEPS))["state_sha256"],
+        assert (
+            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"]
+            == read_manifest(find_checkpoint(fork, STEPS))["state_sha256"]
         )
         self.assert_opens(f"{fork.id}/0@8", find_checkpoint(self.reference, 8))
         answer, messages = self.export(f"{fork.id}/0@6")
-        self.assertEqual(3, answer.code)
-        self.assertRegex(messages, f"7 to {STEPS}.*{self.sweep.id}/0")
+        assert answer.code == 3
+        assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
 
     def test_a_step_that_was_not_trained_is_refused(self):
-        with self.assertRaisesRegex(LookupError, f"13.*0 to {STEPS}"):
+        with pytest.raises(LookupError, match=f"13.*0 to {STEPS}"):
             self.sweep[0].export("unused", step=13)
-        with self.assertRaisesRegex(LookupError, f"1 to {STEPS}"):
+        with pytest.raises(LookupError, match=f"1 to {STEPS}"):
             self.sweep[0].batch(0)
 
     def test_other_hardware_or_arithmetic_is_refused(self):
@@ -175,8 +160,8 @@ class Checkpoints(Way):
             signature = f'"content_sha256": "{hashlib.sha256(unsigned.encode()).hexdigest()}"'
             pathlib.Path("copy", *file.parts[1:]).write_text(unsigned.replace('"content_sha256": ""', signature))
             answer, messages = self.export(f"{self.sweep.id}/0@11", "--results", "copy")
-            self.assertEqual(1, answer.code, messages)
-            self.assertRegex(messages, f"{reason}.*--approximate")
+            assert answer.code == 1, messages
+            assert re.search(f"{reason}.*--approximate", messages)
 
 
 class Folders(Way):
@@ -184,8 +169,8 @@ class Folders(Way):
         address = f"{self.sweep.id}/0@6"
         with adding("images/0/new.png", lambda file: write_image(file, 99)):
             self.assert_only_approximates(address, "data in .*images")
-            self.assertEqual(1, self.export(address)[0].code)
-            with self.assertRaisesRegex(RuntimeError, "images.*approximate"):
+            assert self.export(address)[0].code == 1
+            with pytest.raises(RuntimeError, match="images.*approximate"):
                 self.sweep[0].batch(6)
         self.assert_opens(address, find_checkpoint(self.reference, 6))
 
@@ -196,11 +181,11 @@ class Folders(Way):
             for name, image, label in zip(batch.names, batch["image"], batch["label"], strict=True):
                 index = int(pathlib.Path(name).stem)
                 pixels = ((image[0] + 1) * 127.5).round().byte()
-                self.assertEqual(index % 2, label)
-                self.assertTrue(pixels.equal(draw_image(index)) or pixels.equal(draw_image(index).flip(1)), name)
+                assert index % 2 == label
+                assert pixels.equal(draw_image(index)) or pixels.equal(draw_image(index).flip(1)), name
                 mirrored += not pixels.equal(draw_image(index))
-        self.assertCountEqual(map(name_file, range(24)), [name for batch in batches for name in batch.names])
-        self.assertGreater(mirrored, 0)
+        assert sorted(map(name_file, range(24))) == sorted([name for batch in batches for name in batch.names])
+        assert mirrored > 0
 
 
 class Steps(Way):
@@ -226,29 +211,28 @@ class Steps(Way):
             module.d = lambda batch: seen.append(batch) or update(batch)
 
         seen = []
-        self.addCleanup(torch.set_num_threads, torch.get_num_threads())
         torch.set_num_threads(2)
         process = describe_process()
         replay = self.sweep[0].replay(8, before=watch)
-        self.assertEqual(process, describe_process())
-        self.assertEqual([7, 7], [batch["step"] for batch in seen])
-        self.assertTrue(torch.cat([batch["image"] for batch in seen]).equal(self.sweep[0].batch(8)["image"]))
+        assert process == describe_process()
+        assert [batch["step"] for batch in seen] == [7, 7]
+        assert torch.cat([batch["image"] for batch in seen]).equal(self.sweep[0].batch(8)["image"])
 
-        # This process hasn't chosen its kernels as a child does.
+        # A user's process may have other kernels than a child.
         saved = load_file(find_checkpoint(self.reference, 8) / "weights.safetensors")
         torch.testing.assert_close(replay.module.G.weight, saved["G.weight"])
-        self.assertAlmostEqual(
-            read_manifest(find_checkpoint(self.reference, 8))["metrics"]["loss_g"], replay.losses["g"]["g"], 5
+        assert read_manifest(find_checkpoint(self.reference, 8))["metrics"]["loss_g"] == pytest.approx(
+            replay.losses["g"]["g"], abs=5e-6
         )
-        self.assertTrue(replay.is_exact or "other bits" in replay.difference, replay.difference)
+        assert replay.is_exact or "other bits" in replay.difference, replay.difference
 
 
-class BuiltIn(Checkpoints, Folders, unittest.TestCase):
+class TestBuiltIn(Checkpoints, Folders):
     source = FOLDER
     own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
 
     def test_there_is_no_replay(self):
-        with self.assertRaisesRegex(divco.InputError, r"built-in.*trial.batch\(3\)"):
+        with pytest.raises(divco.InputError, match=r"built-in.*trial.batch\(3\)"):
             self.sweep[0].replay(3)
 
     def test_divco_run_forks_from_a_recomputed_step(self):
@@ -256,7 +240,7 @@ class BuiltIn(Checkpoints, Folders, unittest.TestCase):
         start = _program.to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
         spec = f"own/{self.sweep.id}/spec.yaml"
         _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1", fresh=True))
-        self.assertEqual(self.reference[0].weights_sha256, divco.Sweep("own/fork")[0].weights_sha256)
+        assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256
 
     def test_a_trial_that_continues_another_one_opens_after_both_have_dropped_that_checkpoint(self):
         sweep = self.train(seed=1, steps=2, checkpoint={"every": 1, "keep_last": 1, "keep_best": 0})
@@ -266,7 +250,7 @@ class BuiltIn(Checkpoints, Folders, unittest.TestCase):
         self.assert_opens(f"{sweep.id}/1@3", find_checkpoint(whole, 3))
 
 
-class StepWithFolder(Folders, Steps, unittest.TestCase):
+class TestStepWithFolder(Folders, Steps):
     source = FOLDER
     own_settings = {"step": opened_steps.Gan, "model": {"image_size": SIZE, "channels": 1}}
 
@@ -274,16 +258,16 @@ class StepWithFolder(Folders, Steps, unittest.TestCase):
         address = f"{self.sweep.id}/0@6"
         with mock.patch.dict(os.environ, DIVCO_STEPS=os.path.abspath("stranger")):
             answer, messages = self.export(address)
-            self.assertEqual(2, answer.code)
-            self.assertIn("--trust-code", messages)
-            self.assertEqual(4, len(self.sweep[0].batch(6).names))
+            assert answer.code == 2
+            assert "--trust-code" in messages
+            assert len(self.sweep[0].batch(6).names) == 4
             self.assert_opens(address, find_checkpoint(self.reference, 6), "--trust-code")
 
     def test_the_skipped_step_has_the_blank_image(self):
-        self.assertIn(name_file(BLANK), self.sweep[0].batch(self.find_skipped_step()).names)
+        assert name_file(BLANK) in self.sweep[0].batch(self.find_skipped_step()).names
 
 
-class StepWithDataset(Checkpoints, Steps, unittest.TestCase):
+class TestStepWithDataset(Checkpoints, Steps):
     source = opened_steps.NoisyRows()
     own_settings = {"step": opened_steps.Gan}
 
@@ -293,8 +277,8 @@ class StepWithDataset(Checkpoints, Steps, unittest.TestCase):
 
             # From the start, no checkpoint has a proof.
             answer, messages = self.export(f"{self.sweep.id}/0@1")
-            self.assertEqual(1, answer.code)
-            self.assertRegex(messages, "loss_.* at step 4")
+            assert answer.code == 1
+            assert re.search("loss_.* at step 4", messages)
 
     def test_an_inexact_trial_gives_only_an_approximation(self):
         sweep = self.train(steps=2, exact=False)
@@ -312,37 +296,31 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
         kernels = {"MKL_CBWR": "AVX2", "ATEN_CPU_CAPABILITY": "avx2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
         path = {"PYTHONPATH": os.pathsep.join(os.path.dirname(one) for one in (*divco.__path__, opened_steps.__file__))}
         printed = subprocess.check_output([sys.executable, "-c", code], env=os.environ | kernels | path, text=True)
-        self.assertEqual(["True", "False"], printed.split())
+        assert printed.split() == ["True", "False"]
 
     def test_a_replay_shows_a_skip_and_a_batch_its_row(self):
         step = self.find_skipped_step()
         with contextlib.redirect_stderr(io.StringIO()) as printed:
-            self.assertEqual(["d"], self.sweep[0].replay(step).skipped)
-        self.assertRegex(printed.getvalue(), r"(?s)aten\.div.*opened_steps\.py:\d+")
+            assert self.sweep[0].replay(step).skipped == ["d"]
+        assert re.search(r"(?s)aten\.div.*opened_steps\.py:\d+", printed.getvalue())
         batch = self.sweep[0].batch(step)
-        self.assertEqual([f"row {index}" for index in batch["index"].tolist()], batch.names)
-        self.assertIn(BLANK, batch["index"])
+        assert [f"row {index}" for index in batch["index"].tolist()] == batch.names
+        assert BLANK in batch["index"]
 
     def test_a_trial_that_has_raised_an_error_raises_it_in_a_replay(self):
         sweep = self.train(arguments={"fails_in": 7}, checkpoint={"every": 20}, wait=False)
-        with self.assertRaisesRegex(RuntimeError, "planted"):
+        with pytest.raises(RuntimeError, match="planted"):
             sweep.wait()
         self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
-        try:
+        with pytest.raises(ZeroDivisionError) as raised:
             sweep[0].replay(7)
-            self.fail("no error")
-        except ZeroDivisionError as error:
-            frame = traceback.extract_tb(error.__traceback__)[-1]
-        self.assertEqual((opened_steps.__file__, "d"), (frame.filename, frame.name))
-        self.assertFalse(torch.are_deterministic_algorithms_enabled())
+        frame = traceback.extract_tb(raised.tb)[-1]
+        assert (opened_steps.__file__, "d") == (frame.filename, frame.name)
+        assert not torch.are_deterministic_algorithms_enabled()
 
     def test_the_steps_before_a_divergence_open(self):
         sweep = self.train(arguments={"diverges_in": 7}, checkpoint={"every": 40}, steps=40, wait=False)
-        with self.assertRaisesRegex(RuntimeError, "skipped 10 times"):
+        with pytest.raises(RuntimeError, match="skipped 10 times"):
             sweep.wait()
         self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
-        self.assertRegex(self.export(f"{sweep.id}/0@{sweep[0].step + 1}")[1], f"diverged.*{sweep[0].step}")
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert re.search(f"diverged.*{sweep[0].step}", self.export(f"{sweep.id}/0@{sweep[0].step + 1}")[1])

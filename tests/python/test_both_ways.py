@@ -1,20 +1,14 @@
 """Runs the same tests for a built-in task, a Python step with a folder, and a Python step with a Dataset.
 
-They follow the table in docs/two-ways.md, and share one server. PythonBothWaysTests runs this file; by hand:
-
-PYTHONPATH=src/python python tests/python/test_both_ways.py StepWithDataset -k continue
+They follow the table in docs/two-ways.md, and share one server.
 """
 
-import contextlib
-import json
 import os
 import pathlib
-import subprocess
-import tempfile
-import time
-import unittest
+import re
 
 import divco
+import pytest
 import torch
 from divco import _program
 from PIL import Image
@@ -22,6 +16,8 @@ from safetensors.torch import load_file
 from torch import nn
 from torch.nn import functional as F
 from torch.utils.data import TensorDataset
+
+pytestmark = pytest.mark.long
 
 SIZE = 32
 FOLDER = {"task": "class_conditional", "dataset": {"name": "image-folder", "path": "images"}}
@@ -60,35 +56,27 @@ def draw_images(count, seed):
 SPLITS = {"train": draw_images(32, seed=0), "test": draw_images(40, seed=1)}
 
 
-def setUpModule():
-    unittest.enterModuleContext(contextlib.chdir(unittest.enterModuleContext(tempfile.TemporaryDirectory())))
+def write_images():
     for split, (images, labels) in SPLITS.items():
         for index, (image, label) in enumerate(zip(images, labels)):
             file = pathlib.Path(f"images/{split}/{label}/{index:02}.png")
             file.parent.mkdir(parents=True, exist_ok=True)
             Image.frombytes("L", (SIZE, SIZE), bytes(image.flatten().tolist())).save(file)
 
-    options = ["--results=results", "--devices=cpu:2", "--ready-file=ready", "--allow-code"]
-    options += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
-    with open("server.log", "w") as log:
-        server = subprocess.Popen([_program.find_program(), "serve", "--no-restart", *options], stdout=log, stderr=log)
-    unittest.addModuleCleanup(server.wait)
-    unittest.addModuleCleanup(server.terminate)
-    deadline = time.monotonic() + 120
-    while not os.path.exists("ready"):
-        assert server.poll() is None and time.monotonic() < deadline, pathlib.Path("server.log").read_text()
-        time.sleep(0.05)
-    Features.server = json.loads(pathlib.Path("ready").read_text())["api"]
-
 
 class Features:
     """The tests of all ways. Each test has its own seed, so that it reuses no trial of another one."""
 
-    server: str
     source: object
     own_settings: dict
     prefixes = {"G": "G.", "D": "D."}
     """The start of the names of each network's tensors in checkpoints."""
+
+    @pytest.fixture(scope="class", autouse=True)
+    @classmethod
+    def served_images(cls, server):
+        write_images()
+        cls.server = server
 
     def train(self, **settings):
         common = {"name": "ways", "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2, "keep_last": 9}}
@@ -99,7 +87,7 @@ class Features:
         options = _program.to_options(fresh=True, workers=1, server=self.server)
         id = _program.call("submit", f"results/{sweep.id}/spec.yaml", *options)["id"]
         again = divco.Sweep(id, server=self.server, progress=False).wait()
-        self.assertNotIn("reused", self.get_status(again))
+        assert "reused" not in self.get_status(again)
         return again
 
     def get_status(self, sweep):
@@ -113,18 +101,18 @@ class Features:
         settings = {"seed": 1, "optimizer": {"type": "adamw", "clip": 0.01, "warmup": 4, "average": 0.9}}
         first = self.train(steps=3, **settings)
         longer = self.train(steps=6, resources={"workers": 2}, **settings)
-        self.assertEqual({"trial_id": f"{first.id}/0", "steps": 3}, self.get_status(longer)["reused"])
+        assert {"trial_id": f"{first.id}/0", "steps": 3} == self.get_status(longer)["reused"]
         whole = self.train_again(longer)
-        self.assertEqual(whole[0].weights_sha256, longer[0].weights_sha256)
-        self.assertEqual(whole[0].value, longer[0].value)
+        assert whole[0].weights_sha256 == longer[0].weights_sha256
+        assert whole[0].value == longer[0].value
 
     def test_a_falling_rate_continues_from_before_its_decay(self):
         self.train(seed=2, steps=4, optimizer={"schedule": "cosine", "decay_from": 2})
         longer = self.train(seed=2, steps=6, optimizer={"schedule": "cosine", "decay_from": 4})
         status = self.get_status(longer)
-        self.assertEqual(2, status["reused"]["steps"])
-        self.assertRegex(status["remark"], "learning rates after step 2")
-        self.assertEqual(self.train_again(longer)[0].weights_sha256, longer[0].weights_sha256)
+        assert status["reused"]["steps"] == 2
+        assert re.search("learning rates after step 2", status["remark"])
+        assert self.train_again(longer)[0].weights_sha256 == longer[0].weights_sha256
 
     def test_each_network_gets_AdamW_its_limit_and_its_rate(self):
         """Without momentum, Adam stores the clipped gradient, and moves each weight by the rate against its sign."""
@@ -142,7 +130,7 @@ class Features:
             names = [name for name in after if name.startswith(self.prefixes[network])]
             gradients = {name: moments[f"{name}.exp_avg"] for name in names if f"{name}.exp_avg" in moments}
             norm = torch.cat([gradient.flatten() for gradient in gradients.values()]).norm()
-            self.assertAlmostEqual(1, norm.item() / limit, places=3)
+            assert norm.item() / limit == pytest.approx(1, abs=5e-4)
             for name, gradient in gradients.items():
                 expected = before[name] * (1 - rate * 0.5) - rate * gradient.sign()
                 is_large = gradient.abs() > 1e-14
@@ -150,53 +138,55 @@ class Features:
 
     def test_the_size_of_the_batch_can_be_searched(self):
         sweep = self.train(seed=4, steps=1, batch_size=None, parameters={"batch_size": [4, 6]}, method="grid")
-        self.assertNotEqual(sweep[0].weights_sha256, sweep[1].weights_sha256)
+        assert sweep[0].weights_sha256 != sweep[1].weights_sha256
 
     def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
         first = self.train(seed=7, steps=2)
         sweep = self.train(seed=7, steps=2, evaluation={"samples": 100}, goal="frechet_distance")
-        self.assertEqual(f"{first.id}/0", self.get_status(sweep)["reused"]["trial_id"])
-        self.assertGreater(sweep.best.value, 0)
-        self.assertEqual(sweep.best.metrics["frechet_distance"], sweep.best.value)
+        assert f"{first.id}/0" == self.get_status(sweep)["reused"]["trial_id"]
+        assert sweep.best.value > 0
+        assert sweep.best.metrics["frechet_distance"] == sweep.best.value
 
 
-class BuiltIn(Features, unittest.TestCase):
+class TestBuiltIn(Features):
     source = FOLDER
     own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
     prefixes = {"G": "generator.", "D": "discriminator."}
 
 
-class StepWithFolder(Features, unittest.TestCase):
+class TestStepWithFolder(Features):
     source = FOLDER
     own_settings = {"step": Gan, "model": {"image_size": SIZE, "channels": 1}}
 
     def test_a_schedule_of_the_step_itself_cannot_continue(self):
         first = self.train(seed=5, steps=2, arguments={"schedule": "linear"})
         status = self.get_status(self.train(seed=5, steps=3, arguments={"schedule": "linear"}))
-        self.assertNotIn("reused", status)
-        self.assertRegex(status["remark"], f"schedule.*start_from: {first.id}/0")
+        assert "reused" not in status
+        assert re.search(f"schedule.*start_from: {first.id}/0", status["remark"])
 
 
-class StepWithDataset(Features, unittest.TestCase):
+class TestStepWithDataset(Features):
     source = divco.Data(*(TensorDataset(images[:, None] / 127.5 - 1, labels) for images, labels in SPLITS.values()))
     own_settings = {"step": Gan}
 
-    def test_a_step_that_computes_other_values_does_not_continue(self):
+    @pytest.fixture
+    def switch(self, folder):
+        """The file whose existence changes what the step computes."""
+        file = folder / "changed"
+        yield file
+        file.unlink(missing_ok=True)
+
+    def test_a_step_that_computes_other_values_does_not_continue(self, switch):
         first = self.train(seed=6, steps=2)
-        pathlib.Path("changed").touch()
-        self.addCleanup(os.remove, "changed")
+        switch.touch()
         second = self.train(seed=6, steps=2, resources={"loaders": 2})
         status = self.get_status(second)
-        self.assertNotIn("reused", status)
-        self.assertRegex(status["remark"], "from the beginning.*update g")
-        self.assertNotEqual(first[0].weights_sha256, second[0].weights_sha256)
-        self.assertNotEqual(first[0].value, second[0].value)
+        assert "reused" not in status
+        assert re.search("from the beginning.*update g", status["remark"])
+        assert first[0].weights_sha256 != second[0].weights_sha256
+        assert first[0].value != second[0].value
 
         # The newer result replaces the older one.
         third = self.train(seed=6, steps=2, resources={"loaders": 0})
-        self.assertEqual(f"{second.id}/0", self.get_status(third)["reused"]["trial_id"])
-        self.assertEqual(second[0].value, third[0].value)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert f"{second.id}/0" == self.get_status(third)["reused"]["trial_id"]
+        assert second[0].value == third[0].value

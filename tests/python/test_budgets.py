@@ -1,26 +1,24 @@
-"""Counts the copies and the waits of a child. PythonChildTests and StepGpuTests run it; by hand:
-
-PYTHONPATH=src/python python tests/python/test_budgets.py OnCpu
-PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_budgets.py OnGpu
-"""
+"""Counts the copies and the waits of a child."""
 
 import collections
 import contextlib
 import ctypes
 import json
 import math
-import unittest
 from unittest import mock
 
 import divco
+import pytest
 import torch
 from divco._child.training import optimizers
 from ordinary_steps import Base
 from stand_in import Trial
-from test_child import ChildTest
+from test_child import assert_as_in_pytorch
 from torch import nn, optim
 from torch.nn import functional as F
 from torch.profiler import profile
+
+pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
 
 WIDTH = 256
 MATRIX_BYTES = 4 * WIDTH * WIDTH
@@ -98,41 +96,40 @@ def apply(trial, shares=False):
     trial.step += 1
 
 
-class OnCpu(ChildTest):
-    def test_clipping_an_optimizer_and_an_average_allocate_no_matrix(self):
-        for case in (Wide, OwnAdam):
-            with self.subTest(case.__name__):
-                trial = Trial(case).train(1)
-                compute(trial, "g")
-                with profile(profile_memory=True) as profiled:
-                    apply(trial)
-                largest = max(event.cpu_memory_usage for event in profiled.events())
-                self.assertIn(largest, range(1, MATRIX_BYTES // 10))
+class TestOnCpu:
+    @pytest.mark.parametrize("case", [Wide, OwnAdam])
+    def test_clipping_an_optimizer_and_an_average_allocate_no_matrix(self, case):
+        trial = Trial(case).train(1)
+        compute(trial, "g")
+        with profile(profile_memory=True) as profiled:
+            apply(trial)
+        largest = max(event.cpu_memory_usage for event in profiled.events())
+        assert largest in range(1, MATRIX_BYTES // 10)
 
     def test_a_sum_has_only_the_weights_that_its_update_trains(self):
         matrices = {update["name"]: round(4 * update["length"] / MATRIX_BYTES) for update in Trial(Wide).updates}
-        self.assertEqual({"g": 2, "d": 0}, matrices)
+        assert matrices == {"g": 2, "d": 0}
 
     def test_the_known_norms_clip_as_PyTorch_does(self):
-        self.assert_as_in_pytorch(Trial(ClippedTwice).train(3), ClippedTwice)
+        assert_as_in_pytorch(Trial(ClippedTwice).train(3), ClippedTwice)
 
     def test_an_average_in_pieces_has_the_same_bits(self):
         whole = Trial(InBf16, precision="bf16").train(2).hash()
         with mock.patch.object(optimizers, "_WIDENED_BYTES", MATRIX_BYTES):
-            self.assertEqual(whole, Trial(InBf16, precision="bf16").train(2).hash())
+            assert whole == Trial(InBf16, precision="bf16").train(2).hash()
 
     def test_an_audit_undoes_the_first_change_of_a_frozen_weight(self):
-        self.assertEqual(Trial(WithAfter).train(5).hash(), Trial(WithAfter).train(5, audits=[1, 3, 4]).hash())
+        assert Trial(WithAfter).train(5).hash() == Trial(WithAfter).train(5, audits=[1, 3, 4]).hash()
 
     def test_the_checksum_of_a_state_survives_loading_and_shows_one_flipped_bit(self):
         trial = Trial(Wide).train(2)
         expected = trial.children[0].send("inspect_state")
         other = Trial(Wide).load(2, trial.save())
-        self.assertEqual(expected, other.children[0].send("inspect_state"))
+        assert other.children[0].send("inspect_state") == expected
         for file, name in [(0, "G.2.weight"), (0, "G.2.weight.average"), (1, "G.2.weight.exp_avg")]:
             checkpoint = trial.save()
             checkpoint[file][name].view(torch.int32)[7, 9] ^= 1
-            self.assertNotEqual(expected, other.load(2, checkpoint).children[0].send("inspect_state"))
+            assert other.load(2, checkpoint).children[0].send("inspect_state") != expected
 
 
 def read_counters():
@@ -155,15 +152,21 @@ def counting():
     counts["extra"] = torch.cuda.max_memory_allocated() - allocated
 
 
-class OnGpu(ChildTest):
+@pytest.mark.long
+@pytest.mark.null_gpu
+class TestOnGpu:
+    @pytest.fixture(autouse=True)
+    def stopped_workers(self):
+        self.workers = []
+        yield
+        for worker in self.workers:
+            worker.device.wait()  # an upload may still read the worker's shared memory
+            worker.device.stop()
+
     def start(self, create):
         trial = Trial(create, device="cuda")
-        self.addCleanup(self.stop, trial.children[0].worker)
+        self.workers.append(trial.children[0].worker)
         return trial.train(1)
-
-    def stop(self, worker):
-        worker.device.wait()  # an upload may still read the worker's shared memory
-        worker.device.stop()
 
     def assert_ordinary_steps(self, create, waits):
         trial = self.start(create)
@@ -173,11 +176,11 @@ class OnGpu(ChildTest):
             with counting() as applied:
                 apply(trial)
             both = computed + applied
-            self.assertEqual(waits, both["waits"])
-            self.assertLess(both["up"] + both["down"], 1024)
-            self.assertLess(applied["extra"], MATRIX_BYTES / 10)
+            assert waits == both["waits"]
+            assert both["up"] + both["down"] < 1024
+            assert applied["extra"] < MATRIX_BYTES / 10
         records = trial.children[0].send("read_records")
-        self.assertEqual([False, True], [record["has_bad_gradient"] for record in records])
+        assert [record["has_bad_gradient"] for record in records] == [False, True]
 
     def test_clipping_averages_and_skips_need_no_wait_and_no_copy(self):
         self.assert_ordinary_steps(Wide, waits=0)
@@ -194,8 +197,8 @@ class OnGpu(ChildTest):
             with counting() as counts:
                 compute(trial, update, shares=True)
                 apply(trial, shares=True)
-            self.assertAlmostEqual(matrices, counts["down"] / MATRIX_BYTES, delta=0.1)
-            self.assertAlmostEqual(matrices, counts["up"] / MATRIX_BYTES, delta=0.1)
+            assert matrices == pytest.approx(counts["down"] / MATRIX_BYTES, abs=0.1)
+            assert matrices == pytest.approx(counts["up"] / MATRIX_BYTES, abs=0.1)
 
     def test_an_audit_copies_no_frozen_weights(self):
         trial = self.start(WithAfter)
@@ -203,23 +206,19 @@ class OnGpu(ChildTest):
             trial.check("audit")
 
         # Two matrices have two moments and an average each, and both rehearsals are undone.
-        self.assertLess(counts["up"] / MATRIX_BYTES, 2 * 8 + 2)
-        self.assertLess(counts["down"] / MATRIX_BYTES, 8 + 8)
+        assert counts["up"] / MATRIX_BYTES < 2 * 8 + 2
+        assert counts["down"] / MATRIX_BYTES < 8 + 8
 
     def test_the_checksum_of_a_state_needs_no_copy_and_few_waits(self):
         trial = self.start(Wide)
         with counting() as counts:
             trial.children[0].send("inspect_state")
-        self.assertLess(counts["down"], MATRIX_BYTES / 2)
-        self.assertLessEqual(counts["waits"], 3)
+        assert counts["down"] < MATRIX_BYTES / 2
+        assert counts["waits"] <= 3
 
     def test_bilinear_resizing_keeps_its_kernel(self):
         self.start(Base)
         images = torch.zeros(2, 3, 8, 8, device="cuda")
         with counting() as counts:
             F.interpolate(images, scale_factor=2, mode="bilinear")
-        self.assertEqual(1, counts["kernels"])
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert counts["kernels"] == 1

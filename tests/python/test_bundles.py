@@ -1,20 +1,17 @@
-"""Tests the packing of steps, their identity, and what a new process gets from a bundle. Needs no program. By hand:
-
-PYTHONPATH=src/python python tests/python/test_bundles.py Files
-"""
+"""Tests the packing of steps, their identity, and what a new process gets from a bundle."""
 
 import json
 import os
-import pathlib
+import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import textwrap
-import unittest
 
-import divco
+import pytest
 from divco._bundle.identity import Identity
+
+pytestmark = pytest.mark.long
 
 PROJECT = {
     "train.py": """
@@ -166,26 +163,21 @@ print(json.dumps(vars(pack(Request(Step)))))
 """
 
 
-class InProject(unittest.TestCase):
-    def setUp(self):
-        self.root = pathlib.Path(tempfile.mkdtemp()).resolve()
-        self.addCleanup(shutil.rmtree, self.root)
+class InProject:
+    @pytest.fixture(autouse=True)
+    def written_project(self, folder):
+        self.root = folder
         self.project = self.root / "project"
         for name, text in PROJECT.items():
             (self.project / name).parent.mkdir(parents=True, exist_ok=True)
             (self.project / name).write_text(textwrap.dedent(text))
 
     def python(self, *arguments, folder=None, input=None, **variables):
-        variables |= {
-            "DIVCO_STEPS": str(self.root / "steps"),
-            "DIVCO_CACHE": str(self.root / "cache"),
-            "PYTHONPATH": str(pathlib.Path(divco.__file__).resolve().parent.parent),
-        }
         command = [sys.executable, *arguments]
         ended = subprocess.run(
             command, cwd=folder or self.project, env=os.environ | variables, input=input, capture_output=True, text=True
         )
-        self.assertEqual(0, ended.returncode, ended.stderr)
+        assert ended.returncode == 0, ended.stderr
         return json.loads(ended.stdout)
 
     def pack(self, **arguments):
@@ -194,7 +186,7 @@ class InProject(unittest.TestCase):
 
     def edit(self, name, old, new):
         file = self.project / name
-        self.assertIn(old, file.read_text())
+        assert old in file.read_text()
         file.write_text(file.read_text().replace(old, new))
 
     def open(self, value, code):
@@ -211,7 +203,7 @@ class InProject(unittest.TestCase):
         return self.python("-c", f"{start}{textwrap.dedent(code)}\nprint(json.dumps(result))", file, folder=self.root)
 
 
-class Files(InProject):
+class TestFiles(InProject):
     def test_a_child_runs_the_packed_text_and_no_other_own_file(self):
         packed = self.pack()
         self.edit("extras/late.py", "3", "4")
@@ -227,25 +219,25 @@ class Files(InProject):
             result += [refusal(lambda: importlib.import_module("plots")), refusal(lambda: bundle.create({"depth": 1}))]
             """,
         )
-        self.assertEqual(
-            ["(3, 1.0, (0.0, 0.9))", 3, PROJECT["extras/late.py"], f"{self.project}/extras/late.py", None], result[:5]
-        )
-        self.assertRegex(result[5], "plots.py.*import statement")
-        self.assertRegex(result[6], "arguments.depth.*width, rate, betas")
+        assert ["(3, 1.0, (0.0, 0.9))", 3, PROJECT["extras/late.py"], f"{self.project}/extras/late.py", None] == result[
+            :5
+        ]
+        assert re.search("plots.py.*import statement", result[5])
+        assert re.search("arguments.depth.*width, rate, betas", result[6])
 
     def test_a_machine_without_the_folder_gets_a_copy(self):
         self.edit("train.py", 'open("base.txt").read()', "1")
         packed = self.pack()
         shutil.rmtree(self.project)
         code = 'result = list(bundle.create({"width": 5}).fit({"x": torch.ones(2)}).shape)'
-        self.assertEqual([5], self.open(packed["value"], code))
+        assert self.open(packed["value"], code) == [5]
 
     def test_code_weights_and_data_count_but_comments_and_unused_files_do_not(self):
         values = [self.pack()["value"]]
         self.edit("train.py", "import time", "# why\n\nimport time")
         self.edit("plots.py", "1", "2")
         (self.project / "rows/500.txt").write_text("a")
-        self.assertEqual({"value": values[0], "remark": None}, self.pack())
+        assert {"value": values[0], "remark": None} == self.pack()
 
         for file, old, new, part in [
             ("extras/late.py", "3", "4", "extras/late.py"),
@@ -254,16 +246,16 @@ class Files(InProject):
         ]:
             self.edit(file, old, new)
             packed = self.pack()
-            self.assertNotIn(packed["value"], values)
-            self.assertTrue(packed["remark"].endswith(f" in {part}"), packed["remark"])
+            assert packed["value"] not in values
+            assert packed["remark"].endswith(f" in {part}"), packed["remark"]
             values.append(packed["value"])
 
     def test_an_error_starts_at_the_users_line(self):
         self.edit("nets/wide.py", "Linear", "Lineal")
-        self.assertRegex(self.pack()["error"], r'(?s)\ATraceback[^\n]*\n  File "[^"]*train.py".*wide.py.*Lineal')
+        assert re.search(r'(?s)\ATraceback[^\n]*\n  File "[^"]*train.py".*wide.py.*Lineal', self.pack()["error"])
 
 
-class Notebooks(InProject):
+class TestNotebooks(InProject):
     def test_the_order_of_a_set_of_decorated_classes_does_not_count(self):
         """StyleGAN2-ADA keeps such a set, and its order depends on addresses."""
 
@@ -274,13 +266,13 @@ class Notebooks(InProject):
             identity.add("classes", {places("Decorator", (base,), {}) for base in bases})
             return identity.parts
 
-        self.assertEqual(describe(0, 1), describe(1, 0))
+        assert describe(0, 1) == describe(1, 0)
 
     def test_a_class_keeps_the_order_of_its_updates_and_an_instance_never_loses_a_hook(self):
         packed = self.python("-c", ORDERED)
-        self.assertEqual(packed["refusals"], ["would lose its gradient hook"] * 2)
+        assert packed["refusals"] == ["would lose its gradient hook"] * 2
         code = "result = [name for name in vars(type(bundle.create({}))) if len(name) == 1]"
-        self.assertEqual([self.open(value, code) for value in packed["values"]], [list("gdza")] * 2)
+        assert [self.open(value, code) for value in packed["values"]] == [list("gdza")] * 2
 
     def test_a_value_that_the_caller_assigns_in_an_own_module_is_named(self):
         (self.project / "settings.py").write_text(SETTINGS)
@@ -289,20 +281,20 @@ class Notebooks(InProject):
             packed = self.python("-c", ASSIGNING, assignments)
             return self.open(packed["value"], "bundle.create({}); result = bundle.list_warnings()")
 
-        self.assertEqual([], list_warnings("settings.UNUSED = 2"))
+        assert list_warnings("settings.UNUSED = 2") == []
         [warning] = list_warnings("settings.SCALE = 5; settings.OPTIONS.rates['G'] = 0.2; settings.activate = halve")
-        self.assertIn("settings.SCALE is 5 in your process, but 1 in the workers", warning)
-        self.assertIn("settings.OPTIONS.rates['G'] is 0.2", warning)
-        self.assertIn("settings.activate is __main__.halve", warning)
-        self.assertIn("settings.Sizes.width is 3", list_warnings("settings.Sizes.width = 3")[0])
+        assert "settings.SCALE is 5 in your process, but 1 in the workers" in warning
+        assert "settings.OPTIONS.rates['G'] is 0.2" in warning
+        assert "settings.activate is __main__.halve" in warning
+        assert "settings.Sizes.width is 3" in list_warnings("settings.Sizes.width = 3")[0]
 
     def test_an_environment_variable_counts_unless_it_is_a_secret_or_describes_the_job(self):
         (self.project / "settings.py").write_text(SETTINGS)
         first = self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="1", HUB_TOKEN="1")
-        self.assertEqual(first, self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="2", HUB_TOKEN="2"))
+        assert first == self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="2", HUB_TOKEN="2")
         changed = self.python("-c", ASSIGNING, "", MARGIN="2")
-        self.assertNotEqual(first["value"], changed["value"])
-        self.assertRegex(changed["remark"], " in the environment variable MARGIN$")
+        assert first["value"] != changed["value"]
+        assert re.search(" in the environment variable MARGIN$", changed["remark"])
 
     def test_two_kernels_agree_and_every_edit_counts(self):
         same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}
@@ -316,9 +308,9 @@ class Notebooks(InProject):
         }
         first = self.python("-c", KERNEL, CELL, json.dumps({"none": ["", ""]}), PYTHONHASHSEED="1")
         second = self.python("-c", KERNEL, CELL, json.dumps(edits | same), PYTHONHASHSEED="2")
-        self.assertEqual([first["none"][0]] * 2, [second[name][0] for name in same])
-        self.assertEqual(len(edits) + 1, len({second[name][0] for name in [*edits, "none"]}))
-        self.assertIn("the code of Step.fit", second["a global"][1])
+        assert [first["none"][0]] * 2 == [second[name][0] for name in same]
+        assert len(edits) + 1 == len({second[name][0] for name in [*edits, "none"]})
+        assert "the code of Step.fit" in second["a global"][1]
 
         self.edit("extras/late.py", "3", "4")
         result = self.open(
@@ -329,10 +321,6 @@ class Notebooks(InProject):
             result.append(refusal(lambda: bundle.create({"width": 1})))
             """,
         )
-        self.assertEqual([first["loss"], 480], result[:2])
-        self.assertIn("* SCALE *", result[2])
-        self.assertRegex(result[3], "arguments.width.*instance")
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert [first["loss"], 480] == result[:2]
+        assert "* SCALE *" in result[2]
+        assert re.search("arguments.width.*instance", result[3])

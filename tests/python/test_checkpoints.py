@@ -1,21 +1,20 @@
-"""Tests samples on all workers, checkpoints by the clock, and the default steps of checkpoints. By hand:
-
-PYTHONPATH=src/python python tests/python/test_checkpoints.py Workers
-"""
+"""Tests samples on all workers, checkpoints by the clock, and the default steps of checkpoints."""
 
 import contextlib
 import json
 import os
 import pathlib
+import re
 import signal
-import unittest
 from unittest import mock
 
 import divco
+import pytest
 import torch
 from test_full_size import PATCHES, write_photos
-from test_run import InFolder
 from torch import nn
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 MODES = {"dataset": {"name": "modes"}}
 
@@ -105,7 +104,7 @@ def list_saved(results):
     return sorted(int(folder.name.split("-")[1]) for folder in folders)
 
 
-class Workers(InFolder):
+class TestWorkers:
     def test_one_two_and_three_workers_share_the_batches_and_get_the_same_results(self):
         log = pathlib.Path("samplers")
         calls = {}
@@ -114,36 +113,32 @@ class Workers(InFolder):
             processes = log.read_text().split()
             calls[workers] = max(map(processes.count, processes))
             log.unlink()
-            self.assertEqual(read_results("1"), read_results(f"{workers}"))
-            self.assertLess(calls[workers], 1.1 * calls[1] / workers)
-        self.assertEqual([0, 2], list(read_results("1")[0]))
+            assert read_results("1") == read_results(f"{workers}")
+            assert calls[workers] < 1.1 * calls[1] / workers
+        assert list(read_results("1")[0]) == [0, 2]
 
     def test_whole_rows_get_the_same_results(self):
         write_photos("photos", scale=1)
         for workers in 1, 3:
             run("photos", Painter, f"{workers}", workers, batch_size=3, **PATCHES)
-        self.assertEqual(read_results("1"), read_results("3"))
+        assert read_results("1") == read_results("3")
 
 
-class Clock(InFolder):
+class TestClock:
     def test_the_same_call_goes_on_from_the_clock_after_a_kill_with_the_steps_that_were_chosen(self):
         whole = run(MODES, Denoiser, "whole", steps=40)
         pathlib.Path("kill").write_text(str(os.getpid()))
-        with mock.patch.dict(os.environ, DIVCO_SERVER_RECOVERY_MINUTES="0.0001"), self.assertRaises(RuntimeError):
+        with mock.patch.dict(os.environ, DIVCO_SERVER_RECOVERY_MINUTES="0.0001"), pytest.raises(RuntimeError):
             run(MODES, Denoiser, "killed", steps=40)
-        self.assertIn(list_saved("killed")[-1], range(11, 26))
+        assert list_saved("killed")[-1] in range(11, 26)
 
         resumed = run(MODES, Denoiser, "killed", steps=40)
-        self.assertEqual((whole.id, whole.best.weights_sha256), (resumed.id, resumed.best.weights_sha256))
-        self.assertEqual(read_results("whole"), read_results("killed"))
-        self.assertEqual(whole.best.metrics["recent_loss"], resumed.best.metrics["recent_loss"])
-        self.assertEqual([1], [line["epoch"] for line in read_lines("killed") if line["step"] == 10])
-        self.assertEqual([40], list_saved("killed"))
+        assert (whole.id, whole.best.weights_sha256) == (resumed.id, resumed.best.weights_sha256)
+        assert read_results("whole") == read_results("killed")
+        assert whole.best.metrics["recent_loss"] == resumed.best.metrics["recent_loss"]
+        assert [line["epoch"] for line in read_lines("killed") if line["step"] == 10] == [1]
+        assert list_saved("killed") == [40]
 
         # 20 passes and 9 rows give 4000 steps. Without the count, they would be 8500.
         [file] = pathlib.Path("killed").glob("*/trials/0/checkpoints/*/trial.json")
-        self.assertRegex(file.read_text(), r'"every": ?4000\b')
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert re.search(r'"every": ?4000\b', file.read_text())

@@ -1,128 +1,103 @@
-"""Tests the child's code in this process, without the program. PythonChildTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_child.py HiddenState -k Pool
-"""
-
-import unittest
-import warnings
-from unittest import mock
+"""Tests the child's code in this process, without the program."""
 
 import divco
 import hidden_steps
 import ordinary_steps
 import plain_loop
+import pytest
 import torch
-from divco._child.data.rows import Rows
+from assertions import assert_mentions
 from divco._core.errors import StepError, suggest_fix
 from ordinary_steps import Base
 from stand_in import Trial, run_loop
 from torch import nn, optim
+from torch.optim import lr_scheduler
+
+pytestmark = pytest.mark.filterwarnings("ignore")
 
 AUDITS = (0, 1, 2, 4, 8)
 
 
-def for_each(cases):
-    """Returns a decorator that gives a class one test for each step. The test calls the method `check`."""
-
-    def add_tests(tests):
-        for case in cases:
-            setattr(tests, f"test_{case.__name__}", lambda self, case=case: self.check(case))
-        return tests
-
-    return add_tests
+ORDINARY_CASES = [
+    *((case, "float32") for case in ordinary_steps.CASES),
+    *((case, "bf16") for case in ordinary_steps.BF16_CASES),
+]
 
 
-class ChildTest(unittest.TestCase):
-    checks_rows = False  # that check forks twice, which takes half of a test's time
-
-    def setUp(self):
-        self.enterContext(warnings.catch_warnings(action="ignore"))
-        if not self.checks_rows:
-            self.enterContext(mock.patch.object(Rows, "fingerprint", return_value=""))
-
-    def assert_as_in_pytorch(self, trial, create, limit=1e-4, **settings):
-        loop = run_loop(create, trial.step, trial.shards, **settings)
-        errors = plain_loop.measure_errors(loop, *trial.save())
-        self.assertTrue(all(error < limit for error in errors), errors)
-
-    def assert_one_hash(self, create, steps=4, **settings):
-        """Compares one worker with two new ones that continue its checkpoint. Returns the first trial."""
-        alone = Trial(create, **settings).train(steps // 2)
-        continued = Trial(create, workers=2, **settings).load(alone.step, alone.save())
-        self.assertEqual(alone.check("audit"), continued.check("prove"))
-        self.assertEqual(alone.train(steps).hash(), continued.train(steps).hash())
-        return alone
-
-    def assert_refused(self, create, *words):
-        with self.assertRaises(StepError) as raised:
-            Trial(create).train(10, AUDITS)
-        for word in words:
-            self.assertIn(word, str(raised.exception))
+def assert_as_in_pytorch(trial, create, limit=1e-4, **settings):
+    loop = run_loop(create, trial.step, trial.shards, **settings)
+    errors = plain_loop.measure_errors(loop, *trial.save())
+    assert all(error < limit for error in errors), errors
 
 
-@for_each(ordinary_steps.CASES + ordinary_steps.BF16_CASES)
-class OrdinaryCode(ChildTest):
-    """One shard trains as a plain loop does."""
+def assert_one_hash(create, steps=4, **settings):
+    """Compares one worker with two new ones that continue its checkpoint. Returns the first trial."""
+    alone = Trial(create, **settings).train(steps // 2)
+    continued = Trial(create, workers=2, **settings).load(alone.step, alone.save())
+    assert alone.check("audit") == continued.check("prove")
+    assert alone.train(steps).hash() == continued.train(steps).hash()
+    return alone
 
-    def check(self, case):
-        precision = "bf16" if case in ordinary_steps.BF16_CASES else "float32"
+
+def assert_refused(create, *words):
+    with pytest.raises(StepError) as raised:
+        Trial(create).train(10, AUDITS)
+    assert_mentions(raised.value, *words)
+
+
+@pytest.mark.parametrize(("case", "precision"), ORDINARY_CASES)
+@pytest.mark.usefixtures("unchecked_rows")
+class TestOrdinaryCode:
+    def test_one_shard_trains_as_a_plain_loop(self, case, precision):
         trial = Trial(case, shards=1, precision=precision).train(6, audits=[2])
-        self.assert_as_in_pytorch(trial, case, precision=precision)
+        assert_as_in_pytorch(trial, case, precision=precision)
+
+    def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
+        assert_one_hash(case, precision=precision)
 
 
-@for_each(ordinary_steps.CASES + ordinary_steps.BF16_CASES)
-class OrdinaryCodeOnTwoWorkers(ChildTest):
-    def check(self, case):
-        self.assert_one_hash(case, precision="bf16" if case in ordinary_steps.BF16_CASES else "float32")
+class TestHiddenState:
+    @pytest.mark.parametrize("case", hidden_steps.CASES)
+    def test_it_is_refused_by_name(self, case):
+        assert_refused(case, case.named)
 
-
-@for_each(hidden_steps.CASES)
-class HiddenState(ChildTest):
-    checks_rows = True
-
-    def check(self, case):
-        self.assert_refused(case, case.named)
-
-    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self):
-        for case in hidden_steps.RARE_CASES:
-            with self.subTest(case.__name__), self.assertRaisesRegex(StepError, case.named):
-                Trial(case).train(20, audits=range(20))
+    @pytest.mark.parametrize("case", hidden_steps.RARE_CASES)
+    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self, case):
+        with pytest.raises(StepError, match=case.named):
+            Trial(case).train(20, audits=range(20))
 
     def test_an_inexact_trial_may_write_to_its_weights(self):
         Trial(hidden_steps.NormalisesWeights, is_exact=False).train(2)
 
 
-class Warnings(ChildTest):
+@pytest.mark.usefixtures("unchecked_rows")
+class TestWarnings:
     def assert_warns(self, create, *words):
         [warning] = Trial(create).probed["warnings"]
-        for word in words:
-            self.assertIn(word, warning)
+        assert_mentions(warning, *words)
 
     def test_a_plain_step_gets_none(self):
-        self.assertEqual(Trial(ordinary_steps.Logs).probed["warnings"], [])
+        assert Trial(ordinary_steps.Logs).probed["warnings"] == []
 
     def test_a_schedule_that_ends_before_the_trial(self):
         class Step(Base):
             total_steps = 9
 
             def create_optimizers(self):
-                return optim.lr_scheduler.OneCycleLR(optim.Adam(self.G.parameters()), 0.1, self.total_steps)
+                return lr_scheduler.OneCycleLR(optim.Adam(self.G.parameters()), 0.1, self.total_steps)
 
         self.assert_warns(Step, "total_steps=9", "total_steps=10")
         Step.total_steps = 10
-        self.assertEqual(Trial(Step).probed["warnings"], [])
+        assert Trial(Step).probed["warnings"] == []
 
     def test_a_batch_that_is_unpacked_like_a_tuple(self):
         class Step(Base):
             def loss(self, x, y, batch):
                 x, y = batch
 
-        try:
+        with pytest.raises(ValueError, match="unpack") as raised:
             Trial(Step)
-        except ValueError as error:
-            self.assertIn("dictionary", suggest_fix(error))
-        else:
-            self.fail("the step was accepted")
+        assert "dictionary" in suggest_fix(raised.value)
 
     def test_synchronized_batch_norm(self):
         class Step(Base):
@@ -130,7 +105,7 @@ class Warnings(ChildTest):
                 self.G.append(nn.SyncBatchNorm(4))
 
         self.assert_warns(Step, "SyncBatchNorm", "G.3")
-        self.assertEqual(Trial(Step, shards=1).probed["warnings"], [])
+        assert Trial(Step, shards=1).probed["warnings"] == []
 
     def test_code_that_asks_for_a_process_group(self):
         class Step(Base):
@@ -175,16 +150,17 @@ class Warnings(ChildTest):
         self.assert_warns(Step, "an optimizer has temperature, but")
 
 
-class Forms(ChildTest):
+@pytest.mark.usefixtures("unchecked_rows")
+class TestForms:
     def test_a_wrong_form_is_refused(self):
         def create(**members):
             return type("Step", (Base,), members)
 
-        self.assert_refused(create(g=None), "no update")
-        self.assert_refused(create(loss=lambda *_: {"a": "text"}), "'a'", "str")
-        self.assert_refused(create(setup=lambda step: step.G.requires_grad_(False)), "'G'", "require gradients")
-        self.assert_refused(create(summed=("flags",)), "'flags'", "register_buffer")
-        self.assert_refused(create(create_optimizers=lambda step: optim.LBFGS(step.parameters())), "LBFGS", "closure")
+        assert_refused(create(g=None), "no update")
+        assert_refused(create(loss=lambda *_: {"a": "text"}), "'a'", "str")
+        assert_refused(create(setup=lambda step: step.G.requires_grad_(False)), "'G'", "require gradients")
+        assert_refused(create(summed=("flags",)), "'flags'", "register_buffer")
+        assert_refused(create(create_optimizers=lambda step: optim.LBFGS(step.parameters())), "LBFGS", "closure")
 
     def test_a_compiled_discriminator_trains(self):
         class Step(Base):
@@ -200,7 +176,7 @@ class Forms(ChildTest):
                 return self.judge(batch["y"].requires_grad_())
 
         _, optimizer = Trial(Step).train(2, AUDITS).save()
-        self.assertIn("D.weight.exp_avg", optimizer)
+        assert "D.weight.exp_avg" in optimizer
 
     def test_batches_are_contiguous_as_those_of_PyTorchs_loader_processes(self):
         class Step(Base):
@@ -227,15 +203,17 @@ class RoundingAtRandom(optim.Optimizer):
             weight.copy_(master * (1 + 0.004 * torch.randn_like(master)))
 
 
-class OwnOptimizers(ChildTest):
+@pytest.mark.usefixtures("unchecked_rows")
+class TestOwnOptimizers:
     def check(self, create_optimizers):
         step = type("Step", (Base,), {"optimizers": {}, "create_optimizers": lambda step: create_optimizers(step.G)})
-        self.assert_as_in_pytorch(self.assert_one_hash(step, steps=6), step)
+        assert_as_in_pytorch(assert_one_hash(step, steps=6), step)
 
-    def test_optimizers_of_pytorch(self):
-        for kind in (optim.SGD, optim.RMSprop, optim.Adagrad, optim.Adafactor, optim.NAdam, optim.RAdam):
-            with self.subTest(kind.__name__):
-                self.check(lambda network, kind=kind: kind(network.parameters(), lr=0.01))
+    @pytest.mark.parametrize(
+        "kind", [optim.SGD, optim.RMSprop, optim.Adagrad, optim.Adafactor, optim.NAdam, optim.RAdam]
+    )
+    def test_optimizers_of_pytorch(self, kind):
+        self.check(lambda network: kind(network.parameters(), lr=0.01))
 
     def test_two_optimizers_for_one_network(self):
         def create(network):
@@ -245,33 +223,38 @@ class OwnOptimizers(ChildTest):
 
         self.check(create)
 
-    def test_schedulers(self):
-        kinds = optim.lr_scheduler
-        schedulers = {
-            "milestones": lambda adam: kinds.MultiStepLR(adam, [1, 4]),
-            "one cycle": lambda adam: kinds.OneCycleLR(adam, 0.1, 10),
-            "function": lambda adam: kinds.LambdaLR(adam, lambda step: 1 / (1 + step)),
-            "sequence": lambda adam: kinds.SequentialLR(adam, [kinds.LinearLR(adam), kinds.StepLR(adam, 1)], [4]),
-        }
-        for name, create in schedulers.items():
-            with self.subTest(name):
-                self.check(lambda network, create=create: create(optim.Adam(network.parameters())))
+    @pytest.mark.parametrize(
+        "create",
+        [
+            pytest.param(lambda adam: lr_scheduler.MultiStepLR(adam, [1, 4]), id="milestones"),
+            pytest.param(lambda adam: lr_scheduler.OneCycleLR(adam, 0.1, 10), id="one cycle"),
+            pytest.param(lambda adam: lr_scheduler.LambdaLR(adam, lambda step: 1 / (1 + step)), id="function"),
+            pytest.param(
+                lambda adam: lr_scheduler.SequentialLR(
+                    adam, [lr_scheduler.LinearLR(adam), lr_scheduler.StepLR(adam, 1)], [4]
+                ),
+                id="sequence",
+            ),
+        ],
+    )
+    def test_schedulers(self, create):
+        self.check(lambda network: create(optim.Adam(network.parameters())))
 
     def test_the_result_of_Lightnings_configure_optimizers(self):
         def create(network, interval="step"):
             adam = optim.Adam(network.parameters())
-            return [adam], [{"scheduler": optim.lr_scheduler.StepLR(adam, 2), "interval": interval, "name": "rate"}]
+            return [adam], [{"scheduler": lr_scheduler.StepLR(adam, 2), "interval": interval, "name": "rate"}]
 
         self.check(create)
         by_epoch = type("Step", (Base,), {"create_optimizers": lambda step: create(step.G, "epoch")})
-        self.assert_refused(by_epoch, "interval", "'epoch'")
+        assert_refused(by_epoch, "interval", "'epoch'")
 
     def test_Lightnings_dictionary_means_epochs_unless_it_says_otherwise(self):
         def create(step):
             adam = optim.Adam(step.G.parameters())
-            return {"optimizer": adam, "lr_scheduler": optim.lr_scheduler.StepLR(adam, 2), "monitor": "loss"}
+            return {"optimizer": adam, "lr_scheduler": lr_scheduler.StepLR(adam, 2), "monitor": "loss"}
 
-        self.assert_refused(type("Step", (Base,), {"create_optimizers": create}), "interval", "'epoch'")
+        assert_refused(type("Step", (Base,), {"create_optimizers": create}), "interval", "'epoch'")
 
     def test_float32_state_of_bf16_weights(self):
         class Step(Base):
@@ -283,8 +266,4 @@ class OwnOptimizers(ChildTest):
             def create_optimizers(self):
                 return RoundingAtRandom(self.parameters())
 
-        self.assert_one_hash(Step, precision="bf16")
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert_one_hash(Step, precision="bf16")

@@ -1,13 +1,14 @@
-"""Tests how a child treats the faults of its GPU. Each case needs a new process. StepGpuTests runs it; by hand:
-
-PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_child_gpu.py
-"""
+"""Tests how a child treats the faults of its GPU. Each case needs a new process."""
 
 import os
+import re
 import subprocess
 import sys
 import textwrap
-import unittest
+
+import pytest
+
+pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 
 PATIENCE_SECONDS = 300
 
@@ -47,28 +48,24 @@ def run(code="", **variables):
     return end.stdout or end.stderr
 
 
-class Faults(unittest.TestCase):
+class TestFaults:
     def test_a_shortage_counts_even_without_an_error(self):
-        self.assertRegex(run(SILENT_SHORTAGE, NULLGPU_WORKSPACES="1"), "^shortage: .*cuDNN")
+        assert re.search("^shortage: .*cuDNN", run(SILENT_SHORTAGE, NULLGPU_WORKSPACES="1"))
 
     def test_a_shortage_names_its_sizes(self):
-        self.assertRegex(run("torch.empty(1 << 30, device='cuda')", NULLGPU_MIB="1024"), r"^shortage: .*4\.00 GiB")
+        assert re.search(r"^shortage: .*4\.00 GiB", run("torch.empty(1 << 30, device='cuda')", NULLGPU_MIB="1024"))
 
     def test_a_full_gpu_is_a_shortage(self):
-        self.assertRegex(run(NULLGPU_FULL="0"), "^shortage: ")
+        assert re.search("^shortage: ", run(NULLGPU_FULL="0"))
 
     def test_a_lost_gpu_is_a_fault_of_the_device(self):
-        self.assertRegex(run(NULLGPU_FAIL="launch:700"), "^device: .*illegal memory access")
+        assert re.search("^device: .*illegal memory access", run(NULLGPU_FAIL="launch:700"))
 
     def test_a_failed_assertion_is_the_fault_of_the_step(self):
-        self.assertRegex(run(NULLGPU_FAIL="launch:710"), "^refused: .*CUDA_LAUNCH_BLOCKING")
+        assert re.search("^refused: .*CUDA_LAUNCH_BLOCKING", run(NULLGPU_FAIL="launch:710"))
 
     def test_missing_kernels_name_the_architecture(self):
-        self.assertRegex(run(NULLGPU_FAIL="launch:209"), "^refused: .*no kernels.*sm_90")
+        assert re.search("^refused: .*no kernels.*sm_90", run(NULLGPU_FAIL="launch:209"))
 
     def test_an_error_of_the_step_stays_its_own(self):
-        self.assertEqual(run("torch.zeros(2, device='cuda') + torch.zeros(3, device='cuda')"), "ordinary\n")
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert run("torch.zeros(2, device='cuda') + torch.zeros(3, device='cuda')") == "ordinary\n"

@@ -1,14 +1,15 @@
 """Trains steps on packs of tensors, on a Dataset and on pairs of two sizes: on this machine, and sent to a server."""
 
 import pathlib
-import unittest
 
 import divco
-import test_inputs
+import pytest
 import torch
 from divco import _program
 from PIL import Image
 from torch import nn
+
+pytestmark = pytest.mark.long
 
 
 class Regression(nn.Module):
@@ -39,49 +40,38 @@ def enlarge(small, axes):
     return small
 
 
-class Data(unittest.TestCase):
-    has_token = True  # so the server doesn't read this user's folders
-    setUpClass = classmethod(test_inputs.Inputs.setUpClass.__func__)
-    serve = classmethod(test_inputs.Inputs.serve.__func__)
-
-    def setUp(self):
-        torch.manual_seed(0)
-
-    def check(self, source, layer):
+class TestData:
+    def check(self, server, source, layer):
         step = Regression(layer(1, 1, 3, stride=3, bias=False))
         settings = dict(step=step, steps=100, report_every=10, batch_size=4, shards={"data": 2}, progress=False)
         here = divco.run(source, results="here", devices="cpu:2", resources={"workers": 2}, **settings)
-        sent = divco.run(source, server=self.server, **settings)
-        self.assertEqual(divco.run(source, server=self.server, **settings).id, sent.id)
+        sent = divco.run(source, server=server, **settings)
+        assert divco.run(source, server=server, **settings).id == sent.id
 
         [one] = _program.call("get", here.id, "--results", "here")["status"]["trials"]
-        sweep = _program.call("get", sent.id, "--server", self.server)
+        sweep = _program.call("get", sent.id, "--server", server)
         [other] = sweep["status"]["trials"]
         if isinstance(source, str):
-            self.assertIn("@sha256:", sweep["spec"]["trial"]["dataset"]["path"])
-        self.assertEqual(one["checkpoint"]["weights_sha256"], other["checkpoint"]["weights_sha256"])
-        self.assertLess(one["checkpoint"]["metrics"]["loss_fit"], 1e-4)
-        self.assertLess(other["checkpoint"]["metrics"]["error"], 1e-4)
+            assert "@sha256:" in sweep["spec"]["trial"]["dataset"]["path"]
+        assert one["checkpoint"]["weights_sha256"] == other["checkpoint"]["weights_sha256"]
+        assert one["checkpoint"]["metrics"]["loss_fit"] < 1e-4
+        assert other["checkpoint"]["metrics"]["error"] < 1e-4
 
-    def test_volumes_of_different_sizes(self):
+    def test_volumes_of_different_sizes(self, remote_server):
         rows = ((small, enlarge(small, 3)) for small in (torch.randn(1, 3 + i, 5, 4) for i in range(10)))
         crop = {"input": (2, 2, 2), "target": (6, 6, 6)}
         divco.write_tensor_pack("volumes", rows, crop=crop, mirror=dict.fromkeys(crop, (1, 3)), held_out=0.2)
-        self.check("volumes", nn.ConvTranspose3d)
+        self.check(remote_server, "volumes", nn.ConvTranspose3d)
 
-    def test_dataset(self):
+    def test_dataset(self, remote_server):
         small = torch.randn(20, 1, 8)
-        self.check(torch.utils.data.TensorDataset(small, enlarge(small, 1)), nn.ConvTranspose1d)
+        self.check(remote_server, torch.utils.data.TensorDataset(small, enlarge(small, 1)), nn.ConvTranspose1d)
 
-    def test_pairs_of_two_sizes(self):
+    def test_pairs_of_two_sizes(self, remote_server):
         for number, split in enumerate(["train"] * 5 + ["test"]):
             small = torch.randint(256, (12 + number, 14), dtype=torch.uint8)
             for side, image in (("A", small), ("B", enlarge(small, 2))):
                 folder = pathlib.Path("photos", split + side)
                 folder.mkdir(parents=True, exist_ok=True)
                 Image.fromarray(image.numpy()).save(folder / f"{number}.png")
-        self.check("photos", nn.ConvTranspose2d)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        self.check(remote_server, "photos", nn.ConvTranspose2d)

@@ -1,24 +1,22 @@
-"""Tests the report on the data, and the way on after a bad row. PythonDataTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_data_report.py Survey
-"""
+"""Tests the report on the data, and the way on after a bad row."""
 
 import contextlib
 import io
 import os
 import pathlib
-import unittest
+import re
 import warnings
 
 import data_steps
 import divco
 import numpy as np
 import PIL.Image
+import pytest
 import torch
+from assertions import assert_mentions
 from divco import _program, models, recipes
 from divco._child.data.dataset_report import _spread, survey
 from divco._child.data.rows import Rows
-from test_run import InFolder
 from torch.utils.data import ConcatDataset, Subset
 
 SMALL = {"steps": 2, "batch_size": 4, "shards": {"data": 1}, "devices": "cpu:1", "progress": False}
@@ -38,19 +36,14 @@ def run(*arguments, **settings):
     return sweep, shown.getvalue()
 
 
-class DataTest(InFolder):
-    def assert_says(self, text, *words):
-        for word in words:
-            self.assertIn(word, str(text))
-
-    def refuse(self, kind, function, *arguments, **options):
-        with self.assertRaises(kind) as caught:
-            function(*arguments, **options)
-        print(caught.exception)
-        return str(caught.exception)
+def refuse(kind, function, *arguments, **options):
+    with pytest.raises(kind) as caught:
+        function(*arguments, **options)
+    print(caught.value)
+    return str(caught.value)
 
 
-class OddRows(DataTest):
+class TestOddRows:
     def test_all_short_clips_are_named_by_their_files(self):
         def clip(number):
             frames = 20 if number % 30 == 29 else 40
@@ -59,22 +52,22 @@ class OddRows(DataTest):
         crop = {"wave": 8192, "mel": 32}
         with warnings.catch_warnings():
             warnings.simplefilter("error")  # the name isn't left out
-            error = self.refuse(ValueError, divco.write_tensor_pack, "x.pack", map(clip, range(100)), crop=crop)
-        self.assert_says(error, "3 rows", "row 29 (29.wav)", "row 59 (59.wav)", "row 89 (89.wav)")
-        self.assertEqual([], os.listdir())
+            error = refuse(ValueError, divco.write_tensor_pack, "x.pack", map(clip, range(100)), crop=crop)
+        assert_mentions(error, "3 rows", "row 29 (29.wav)", "row 59 (59.wav)", "row 89 (89.wav)")
+        assert os.listdir() == []
 
     def test_rows_that_a_dataset_cannot_read_are_named_with_the_other_bad_rows(self):
         clips = data_steps.write_clips("clips", 6)
         for number, text in {0: "noise", 2: "nan", 4: "0.5"}.items():
             pathlib.Path(clips.files[number]).write_text(text)
         os.remove(clips.files[5])
-        error = self.refuse(ValueError, divco.write_tensor_pack, "x.pack", clips)
-        self.assert_says(error, "4 rows", "0000.txt", "0002.txt", "NaN", "0004.txt", "0005.txt", "FileNotFoundError")
+        error = refuse(ValueError, divco.write_tensor_pack, "x.pack", clips)
+        assert_mentions(error, "4 rows", "0000.txt", "0002.txt", "NaN", "0004.txt", "0005.txt", "FileNotFoundError")
 
     def test_all_bad_images_are_named(self):
         images = [np.zeros((4, 4)), np.full((4, 4), np.nan), np.zeros(4)]
-        error = self.refuse(ValueError, divco.write_pack, "x.pack", images, row_names=["a.tif", "b.tif", "c.tif"])
-        self.assert_says(error, "2 rows", "images[1] (b.tif)", "images[2] (c.tif)")
+        error = refuse(ValueError, divco.write_pack, "x.pack", images, row_names=["a.tif", "b.tif", "c.tif"])
+        assert_mentions(error, "2 rows", "images[1] (b.tif)", "images[2] (c.tif)")
 
     def test_rows_of_another_form_get_advice(self):
         for row, advice in [
@@ -82,18 +75,18 @@ class OddRows(DataTest):
             ({"image": PIL.Image.new("RGB", (8, 8))}, "pil_to_tensor"),
             ([{"image": np.zeros((1, 8, 8, 8))}] * 4, "list of 4 rows"),
         ]:
-            self.assert_says(self.refuse(ValueError, divco.write_tensor_pack, "x.pack", [row]), advice)
+            assert_mentions(refuse(ValueError, divco.write_tensor_pack, "x.pack", [row]), advice)
 
     def test_a_split_that_has_equal_rows_on_both_sides_warns(self):
         rows = [{"x": [float(number)]} for number in range(10)]
-        with self.assertWarnsRegex(UserWarning, "both sides"):
+        with pytest.warns(UserWarning, match="both sides"):
             divco.write_tensor_pack("repeated", rows * 10, held_out=0.1)
         with warnings.catch_warnings():
             warnings.simplefilter("error")
             divco.write_tensor_pack("different", rows, held_out=0.2)
 
 
-class Survey(DataTest):
+class TestSurvey:
     def read(self, *datasets, most_rows=100, seconds=600, **options):
         return survey(Rows(divco.Data(*datasets, **options), loaders=0), most_rows, seconds)
 
@@ -103,17 +96,17 @@ class Survey(DataTest):
             pathlib.Path(clips.files[number]).write_text(text)
         found = self.read(clips, weights=[1] * 19 + [0])
         [noise, crash] = found["unreadable"]["lines"]
-        self.assert_says(noise, "row 0 (clips/0000.txt)", "ValueError")
-        self.assert_says(crash, "row 3 (clips/0003.txt)", "exit code 3")
-        self.assertEqual(["row 7 (clips/0007.txt)"], found["not_finite"]["lines"])
+        assert_mentions(noise, "row 0 (clips/0000.txt)", "ValueError")
+        assert_mentions(crash, "row 3 (clips/0003.txt)", "exit code 3")
+        assert found["not_finite"]["lines"] == ["row 7 (clips/0007.txt)"]
         [short] = found["unstackable"]["lines"]
-        self.assert_says(short, "0011.txt", "wave [1, 5] instead of wave [1, 8]")
-        self.assertEqual(0, self.read(clips, collate_fn=list)["unstackable"]["count"])
+        assert_mentions(short, "0011.txt", "wave [1, 5] instead of wave [1, 8]")
+        assert self.read(clips, collate_fn=list)["unstackable"]["count"] == 0
 
     def test_a_row_that_hangs_only_uses_up_the_time(self):
         clips = data_steps.write_clips("clips", 3)
         pathlib.Path(clips.files[0]).write_text("hang")
-        self.assertEqual(0, self.read(clips, seconds=0.2)["training"]["read"])
+        assert self.read(clips, seconds=0.2)["training"]["read"] == 0
 
     def test_a_sample_is_spread_over_all_rows_and_has_the_values_after_collate_fn(self):
         def halve(rows):
@@ -121,45 +114,46 @@ class Survey(DataTest):
 
         found = self.read(range(10**9), most_rows=20, collate_fn=halve)["training"]
         [tensor] = found["tensors"]
-        self.assertEqual((20, "float32", (), 0), (found["read"], tensor["type"], tensor["shape"], tensor["min"]))
-        self.assertTrue(0.45e9 < tensor["max"] < 0.5e9)
+        assert (found["read"], tensor["type"], tensor["shape"], tensor["min"]) == (20, "float32", (), 0)
+        assert 0.45e9 < tensor["max"] < 0.5e9
 
     def test_repeats_are_found_by_content_whatever_their_names(self):
         training = [{"x": torch.full([2], number), "index": number, "file": f"{number}.png"} for number in range(5)]
         held_out = [{"x": torch.full([2], number), "index": 0, "file": "0.png"} for number in (9, 3)]
         [repeated] = self.read(training, held_out)["repeated"]["lines"]
-        self.assert_says(repeated, "held-out row 1", "training row 3 (3.png)")
+        assert_mentions(repeated, "held-out row 1", "training row 3 (3.png)")
 
     def test_repeats_with_random_transforms_are_found_by_their_origin(self):
         repeated = ConcatDataset([data_steps.Patches()] * 2)
-        self.assertEqual(1, self.read(Subset(repeated, [0, 1]), Subset(repeated, [5, 6]))["repeated"]["count"])
-        self.assertEqual(0, self.read(data_steps.Patches(), data_steps.Patches())["repeated"]["count"])
+        assert self.read(Subset(repeated, [0, 1]), Subset(repeated, [5, 6]))["repeated"]["count"] == 1
+        assert self.read(data_steps.Patches(), data_steps.Patches())["repeated"]["count"] == 0
 
 
-class Report(DataTest):
+@pytest.mark.long
+class TestReport:
     def test_a_recipe_refuses_images_from_to_tensor_unless_its_ranges_are_removed(self):
         rows = [{"image": image} for image in torch.rand(12, 1, 16, 16)]
-        error = self.refuse(divco.InputError, run, rows, step=create_tokenizer())
-        self.assert_says(error, "image * 2 - 1", "step.ranges = {}")
+        error = refuse(divco.InputError, run, rows, step=create_tokenizer())
+        assert_mentions(error, "image * 2 - 1", "step.ranges = {}")
 
         step = create_tokenizer()
         step.ranges = {}
         sweep, shown = run(divco.Data(rows, held_out=rows[-2:]), step=step)
-        self.assertEqual("succeeded", sweep.state)
-        self.assert_says(shown, "12 rows to train on", "image [1, 16, 16] float32 from", "2 held-out rows are also")
+        assert sweep.state == "succeeded"
+        assert_mentions(shown, "12 rows to train on", "image [1, 16, 16] float32 from", "2 held-out rows are also")
 
     def test_a_pack_of_bytes_is_refused_with_its_range(self):
         rows = [{"image": image} for image in torch.randint(256, (12, 1, 16, 16), dtype=torch.uint8)]
         divco.write_tensor_pack("bytes.pack", rows)
-        error = self.refuse(divco.InputError, run, "bytes.pack", step=create_tokenizer())
-        self.assert_says(error, 'range={"image": (0, 255)}')
+        error = refuse(divco.InputError, run, "bytes.pack", step=create_tokenizer())
+        assert_mentions(error, 'range={"image": (0, 255)}')
 
     def test_all_unreadable_rows_of_a_dataset_are_refused_at_once(self):
         clips = data_steps.write_clips("clips", 40)
         for number in (0, 17, 38):
             pathlib.Path(clips.files[number]).write_text("noise")
-        error = self.refuse(divco.InputError, run, clips, step=data_steps.Filter)
-        self.assert_says(error, "3 rows", "0000.txt", "0017.txt", "0038.txt", "float(text)")
+        error = refuse(divco.InputError, run, clips, step=data_steps.Filter)
+        assert_mentions(error, "3 rows", "0000.txt", "0017.txt", "0038.txt", "float(text)")
 
     def test_the_files_that_a_folder_leaves_out_are_shown(self):
         random = np.random.default_rng(0)
@@ -172,17 +166,18 @@ class Report(DataTest):
         os.remove("photos/train_HR/0005.png")
         step = recipes.SuperResolution(models.Upscaler(2, 3, 4, blocks=1))
         _, shown = run("photos", step=step, model={"image_size": 16})
-        self.assert_says(shown, "10 pairs", "input [3, 8, 8] float32", "0003x2.png has 12 x 12", "0005x2.png")
+        assert_mentions(shown, "10 pairs", "input [3, 8, 8] float32", "0003x2.png has 12 x 12", "0005x2.png")
 
     def test_a_dataset_with_its_own_generator_gets_new_crops_and_finds_its_sweep(self):
         first, _ = run(data_steps.Patches(), step=data_steps.Filter)
         again, _ = run(data_steps.Patches(), step=data_steps.Filter)
-        self.assertEqual(first.id, again.id)
+        assert first.id == again.id
         crops = {start for step in (1, 2) for start in first.best.batch(step)["wave"][:, 0, 0].tolist()}
-        self.assertGreater(len(crops), 4)
+        assert len(crops) > 4
 
 
-class Mending(DataTest):
+@pytest.mark.long
+class TestMending:
     def test_a_trial_keeps_its_last_good_step_and_goes_on_with_the_mended_file(self):
         """The sample before the training leaves out a sixth of these rows."""
         clips = data_steps.write_clips("clips", 6000)
@@ -197,24 +192,20 @@ class Mending(DataTest):
         file = pathlib.Path(clips.files[bad])
         content = file.read_text()
         file.write_text("noise")
-        error = self.refuse(RuntimeError, run, clips, **settings)
-        self.assert_says(error, f"row {bad} ({file})", "ValueError", "mend the data")
+        error = refuse(RuntimeError, run, clips, **settings)
+        assert_mentions(error, f"row {bad} ({file})", "ValueError", "mend the data")
         [saved] = pathlib.Path("results").glob("*/trials/0/checkpoints/step-*")
-        self.assertRegex(saved.name, "step-0+19-")
+        assert re.search("step-0+19-", saved.name)
         [trial] = _program.call("get", saved.parts[1], "--results", "results")["status"]["trials"]
-        self.assertEqual(19, trial["checkpoint"]["step"])
+        assert trial["checkpoint"]["step"] == 19
 
         file.write_text(f"{content}.0")  # the same row from other bytes
         sweep, shown = run(clips, **settings)
-        self.assertEqual(saved.parts[1], sweep.id)
-        self.assert_says(shown, "mended data", str(file))
-        self.assertEqual(expected.best.weights_sha256, sweep.best.weights_sha256)
-        self.assertEqual(sweep.id, run(clips, **settings)[0].id)
+        assert saved.parts[1] == sweep.id
+        assert_mentions(shown, "mended data", str(file))
+        assert expected.best.weights_sha256 == sweep.best.weights_sha256
+        assert sweep.id == run(clips, **settings)[0].id
 
         # Without a failure, another file makes another sweep.
         pathlib.Path(clips.files[1]).write_text("7")
-        self.assertNotEqual(sweep.id, run(clips, **settings)[0].id)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert sweep.id != run(clips, **settings)[0].id

@@ -1,5 +1,6 @@
 """Speaks the protocol of divco/_child/process/fork_server.py with a real fork server."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -7,32 +8,39 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
 import time
-import unittest
 import uuid
 
 import divco
+import pytest
+
+pytestmark = pytest.mark.slow
 
 MAIN = pathlib.Path(divco.__file__).parent / "_child/__main__.py"
 PATIENCE_SECONDS = 300
 
 
-class Forks(unittest.TestCase):
+class TestForks:
+    @pytest.fixture(scope="class", autouse=True)
     @classmethod
-    def setUpClass(cls):
-        cls.packages = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+    def fork_server(cls, shared_folder):
         cls.address = uuid.uuid4().hex
-        variables = os.environ | {"PYTHONUSERBASE": str(cls.packages), "OMP_NUM_THREADS": "1"}
-        server = subprocess.Popen([sys.executable, MAIN], stdin=subprocess.PIPE, env=variables, bufsize=0)
-        cls.enterClassContext(server).stdin.write(f"{cls.address} client server\n".encode())
+        variables = os.environ | {"PYTHONUSERBASE": str(shared_folder)}
+        with subprocess.Popen([sys.executable, MAIN], stdin=subprocess.PIPE, env=variables, bufsize=0) as server:
+            server.stdin.write(f"{cls.address} client server\n".encode())
+            yield
+
+    @pytest.fixture(autouse=True)
+    def exit_stack(self):
+        with contextlib.ExitStack() as self.cleanup:
+            yield
 
     def connect(self):
-        connection = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
+        connection = self.cleanup.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
         connection.settimeout(PATIENCE_SECONDS)
         deadline = time.monotonic() + PATIENCE_SECONDS
         while connection.connect_ex(f"\0{self.address}"):
-            self.assertLess(time.monotonic(), deadline, "the fork server doesn't listen")
+            assert time.monotonic() < deadline, "the fork server doesn't listen"
             time.sleep(0.02)
         return connection
 
@@ -40,47 +48,43 @@ class Forks(unittest.TestCase):
         """Returns the connection and the id of a child that has answered a message."""
         connection = self.connect()
         connection.send(b"client")
-        self.assertEqual(b"server", connection.recv(64))
+        assert connection.recv(64) == b"server"
         lifeline = os.pipe()
         for end in lifeline:
-            self.addCleanup(os.close, end)
-        own, other = map(self.enterContext, socket.socketpair())
+            self.cleanup.callback(os.close, end)
+        own, other = map(self.cleanup.enter_context, socket.socketpair())
         socket.send_fds(connection, [b"{}"], [lifeline[0], sys.stderr.fileno(), other.fileno()])
         own.settimeout(PATIENCE_SECONDS)
         own.sendall(b'["read_records", {}]\n')
-        self.assertEqual({"result": []}, json.loads(own.recv(4096)))
+        assert json.loads(own.recv(4096)) == {"result": []}
         return connection, int(connection.recv(64))
 
     def test_strangers_learn_nothing_and_block_nobody(self):
         self.connect()
         guessing = self.connect()
         guessing.send(b"guess")
-        self.assertEqual(b"", guessing.recv(64))
+        assert guessing.recv(64) == b""
         self.fork()
 
     def test_a_frozen_child_is_killed_when_its_client_leaves(self):
         connection, child = self.fork()
         os.kill(child, signal.SIGSTOP)
         connection.shutdown(socket.SHUT_WR)
-        self.assertEqual(128 + signal.SIGKILL, int(connection.recv(64)))
+        assert 128 + signal.SIGKILL == int(connection.recv(64))
 
     def test_a_child_has_no_socket_but_its_own(self):
         self.fork()
         _, child = self.fork()
         files = [os.readlink(file) for file in pathlib.Path(f"/proc/{child}/fd").iterdir() if int(file.name) > 2]
-        self.assertEqual(1, sum(file.startswith("socket:") for file in files), files)
+        assert sum(file.startswith("socket:") for file in files) == 1, files
 
-    def test_a_child_imports_anew_after_an_installation(self):
+    def test_a_child_imports_anew_after_an_installation(self, folder):
         def is_new_python():
             _, child = self.fork()
             return pathlib.Path(f"/proc/{child}/cmdline").read_text().split("\0")[-2].isdigit()
 
-        self.assertFalse(is_new_python())
-        installed = self.packages / f"lib/python{sys.version_info.major}.{sys.version_info.minor}/site-packages"
+        assert not is_new_python()
+        installed = folder / f"lib/python{sys.version_info.major}.{sys.version_info.minor}/site-packages"
         installed.mkdir(parents=True)
-        self.addCleanup(installed.rmdir)
-        self.assertTrue(is_new_python())
-
-
-if __name__ == "__main__":
-    unittest.main()
+        self.cleanup.callback(installed.rmdir)
+        assert is_new_python()

@@ -1,17 +1,14 @@
-"""Tests metrics and `divco generate` on whole photos, clips and volumes. PythonFullSizeTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_full_size.py Photos
-"""
+"""Tests metrics and `divco generate` on whole photos, clips and volumes."""
 
 import pathlib
-import unittest
+import re
 
 import divco
 import numpy as np
 import PIL.Image
+import pytest
 import torch
 from divco import _program, models, recipes
-from test_run import InFolder
 from test_step_results import command, read_image, run
 from torch import nn
 from torch.nn import functional as F
@@ -156,7 +153,8 @@ def generate(trial, folder, *options):
     return torch.tensor(np.load(min(pathlib.Path(folder, "y").iterdir()))), printed
 
 
-class Photos(InFolder):
+@pytest.mark.slow
+class TestPhotos:
     def test_super_resolution_is_measured_and_generated_at_full_size(self):
         step = create_upscaler()
         best = run(write_photos("photos"), step, model={"image_size": 32}, **ONCE).best
@@ -164,17 +162,18 @@ class Photos(InFolder):
         small = sorted(pathlib.Path("photos/testA").iterdir())
         results = [step.sample({"input": read_image(file)})["target"].detach() for file in small]
         errors = [F.mse_loss(one, read_image(f"photos/testB/{file.name}")) for file, one in zip(small, results)]
-        self.assertAlmostEqual(best.value, np.mean([10 * np.log10(4 / error.item()) for error in errors]), places=3)
-        self.assertNotIn("copied_share", best.metrics)
+        assert best.value == pytest.approx(np.mean([10 * np.log10(4 / error.item()) for error in errors]), abs=5e-4)
+        assert "copied_share" not in best.metrics
 
         printed = command("generate", best.id, "--input", "photos/testA", "--output-dir", "out", "--tile", "32")
-        self.assertRegex(printed, "photo0.* 4 tiles")
+        assert re.search("photo0.* 4 tiles", printed)
         best.generate("whole", input=small[1])
         for folder in ("out", "whole"):
             torch.testing.assert_close(read_image(f"{folder}/target/photo1.png"), results[1], atol=0.004, rtol=0)
 
 
-class Images(InFolder):
+@pytest.mark.long
+class TestImages:
     def test_image_distance_sees_the_borders_of_as_many_photos_as_the_limit_allows(self):
         def spoil_borders(photo):
             spoilt = photo.rotate(180)
@@ -184,19 +183,19 @@ class Images(InFolder):
         write_photos("photos", scale=1, change=spoil_borders)
         step = Copying({"target": "input"})
         best = run("photos", step, held_out_megapixels=0.008, **ONCE | PATCHES).best
-        self.assertGreater(best.metrics["fit_gap"], 0.02)
+        assert best.metrics["fit_gap"] > 0.02
         answer = _program.call("evaluate", best.id, "--metrics", "fit_gap")
-        self.assertEqual(answer["figures"]["image_distance"], best.metrics["image_distance"])
-        self.assertRegex(answer["sets"][0]["against"], "3 of 5 test rows")
+        assert answer["figures"]["image_distance"] == best.metrics["image_distance"]
+        assert re.search("3 of 5 test rows", answer["sets"][0]["against"])
         answer = _program.call("evaluate", best.id, "--metrics", "fit_gap", "--samples", "100")
-        self.assertRegex(answer["sets"][0]["against"], "windows of 5 test rows")
+        assert re.search("windows of 5 test rows", answer["sets"][0]["against"])
 
         cropped = run("photos", step, held_out_megapixels=0, **ONCE | PATCHES).best
-        self.assertLess(cropped.metrics["fit_gap"], 1e-4)
+        assert cropped.metrics["fit_gap"] < 1e-4
 
     def test_two_domains_keep_their_own_sizes(self):
         best = run(write_photos("photos"), Copying({"b": "a", "a": "b"}), task="unpaired", **ONCE | PATCHES).best
-        self.assertRegex(command("evaluate", best.id, "--metrics", "fit_gap"), "windows of 5 test rows")
+        assert re.search("windows of 5 test rows", command("evaluate", best.id, "--metrics", "fit_gap"))
         best.generate("out", input="photos/testB/photo1.png", tile=40, **{"from": "B"})
         torch.testing.assert_close(read_image("out/a/photo1.png"), read_image("photos/testB/photo1.png"))
 
@@ -206,14 +205,15 @@ class Images(InFolder):
             settings = ONCE | PATCHES | {"model": {"image_size": 32, "width": 4}, "batch_size": 2, "objective": "none"}
             best = divco.run("photos", task=task, devices="cpu:1", progress=False, **settings).best
             answer = _program.call("evaluate", best.id, "--metrics", "fit_gap")
-            self.assertEqual(answer["figures"]["image_distance"], best.metrics["image_distance"])
-            self.assertRegex(answer["sets"][0]["against"], "windows of 5 test rows")
+            assert answer["figures"]["image_distance"] == best.metrics["image_distance"]
+            assert re.search("windows of 5 test rows", answer["sets"][0]["against"])
             printed = command("generate", best.id, "--input", "photos/testA", "--output-dir", task, "--tile", "32")
-            self.assertRegex(printed, "photo0 in 4 tiles")
-            self.assertEqual(read_image(f"{task}/photo0.png").shape, (1, 3, 50, 45))
+            assert re.search("photo0 in 4 tiles", printed)
+            assert read_image(f"{task}/photo0.png").shape == (1, 3, 50, 45)
 
 
-class Tiles(InFolder):
+@pytest.mark.long
+class TestTiles:
     def assert_equal(self, found, expected):
         torch.testing.assert_close(found, expected, atol=1e-6, rtol=0)
 
@@ -228,18 +228,17 @@ class Tiles(InFolder):
         def translate(x):
             return network(mirror(x, 4)[None])[0, :, : (x.shape[1] + 1) // 2, : (x.shape[2] + 1) // 2]
 
-        self.assertAlmostEqual(best.value, np.mean([F.mse_loss(translate(r["x"]), r["y"]) for r in rows[3:]]), places=5)
+        assert best.value == pytest.approx(np.mean([F.mse_loss(translate(r["x"]), r["y"]) for r in rows[3:]]), abs=5e-6)
         x = torch.randn(1, 71, 53)
         divco.write_tensor_pack("new.pack", [{"x": x, "file": "../north/map 7.tif"}], crop={"x": (2, 2)})
         found, printed = generate(best, "out", "--input", "new.pack", "--tile", "24", "32", "--overlap", "6")
-        self.assertRegex(printed, r"\d+ tiles")
+        assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, translate(x))
-        self.assertEqual([file.name for file in pathlib.Path("out/y").iterdir()], ["map 7.npy"])
+        assert [file.name for file in pathlib.Path("out/y").iterdir()] == ["map 7.npy"]
         found, _ = generate(best, "seams", "--input", "new.pack", "--tile", "24", "--overlap", "0")
-        self.assertGreater((found - translate(x)).abs().max(), 1e-3)
-        self.assertRaisesRegex(
-            ValueError, "--overlap 12.*at most 10", best.generate, input="new.pack", tile=24, overlap=12
-        )
+        assert (found - translate(x)).abs().max() > 1e-3
+        with pytest.raises(ValueError, match="--overlap 12.*at most 10"):
+            best.generate(input="new.pack", tile=24, overlap=12)
 
     def test_sound_from_two_inputs_with_different_rates(self):
         def create(frames):
@@ -251,9 +250,9 @@ class Tiles(InFolder):
         network = Singer()
         best = train("clips", network)
         results = [network(row["x"][None], row["pitch"][None])[0] for row in rows]
-        self.assertAlmostEqual(best.value, np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, rows)]), places=5)
+        assert best.value == pytest.approx(np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, rows)]), abs=5e-6)
         found, printed = generate(best, "out", "--condition", "0", "--tile", "17", "--overlap", "2")
-        self.assertRegex(printed, r"\d+ tiles")
+        assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, results[0])
 
     def test_volumes_of_a_dataset(self):
@@ -264,9 +263,9 @@ class Tiles(InFolder):
         network = Strided(axes=3)
         best = train(divco.Data([create(8, 8, 8) for _ in range(4)], held_out=whole), network)
         results = [network(mirror(row["x"], 4)[None])[0][tuple(map(slice, row["x"].shape))] for row in whole]
-        self.assertAlmostEqual(best.value, np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, whole)]), places=5)
+        assert best.value == pytest.approx(np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, whole)]), abs=5e-6)
         found, printed = generate(best, "out", "--condition", "0", "--tile", "20", "--overlap", "6")
-        self.assertRegex(printed, r"\d+ tiles")
+        assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, results[0])
 
     def test_a_network_that_takes_only_its_training_size(self):
@@ -277,25 +276,27 @@ class Tiles(InFolder):
         network = Positioned()
         best = train(divco.Data([create(16, 16) for _ in range(4)], held_out=[whole]), network)
         expected = network.layer(whole["x"])
-        self.assertAlmostEqual(best.value, F.mse_loss(expected, whole["y"]).item(), places=5)
+        assert best.value == pytest.approx(F.mse_loss(expected, whole["y"]).item(), abs=5e-6)
         found, printed = generate(best, "out")
-        self.assertRegex(printed, "16 x 16.*fails on a larger row")
+        assert re.search("16 x 16.*fails on a larger row", printed)
         self.assert_equal(found, expected)
 
     def test_a_step_without_samples_measures_whole_rows_of_the_sizes_that_it_takes(self):
         rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43, 64)]
         best = run(divco.Data(rows[:4], held_out=rows[4:]), Measuring(), **ONCE).best
-        self.assertEqual(best.metrics["length"], (40 + 64) / 2)
+        assert best.metrics["length"] == (40 + 64) / 2
 
     def test_attention_gets_tiles_of_the_training_size(self):
         rows = [{"x": torch.randn(1, 100), "y": torch.randn(1, 100)} for _ in range(8)]
         divco.write_tensor_pack("clips", rows, crop={"x": 16, "y": 16}, held_out=2)
         found, printed = generate(train("clips", Attending()), "out")
-        self.assertRegex(printed, "up to 16 .*attention")
-        self.assertEqual(found.shape, (1, 100))
+        assert re.search("up to 16 .*attention", printed)
+        assert found.shape == (1, 100)
 
 
-class Onnx(InFolder):
+@pytest.mark.long
+@pytest.mark.needs("onnx", "onnxscript", "onnxruntime")
+class TestOnnx:
     def test_the_export_of_a_step_takes_any_size(self):
         import divco.onnx
         import onnxruntime
@@ -303,13 +304,10 @@ class Onnx(InFolder):
         step = create_upscaler()
         best = run(write_photos("photos"), step, model={"image_size": 32}, **ONCE).best
         best.export("exported")
-        self.assertRaisesRegex(ValueError, "onnx.export.*step", divco.onnx.export, "exported")
+        with pytest.raises(ValueError, match="onnx.export.*step"):
+            divco.onnx.export("exported")
         [file] = divco.onnx.export("exported", create_upscaler())
         photo = read_image("photos/testA/photo1.png")
         [found] = onnxruntime.InferenceSession(file).run(None, {"images": photo.numpy()})
         best.load_into(step)
         torch.testing.assert_close(torch.tensor(found), step.G(photo), atol=1e-4, rtol=0)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,11 +5,10 @@ import pathlib
 import re
 import subprocess
 import sys
-import tempfile
-import unittest
 
 import numpy
 import PIL.Image
+import pytest
 from divco._program import find_program
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
@@ -37,11 +36,10 @@ Discriminator = partial(models.ProjectionDiscriminator, 2, width=2)
 """
 
 
-class Guide(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = pathlib.Path(folder.name)
+class Guide:
+    @pytest.fixture(autouse=True)
+    def photos(self, folder):
+        self.folder = folder
         random = numpy.random.default_rng(0)
         for name in ("cats", "dogs"):
             (self.folder / "photos" / name).mkdir(parents=True)
@@ -69,19 +67,21 @@ class Guide(unittest.TestCase):
     def execute(self, *command):
         variables = os.environ | {"PROGRAM": str(find_program()), "PYTHON": sys.executable}
         end = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, timeout=PATIENCE_SECONDS)
-        self.assertEqual(end.returncode, 0, f"{command[-1]}\n{end.stdout.decode()}{end.stderr.decode()}")
+        assert end.returncode == 0, f"{command[-1]}\n{end.stdout.decode()}{end.stderr.decode()}"
 
     def assert_written(self, *patterns):
-        self.assertEqual([pattern for pattern in patterns if not any(self.folder.glob(pattern))], [])
+        assert [pattern for pattern in patterns if not any(self.folder.glob(pattern))] == []
 
 
-class Readme(Guide):
+@pytest.mark.slow
+class TestReadme(Guide):
     def test_quick_start(self):
         self.follow("README.md", until="Install")
         self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "results/dials/trials/7", "best.png")
 
 
-class FirstHour(Guide):
+@pytest.mark.long
+class TestFirstHour(Guide):
     def test_first_steps(self):
         self.follow("docs/first-steps.md")
         self.assert_written("results/first/trials/0/samples/*.png", "new-cats/*.png", "results/rates/trials/1")
@@ -94,7 +94,3 @@ class FirstHour(Guide):
     def test_own_step(self):
         self.follow("docs/steps.md", until="One rule")
         self.assert_written("translation.png")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,13 +1,11 @@
-"""Tests that a result belongs to its inputs. PythonInputsTests runs each class; by hand:
-
-    PYTHONPATH=src/python python tests/python/test_inputs.py Run -k table
+"""Tests that a result belongs to its inputs.
 
 Each test trains a sweep, and changes the content of one input, which keeps its name, length and modification time.
 A new sweep must then have
 another result. With the id of the first sweep, the command must refuse. A damaged input must always be refused.
 
 `CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep.
-Every case meets `Submit` and `SubmitAndSend`, which share a server. The other classes have three cases each, and
+Every case meets `TestSubmit` and `TestSubmitAndSend`, which have a server. The others have three cases each, and
 SweepSourceTests tests the id of `divco.run` without a training. The namings take turns. All combinations would take
 hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
 """
@@ -21,13 +19,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
-import unittest
 from collections.abc import Callable
 
 import divco
 import numpy as np
 import PIL.Image
+import pytest
 import torch
 from divco import _program
 from torch import nn
@@ -308,6 +305,22 @@ def create_project(folder, case, naming):
     return write_project(folder, trial | {case.field: names.get(naming, path.name) + case.suffix}), content
 
 
+def combine_cases(names, turn):
+    """Yields each case with the naming whose turn it is, or else all combinations."""
+    for name in CASES if TRIES_ALL else names:
+        namings = list_namings(CASES[name])
+        if not TRIES_ALL:
+            namings = [namings[(list(CASES).index(name) + turn) % len(namings)]]
+        for naming in namings:
+            yield pytest.param(CASES[name], naming, id=f"{name}-{naming}")
+
+
+def pytest_generate_tests(metafunc):
+    if "naming" in metafunc.fixturenames:
+        metafunc.parametrize(("case", "naming"), list(combine_cases(metafunc.cls.cases, metafunc.cls.turn)))
+
+
+@pytest.mark.long
 class Inputs:
     """The tests for one way to start a sweep.
 
@@ -315,68 +328,35 @@ class Inputs:
     """
 
     turn = 0  # decides which naming each case gets
-    server = None
-    has_token = None  # None: no server
+    server_fixture = None
     cases = tuple(CASES)
 
-    def __init_subclass__(cls):
-        """Adds a test for each of the class's cases, and hides the others that it inherits."""
-        super().__init_subclass__()
-        assert CASES.keys() >= set(cls.cases), cls.cases
-        for number, (name, case) in enumerate(CASES.items()):
-
-            def test(self, number=number, case=case):
-                self.check_case(number, case)
-
-            setattr(cls, f"test_{name}", test if TRIES_ALL or name in cls.cases else None)
-
+    @pytest.fixture(scope="class", autouse=True)
     @classmethod
-    def setUpClass(cls):
-        cls.folder = pathlib.Path(tempfile.mkdtemp())
-        cls.addClassCleanup(shutil.rmtree, cls.folder)
-        cls.addClassCleanup(os.chdir, os.getcwd())
-        cls.addClassCleanup(os.environ.pop, "DIVCO_TOKEN", None)
-        os.chdir(cls.folder)
+    def surroundings(cls, request, shared_folder):
         os.mkdir("data")
-        os.environ.update(DIVCO_CACHE=f"{cls.folder}/cache", DIVCO_DATA=f"{cls.folder}/data", PROJECTS=str(cls.folder))
-        os.environ.update(DIVCO_STEPS=f"{cls.folder}/steps", DIVCO_PYTHON=sys.executable)
-        if cls.has_token is not None:
-            cls.serve()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("DIVCO_DATA", str(shared_folder / "data"))
+            patch.setenv("PROJECTS", str(shared_folder))
+            patch.setenv("DIVCO_PYTHON", sys.executable)
 
-    @classmethod
-    def serve(cls):
-        """Starts a server. With a token, it doesn't read this user's folders, so the images have to be sent."""
-        program = _program.find_program()
-        options = ["--results=results", "--devices=cpu:1", "--ready-file=ready", "--allow-code"]
-        options += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
-        if cls.has_token:
-            os.environ["DIVCO_TOKEN"] = subprocess.check_output([program, "token", "user"], text=True).strip()
-            options.append("--tokens=tokens")
-        with open("server.log", "w") as log:
-            server = subprocess.Popen([program, "serve", "--no-restart", *options], stdout=log, stderr=log)
-        cls.addClassCleanup(server.wait)
-        cls.addClassCleanup(server.terminate)
-        deadline = time.monotonic() + 120
-        while not os.path.exists("ready"):
-            assert server.poll() is None and time.monotonic() < deadline, pathlib.Path("server.log").read_text()
-            time.sleep(0.05)
-        cls.server = json.loads(pathlib.Path("ready").read_text())["api"]
+            # The server must start after this, because it needs the same variables.
+            cls.server = request.getfixturevalue(cls.server_fixture) if cls.server_fixture else None
+            yield
 
     def read_results(self, id):
         """Returns the hash of the weights and the metrics of each trial, except its speed."""
         place = _program.to_options(server=self.server) or ["--results", "results"]
         trials = _program.call("get", id, *place)["status"]["trials"]
-        self.assertEqual(
-            {trial["state"] for trial in trials}, {"STATE_SUCCEEDED"}, [trial["reason"] for trial in trials]
-        )
+        assert {trial["state"] for trial in trials} == {"STATE_SUCCEEDED"}, [trial["reason"] for trial in trials]
         checkpoints = [trial["checkpoint"] for trial in trials]
         return [(one["weights_sha256"], one["metrics"] | {"samples_per_s": None}) for one in checkpoints]
 
     def create_folder(self):
-        return pathlib.Path(tempfile.mkdtemp(dir=self.folder))
+        return pathlib.Path(tempfile.mkdtemp(dir=os.getcwd()))
 
     def assert_refused(self, field, project, id=None):
-        with self.assertRaisesRegex((divco.InputError, RuntimeError), field.rpartition(".")[2]):
+        with pytest.raises((divco.InputError, RuntimeError), match=field.rpartition(".")[2]):
             self.train(project, id)
 
     def check(self, field, project, change, is_damage):
@@ -387,20 +367,15 @@ class Inputs:
         if is_damage:
             self.assert_refused(field, project)
         else:
-            self.assertNotEqual(self.read_results(self.train(project)), before)
+            assert self.read_results(self.train(project)) != before
 
-    def check_case(self, number, case):
-        namings = list_namings(case)
-        if not TRIES_ALL:
-            namings = [namings[(number + self.turn) % len(namings)]]
-        for naming in namings:
-            with self.subTest(naming):
-                folder = self.create_folder()
-                project, content = create_project(folder, case, naming)
-                changed = self.create_folder() / content.name
-                case.write(changed, 1)
-                field = "dataset.path" if case.field == "dataset.labels" else case.field
-                self.check(field, project, functools.partial(replace_content, content, changed), case.is_damage)
+    def test_a_changed_input_changes_the_result_or_is_refused(self, case, naming):
+        folder = self.create_folder()
+        project, content = create_project(folder, case, naming)
+        changed = self.create_folder() / content.name
+        case.write(changed, 1)
+        field = "dataset.path" if case.field == "dataset.labels" else case.field
+        self.check(field, project, functools.partial(replace_content, content, changed), case.is_damage)
 
     def train_source(self):
         """Returns a project that starts from a checkpoint, the checkpoint's folder, and the project that has trained
@@ -422,7 +397,7 @@ class Inputs:
         project, _, source = self.train_source()
         for one in (source, project):
             first = self.train(one)
-            self.assertEqual(self.train(one, first), first)
+            assert self.train(one, first) == first
 
     def test_weights_to_start_from(self):
         project, checkpoint, source = self.train_source()
@@ -443,7 +418,7 @@ class Inputs:
             checkpoint.rename(checkpoint.with_name(twin.name))
 
         # The hash of sent images is a setting, so the twin's checkpoint then doesn't count for this trial.
-        self.check("start_from", project, change, is_damage=bool(self.has_token))
+        self.check("start_from", project, change, is_damage=self.server_fixture == "remote_server")
 
     def test_damaged_weights_to_start_from(self):
         project, checkpoint, _ = self.train_source()
@@ -459,7 +434,8 @@ class Inputs:
         self.check("start_from", project, change, is_damage=True)
 
 
-class Completeness(unittest.TestCase):
+@pytest.mark.slow
+class TestCompleteness:
     def test_each_field_that_can_name_a_file_has_a_case(self):
         def list_texts(schema, path):
             groups = schema.get("properties", {})
@@ -472,10 +448,10 @@ class Completeness(unittest.TestCase):
 
         schema = json.loads(subprocess.check_output([_program.find_program(), "schema"]))
         texts = list_texts(schema["properties"]["spec"]["properties"]["trial"], [])
-        self.assertEqual(set(texts), {case.field for case in CASES.values()} | OTHER_FIELDS.keys())
+        assert set(texts) == {case.field for case in CASES.values()} | OTHER_FIELDS.keys()
 
 
-class Run(Inputs, unittest.TestCase):
+class TestRun(Inputs):
     cases = ("image", "damaged_pack", "step")
 
     def train(self, project, id=None):
@@ -484,9 +460,9 @@ class Run(Inputs, unittest.TestCase):
         return _program.call("run", project.source, *changes, *options)["id"]
 
 
-class Submit(Inputs, unittest.TestCase):
+class TestSubmit(Inputs):
     turn = 1
-    has_token = False
+    server_fixture = "server"
 
     def train(self, project, id=None):
         changes = _program.to_changes(project.changes.items())
@@ -494,12 +470,12 @@ class Submit(Inputs, unittest.TestCase):
         return _program.call("watch", id, "--server", self.server)["id"]
 
 
-class SubmitAndSend(Submit):
+class TestSubmitAndSend(TestSubmit):
     turn = 2
-    has_token = True
+    server_fixture = "remote_server"
 
 
-class Python(Inputs, unittest.TestCase):
+class TestPython(Inputs):
     turn = 3
     cases = ("label_in_a_pack", "metric", "held_out_row")
 
@@ -519,7 +495,7 @@ class Python(Inputs, unittest.TestCase):
         if is_damage or (self.server and field == "start_from"):
             self.assert_refused(field, project)
         else:
-            self.assertNotEqual(self.read_results(self.train(project)), before)
+            assert self.read_results(self.train(project)) != before
 
     def test_modules(self):
         def train(**modules):
@@ -529,21 +505,17 @@ class Python(Inputs, unittest.TestCase):
         generator = Generator()
         metric = Distance()
         first = train(generator=generator, metrics={"mine": metric})
-        self.assertEqual(train(generator=generator, metrics={"mine": metric}), first)
+        assert train(generator=generator, metrics={"mine": metric}) == first
         metric.target += 1
         second = train(generator=generator, metrics={"mine": metric})
-        self.assertNotEqual(self.read_results(second), self.read_results(first))
+        assert self.read_results(second) != self.read_results(first)
 
         nn.init.zeros_(generator.linear.bias)
         third = train(generator=generator, metrics={"mine": metric})
-        self.assertNotEqual(self.read_results(third)[0][0], self.read_results(second)[0][0])
+        assert self.read_results(third)[0][0] != self.read_results(second)[0][0]
 
 
-class PythonAndSend(Python):
+class TestPythonAndSend(TestPython):
     turn = 4
     cases = ("table_of_classes", "pack", "step")
-    has_token = True
-
-
-if __name__ == "__main__":
-    unittest.main()
+    server_fixture = "remote_server"

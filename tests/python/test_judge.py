@@ -1,22 +1,21 @@
-"""Tests that built-in tasks and Python steps have one judge. PythonJudgeTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_judge.py Labels
-"""
+"""Tests that built-in tasks and Python steps have one judge."""
 
 import contextlib
 import io
 import os
+import re
 import runpy
-import unittest
 
 import divco
 import PIL.Image
+import pytest
 import torch
 from divco import _program
 from divco.metrics import PSNR
-from test_run import InFolder
 from torch import nn
 from torch.nn import functional as F
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 CLASSES = 4
 SIZE = {"image_size": 16}
@@ -118,11 +117,11 @@ class Swapping(Still):
         return {"a": batch["b"] + torch.rand_like(batch["b"]), "b": batch["a"]}
 
 
-class Scores(InFolder):
+class TestScores:
     def assert_close(self, one, other):
-        self.assertEqual(one.keys(), other.keys())
+        assert one.keys() == other.keys()
         for name, value in one.items():
-            self.assertAlmostEqual(value, other[name], delta=1e-5 + 1e-3 * abs(value), msg=name)
+            assert value == pytest.approx(other[name], abs=1e-5 + 1e-3 * abs(value)), name
 
     def test_a_built_in_generator_gets_the_same_scores_in_a_python_step(self):
         settings = {"task": "paired", "evaluation": {"samples": 100}, "metrics": {"psnr": PSNR()}, **SHORT}
@@ -140,23 +139,26 @@ class Scores(InFolder):
             }
             for trial in (built_in, step)
         )
-        self.assertLessEqual({"image_distance", "fit_gap", "frechet_distance", "l1_error", "psnr"}, one.keys())
+        assert {"image_distance", "fit_gap", "frechet_distance", "l1_error", "psnr"} <= one.keys()
         self.assert_close(one, other)
 
-    def test_real_images_get_the_same_scores_for_classes_and_for_domains(self):
-        cases = [
-            (write_classes("classes"), "class_conditional", {"channels": 1, **SIZE}, Lookup),
-            (write_pairs("domains"), "unpaired", {"image_size": 32}, Swapping),
-        ]
-        for folder, task, model, step in cases:
-            with self.subTest(task):
-                built_in = divco.run(folder, task=task, model={"width": 4, **model}, **SHORT).best
-                python = divco.run(folder, task=task, model=model, step=step, **SHORT).best
-                self.assert_close(evaluate(built_in, "--real"), evaluate(python, "--real"))
+    @pytest.mark.parametrize(
+        ("write", "task", "model", "step"),
+        [
+            (write_classes, "class_conditional", {"channels": 1, **SIZE}, Lookup),
+            (write_pairs, "unpaired", {"image_size": 32}, Swapping),
+        ],
+    )
+    def test_real_images_get_the_same_scores_for_classes_and_for_domains(self, write, task, model, step):
+        folder = write("images")
+        built_in = divco.run(folder, task=task, model={"width": 4, **model}, **SHORT).best
+        python = divco.run(folder, task=task, model=model, step=step, **SHORT).best
+        self.assert_close(evaluate(built_in, "--real"), evaluate(python, "--real"))
 
 
-class Labels(InFolder):
-    def test_the_wrong_class_gets_a_bad_fit_wherever_the_labels_come_from(self):
+class TestLabels:
+    @pytest.mark.parametrize("kind", ["images", "tensors", "Dataset"])
+    def test_the_wrong_class_gets_a_bad_fit_wherever_the_labels_come_from(self, kind):
         training, test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
         rows = [{"image": image, "label": label} for image, label in training]
         divco.write_tensor_pack("tensors", rows, held_out=40)
@@ -165,26 +167,25 @@ class Labels(InFolder):
             "tensors": ("tensors", {}),
             "Dataset": (divco.Data(training, held_out=test), {}),
         }
-        for name, (source, settings) in sources.items():
-            with self.subTest(name):
-                search = {"method": "grid", "parameters": {"numbers.shift": [1, 0]}}
-                sweep = divco.run(source, step=Lookup(), **search, **settings, **SHORT)
-                self.assertEqual(sweep.best.parameters["numbers.shift"], 0)
-                self.assertGreater(sweep[0].metrics["fit_gap"], 1)
-                self.assertLess(sweep[1].metrics["fit_gap"], 0.05)
+        source, settings = sources[kind]
+        search = {"method": "grid", "parameters": {"numbers.shift": [1, 0]}}
+        sweep = divco.run(source, step=Lookup(), **search, **settings, **SHORT)
+        assert sweep.best.parameters["numbers.shift"] == 0
+        assert sweep[0].metrics["fit_gap"] > 1
+        assert sweep[1].metrics["fit_gap"] < 0.05
 
     def test_without_a_condition_the_fit_is_left_out_and_the_user_is_told(self):
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
             best = divco.run(torch.utils.data.TensorDataset(*draw_classes(40)), step=Unconditional, **SHORT).best
             figures = evaluate(best, "--against=train", "--metrics=fit_gap")
-        self.assertNotIn("fit_gap", best.metrics | figures)
-        self.assertEqual(best.value, best.metrics["realism_gap"])
-        self.assertEqual(remarks.getvalue().count("fit_gap is left out"), 2)
+        assert "fit_gap" not in best.metrics | figures
+        assert best.value == best.metrics["realism_gap"]
+        assert remarks.getvalue().count("fit_gap is left out") == 2
 
 
-class Evaluations(InFolder):
-    def setUp(self):
-        super().setUp()
+class TestEvaluations:
+    @pytest.fixture(autouse=True)
+    def datasets(self):
         self.training, self.test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
 
     def test_fid_ranks_steps_with_a_dataset_on_any_workers_and_leaves_no_trace(self):
@@ -192,27 +193,24 @@ class Evaluations(InFolder):
         settings = SHORT | {"step": Noisy(), "steps": 4, "checkpoint": {"every": 2}, "shards": {"data": 2}}
         evaluated = {"evaluation": {"samples": 100}, "goal": "frechet_distance", **settings}
         sweep = divco.run(data, method="grid", parameters={"numbers.noise": [0.5, 0.1]}, **evaluated)
-        self.assertEqual(sweep.best.parameters["numbers.noise"], 0.1)
+        assert sweep.best.parameters["numbers.noise"] == 0.1
 
         two = divco.run(data, **evaluated | {"devices": "cpu:2", "resources": {"workers": 2}, "results": "two"}).best
-        self.assertEqual(sweep.best.metrics | {"samples_per_s": 0}, two.metrics | {"samples_per_s": 0})
-        self.assertEqual(divco.run(data, results="plain", **settings).best.weights_sha256, two.weights_sha256)
+        assert sweep.best.metrics | {"samples_per_s": 0} == two.metrics | {"samples_per_s": 0}
+        assert divco.run(data, results="plain", **settings).best.weights_sha256 == two.weights_sha256
         figures = evaluate(sweep.best, "--metrics", "frechet_distance", "kernel_distance")
-        self.assertEqual(figures, {name: two.metrics[name] for name in ("frechet_distance", "kernel_distance")})
+        assert figures == {name: two.metrics[name] for name in ("frechet_distance", "kernel_distance")}
 
     def test_without_held_out_rows_fid_is_no_goal_and_the_trial_says_why_it_has_none(self):
         settings = {"step": Lookup(), "evaluation": {"samples": 100}, **SHORT}
-        self.assertRaisesRegex(ValueError, "held-out", divco.run, self.training, goal="frechet_distance", **settings)
+        with pytest.raises(ValueError, match="held-out"):
+            divco.run(self.training, goal="frechet_distance", **settings)
         best = divco.run(self.training, **settings).best
-        self.assertRegex(_program.call("get", best.id)["reason"], "left out evaluation.*held_out")
+        assert re.search("left out evaluation.*held_out", _program.call("get", best.id)["reason"])
 
     def test_a_step_that_ignores_its_noise_collapses(self):
         search = {"method": "grid", "parameters": {"numbers.noise": [0, 0.1]}, "on_collapse": "stop"}
         sweep = divco.run(self.training, step=Lookup(), **SHORT | {"steps": 200, "checkpoint": {"every": 50}}, **search)
         collapses = [_program.call("get", sweep[index].id).get("collapse") for index in range(2)]
-        self.assertRegex(collapses[0]["reason"], "mode collapse")
-        self.assertIsNone(collapses[1])
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert re.search("mode collapse", collapses[0]["reason"])
+        assert collapses[1] is None

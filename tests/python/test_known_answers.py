@@ -1,21 +1,20 @@
-"""Tests that no step beats one that draws exactly as the data do. PythonJudgeTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_known_answers.py TrueDistribution
-"""
+"""Tests that no step beats one that draws exactly as the data do."""
 
 import contextlib
 import gzip
 import io
 import os
 import pathlib
-import unittest
+import re
 
 import divco
+import pytest
 import torch
 from test_judge import SHORT, Still, write_image
-from test_run import InFolder
 from torch.nn import functional as F
 from torch.utils.data import StackDataset
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 ROWS = 320
 VARIETIES = {"truth": 1, "collapsed": 0, "one_answer": 1, "narrow": 0.5, "wide": 2, "noise": 1, "ignoring": 1}
@@ -79,9 +78,9 @@ class DomainFormula(Formula):
         return {"b": self.colour(batch["a"]), "a": self.follow(grey)}
 
 
-class TrueDistribution(InFolder):
-    def setUp(self):
-        super().setUp()
+class TestTrueDistribution:
+    @pytest.fixture(autouse=True)
+    def garments(self):
         self.grey, self.labels = (tensor[:ROWS].clone() for tensor in read_garments())
         self.painted = paint(self.grey, torch.randn(ROWS, 5, generator=torch.Generator().manual_seed(1)))
 
@@ -94,16 +93,16 @@ class TrueDistribution(InFolder):
 
     def assert_unbeaten(self, table):
         truth = table.loc["truth"]
-        self.assertGreater(table["value"].min(), truth["value"] - truth["image_distance_error"])
-        self.assertGreater(table["value"]["one_answer"], truth["value"])
+        assert table["value"].min() > truth["value"] - truth["image_distance_error"]
+        assert table["value"]["one_answer"] > truth["value"]
 
     def test_pairs(self):
         table = self.judge_all(Formula, input=self.grey, target=self.painted)
         truth = table.loc["truth"]
         for kind, other in table.drop("truth").iterrows():
             errors = truth["image_distance_error"] + other["image_distance_error"]
-            self.assertGreater(other["value"], truth["value"] + errors, kind)
-        self.assertAlmostEqual(truth["spread_ratio"], 1, delta=0.08)
+            assert other["value"] > truth["value"] + errors, kind
+        assert truth["spread_ratio"] == pytest.approx(1, abs=0.08)
 
     def test_classes(self):
         self.assert_unbeaten(self.judge_all(ClassFormula, image=self.painted, label=self.labels))
@@ -123,10 +122,6 @@ class TrueDistribution(InFolder):
             trained = divco.run("pairs", objective="none", model=model, **settings | {"steps": 200}).best
         ignoring = divco.run("pairs", step=Formula("ignoring"), model={"image_size": 32}, **settings).best
         print("trained", trained.metrics, "ignoring", ignoring.metrics)
-        self.assertLess(ignoring.metrics["realism_gap"], trained.metrics["realism_gap"])
-        self.assertGreater(ignoring.value, trained.value + 2 * ignoring.metrics["image_distance_error"])
-        self.assertRegex(remarks.getvalue(), "spread_ratio .*objective: divco")
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert ignoring.metrics["realism_gap"] < trained.metrics["realism_gap"]
+        assert ignoring.value > trained.value + 2 * ignoring.metrics["image_distance_error"]
+        assert re.search("spread_ratio .*objective: divco", remarks.getvalue())

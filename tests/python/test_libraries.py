@@ -1,25 +1,23 @@
-"""Trains steps with the real libraries, such as diffusers and peft. PythonLibrariesTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_libraries.py Libraries -k lora
-"""
-
-import unittest
+"""Trains steps with the real libraries, such as diffusers and peft."""
 
 import library_steps
 import numpy as np
+import pytest
 import step_peer
 import torch
 from ordinary_steps import Base
 from stand_in import Trial
 
+pytestmark = [pytest.mark.long, pytest.mark.needs("torchvision", "diffusers", "transformers", "peft", "lightning")]
 
-class Libraries(unittest.TestCase):
+
+class TestLibraries:
     """One and two workers give one hash, and the weights of a plain loop."""
 
     def compare(self, step, limit=1e-3):
         found = step_peer.compare(step, steps=5, goal="loss_fit")
-        print(f"{self.id()}: {found.weights_sha256[:12]}, {found.errors}")
-        self.assertLess(np.max(found.errors), limit, found.errors)
+        print(f"{found.weights_sha256[:12]}, {found.errors}")
+        assert np.max(found.errors) < limit, found.errors
         return found.checkpoint
 
     def test_random_transforms_of_torchvision(self):
@@ -30,13 +28,11 @@ class Libraries(unittest.TestCase):
 
     def test_lora_of_peft_whose_checkpoints_hold_only_the_adapter(self):
         weights, optimizer = self.compare(library_steps.Lora)
-        self.assertEqual(len(weights), 8)
-        self.assertEqual(
-            [name for name in [*weights, *optimizer] if ".lora_" not in name], ["schedule.model", "state.json"]
-        )
+        assert len(weights) == 8
+        assert [name for name in [*weights, *optimizer] if ".lora_" not in name] == ["schedule.model", "state.json"]
 
 
-class Lightning(unittest.TestCase):
+class TestLightning:
     def test_its_clock_and_its_hooks_are_named(self):
         import lightning
 
@@ -48,9 +44,5 @@ class Lightning(unittest.TestCase):
                 return min(1, self.global_step / 5) * super().loss(x, y, batch)
 
         clock, hooks = Trial(Step).probed["warnings"]
-        self.assertIn("global_step", clock)
-        self.assertIn("configure_optimizers", hooks)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert "global_step" in clock
+        assert "configure_optimizers" in hooks

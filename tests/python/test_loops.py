@@ -1,7 +1,4 @@
-"""Runs the four trainings of docs/from-a-loop.md, and compares their weights. PythonLoopsTests runs this; by hand:
-
-PYTHONPATH=$PWD/src/python python tests/python/test_loops.py
-"""
+"""Runs the four trainings of docs/from-a-loop.md, and compares their weights."""
 
 import os
 import pathlib
@@ -10,8 +7,8 @@ import runpy
 import subprocess
 import sys
 import tempfile
-import unittest
 
+import pytest
 import torch
 from torch.nn.utils import parameters_to_vector
 
@@ -32,11 +29,14 @@ def train(*arguments):
         return parameters_to_vector(torch.load(f"{folder}/model.pt").values())
 
 
-class Weights(unittest.TestCase):
+@pytest.mark.long
+@pytest.mark.needs("lightning", "accelerate")
+class TestWeights:
     """On the same rows, each loop ends with the step's weights. Only the order of the sums differs."""
 
+    @pytest.fixture(scope="class", autouse=True)
     @classmethod
-    def setUpClass(cls):
+    def trained_step(cls, shared_folder):
         create_model = runpy.run_path(str(EXAMPLES / "stripes.py"))["create_model"]
         torch.manual_seed(0)
         cls.initial = parameters_to_vector(create_model().state_dict().values())
@@ -46,7 +46,7 @@ class Weights(unittest.TestCase):
         expected = train(*TORCHRUN, REPOSITORY / "tests/python/same_rows.py", EXAMPLES / script)
         error = torch.dist(self.trained, expected) / torch.dist(self.initial, expected)
         print(f"{script}: {error:.1e} of the distance that the weights have moved")
-        self.assertLess(error, 1e-5)
+        assert error < 1e-5
 
     def test_plain_pytorch(self):
         self.compare("with_ddp.py")
@@ -58,14 +58,10 @@ class Weights(unittest.TestCase):
         self.compare("with_accelerate.py")
 
 
-class Guide(unittest.TestCase):
+class TestGuide:
     def test_its_code_is_that_of_the_files(self):
         text = (REPOSITORY / "docs/from-a-loop.md").read_text()
         printed = re.findall(r"^```python\n(.*?)\n```", text, re.MULTILINE | re.DOTALL)
         definitions = re.compile(r"^((?:class|def) .*?)\n+if __name__", re.MULTILINE | re.DOTALL)
         expected = [definitions.search(file.read_text())[1] for file in EXAMPLES.glob("with_*.py")]
-        self.assertCountEqual(printed, expected)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert sorted(printed) == sorted(expected)

@@ -1,13 +1,10 @@
-"""Tests divco.losses and the parts of the recipes in plain PyTorch. PythonLossesTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_losses.py
-"""
+"""Tests divco.losses and the parts of the recipes in plain PyTorch."""
 
 import math
 import pathlib
-import unittest
 from unittest import mock
 
+import pytest
 import torch
 from divco import losses, metrics, models, recipes
 from divco.recipes import augmentation
@@ -46,12 +43,7 @@ class AuthorsNetworks:
         return [F.conv2d(x, *self.layer(f"discriminator.{head}")) for head in ("layer4", "encoder_head")]
 
 
-class Seeded(unittest.TestCase):
-    def setUp(self):
-        torch.manual_seed(0)
-
-
-class Losses(Seeded):
+class TestLosses:
     def test_cosines_are_divided_by_the_temperature(self):
         loss = losses.Contrastive(tau=0.5, negatives=1).compare(torch.tensor([[2.0, 0], [3, 0], [0, 4]]))
         assert_close(loss, torch.tensor([math.log(1 + math.exp(-2))]))
@@ -60,19 +52,18 @@ class Losses(Seeded):
         loss = losses.Contrastive(every=2)(lambda z, y: y, torch.randn(5, 3), torch.randn(5, 7))
         assert_close(loss, torch.full([3], math.log(11)))
 
-    def test_latents_are_distributed_as_with_rejection(self):
+    @pytest.mark.parametrize(("query", "radius"), [(0.3, 0.5), (-2, 3), (0, 3), (6, 0.001)])
+    def test_latents_are_distributed_as_with_rejection(self, query, radius):
         levels = torch.linspace(0, 1, 21)
-        for query, radius in (0.3, 0.5), (-2, 3), (0, 3), (6, 0.001):
-            with self.subTest(query=query, radius=radius):
-                queries = torch.full([20_000], float(query))
-                same, positives, negatives = losses.Contrastive(radius=radius, negatives=1).augment(queries).chunk(3)
-                assert_close(same, queries)
-                assert_close((positives.quantile(levels) - query) / radius, 2 * levels - 1, atol=0.03, rtol=0)
-                self.assertGreater((negatives - query).abs().min(), 0.999 * radius)
-                normal = torch.randn(2_000_000)
-                accepted = normal[(normal - query).abs() >= radius]
-                shares = (negatives[:, None] < accepted.quantile(levels)).float().mean(0)
-                assert_close(shares, levels, atol=0.03, rtol=0)
+        queries = torch.full([20_000], float(query))
+        same, positives, negatives = losses.Contrastive(radius=radius, negatives=1).augment(queries).chunk(3)
+        assert_close(same, queries)
+        assert_close((positives.quantile(levels) - query) / radius, 2 * levels - 1, atol=0.03, rtol=0)
+        assert (negatives - query).abs().min() > 0.999 * radius
+        normal = torch.randn(2_000_000)
+        accepted = normal[(normal - query).abs() >= radius]
+        shares = (negatives[:, None] < accepted.quantile(levels)).float().mean(0)
+        assert_close(shares, levels, atol=0.03, rtol=0)
 
     def test_adversarial_losses(self):
         expected = {"bce": [0.126928, 2.126928, 0.126928], "hinge": [0.0, 3.0, -2.0], "lsgan": [1.0, 4.0, 1.0]}
@@ -87,6 +78,7 @@ class Losses(Seeded):
         perceptual = losses.Perceptual(nn.Identity(), [0.25, 1])
         assert_close(perceptual([x, 2 * x], [-x, x]), torch.full([2], 1.5))
 
+    @pytest.mark.slow  # the build extracts the network's weights
     def test_the_default_perceptual_network_computes_what_onnx_runtime_computes_with_the_original_file(self):
         perceptual = losses.Perceptual()
         image = (torch.arange(3 * 224 * 224) % 251 / 125 - 1).view(1, 3, 224, 224)
@@ -128,11 +120,11 @@ def compute_equation_3(generator, describe, images, latents, tau):
     return total / len(images)
 
 
-class Terms(Seeded):
+class TestTerms:
     """Compares the recipes' terms and gradients with the authors' values, or with the formulas of the papers."""
 
-    def setUp(self):
-        super().setUp()
+    @pytest.fixture(autouse=True)
+    def images(self):
         self.inputs, self.targets = torch.randn(2, 3, 1, 4, 4)
         self.pair = {"input": self.inputs, "target": self.targets}
 
@@ -153,7 +145,7 @@ class Terms(Seeded):
         assert_close(found.mean(), expected)
         gradients = [torch.autograd.grad(term.mean(), list(network.parameters())) for term in (found, expected)]
         assert_close(*gradients, rtol=1e-3, atol=1e-5)
-        self.assertGreater(gradients[0][0].norm(), 1e-2)
+        assert gradients[0][0].norm() > 1e-2
 
     def test_classes_has_the_losses_and_gradients_of_the_authors(self):
         golden = load_file(GOLDEN)
@@ -182,7 +174,7 @@ class Terms(Seeded):
             names = [name.partition(".")[2] for name in golden if name.startswith(f"gradient{update}.")]
             found = torch.autograd.grad(total, [golden[f"weights.{name}"] for name in names])
             expected = torch.cat([golden[f"gradient{update}.{name}"].flatten() for name in names])
-            self.assertLess((torch.cat([one.flatten() for one in found]) - expected).norm() / expected.norm(), 1e-5)
+            assert (torch.cat([one.flatten() for one in found]) - expected).norm() / expected.norm() < 1e-5
 
     def test_pairs_compare_the_input_of_a_named_layer(self):
         contrastive = losses.Contrastive(tau=0.1, radius=0.3, negatives=3)
@@ -203,7 +195,8 @@ class Terms(Seeded):
 
         options = {"latent_dim": 2, "contrastive": losses.Contrastive(negatives=3)}
         step = recipes.Pairs(Translator(), Conditioned(), features="embed", **options)
-        self.assertRaisesRegex(ValueError, "features: .*'embed' have no gradient", step.g, self.pair)
+        with pytest.raises(ValueError, match="features: .*'embed' have no gradient"):
+            step.g(self.pair)
 
     def test_pairs_compare_the_results_of_an_encoder_in_evaluation(self):
         encoder = nn.Sequential(nn.Conv2d(1, 3, 3), nn.Dropout())
@@ -262,13 +255,13 @@ class Terms(Seeded):
         inputs = torch.arange(1.0, 8 * 16 + 1).view(1, 1, 8, 16).repeat(500, 1, 1, 1)
         labels = torch.eye(500)
         images, moved, same = augmentation.diff_augment(torch.rand(500, 3, 8, 16), inputs, labels)
-        self.assertIs(same, labels)
-        self.assertTrue(torch.equal(images != 0, (moved != 0).expand_as(images)))
+        assert same is labels
+        assert torch.equal(images != 0, (moved != 0).expand_as(images))
         shifts = {int(shift) for shift in (moved - inputs)[moved != 0].unique()}
-        self.assertEqual(shifts, {16 * down + right for down in range(-1, 2) for right in range(-2, 3)})
+        assert shifts == {16 * down + right for down in range(-1, 2) for right in range(-2, 3)}
 
 
-class RecipeParts(Seeded):
+class TestRecipeParts:
     def test_the_cycle_recipe_has_the_losses_of_the_paper(self):
         paper = cyclegan.Step()
         recipe = recipes.Cycle(paper.G, paper.F, paper.D_X, paper.D_Y, (1, 32, 32), identity=True)
@@ -291,15 +284,15 @@ class RecipeParts(Seeded):
         batches = torch.arange(1.0, 601).view(-1, 3, 1, 1, 1)
         for new in batches[:2]:
             assert_close(pool(new), new)
-        self.assertEqual(pool.images.flatten().tolist(), [1, 2, 3, 4, 5])
+        assert pool.images.flatten().tolist() == [1, 2, 3, 4, 5]
         for new in batches[2:]:
             before = pool.images.clone()
             shown = pool(new)
             is_replaced = pool.images != before
-            self.assertEqual(set(shown[shown != new].tolist()), set(before[is_replaced].tolist()))
-            self.assertLessEqual(set(pool.images[is_replaced].tolist()), set(new[shown != new].tolist()))
+            assert set(shown[shown != new].tolist()) == set(before[is_replaced].tolist())
+            assert set(pool.images[is_replaced].tolist()) <= set(new[shown != new].tolist())
             swaps += int((shown != new).sum())
-        self.assertAlmostEqual(swaps, 300, delta=40)
+        assert swaps == pytest.approx(300, abs=40)
 
     def test_ssim_does_not_depend_on_the_precision_of_the_trial(self):
         generated, real = 0.8 + 0.05 * torch.randn(2, 3, 1, 16, 16)
@@ -321,7 +314,7 @@ class RecipeParts(Seeded):
         for p in 0.0, 0.1, 1.0:
             expected = (1 - p / 2) ** 2 * (1 - 3 * p / 4) * (1 - 5 * p / 6) * (1 - p) ** 8
             changes = (augmentation.augment(images, torch.tensor(p)) - images).abs().amax((1, 2, 3))
-            self.assertAlmostEqual(float((changes < 1e-5).float().mean()), expected, delta=0.03)
+            assert float((changes < 1e-5).float().mean()) == pytest.approx(expected, abs=0.03)
 
     def test_the_probability_follows_the_signs_of_the_logits(self):
         ada = augmentation.AdaptiveAugmentation()
@@ -330,12 +323,12 @@ class RecipeParts(Seeded):
             ada.observe(positive - 0.5 - torch.arange(10))
             ada.adapt(torch.tensor(float(step)))
             found.append(round(500_000 * float(ada.probability)))
-        self.assertEqual(found, [0] * 3 + [40] * 4 + [0] * 5)
+        assert found == [0] * 3 + [40] * 4 + [0] * 5
 
     def test_styles_switch_once_in_nine_of_ten_rows(self):
         step = recipes.StyleGAN2(models.StyleGenerator(), None)
         switches = step.mix_styles({"image": torch.zeros(2000)}).diff(dim=1).any(2)
-        self.assertEqual(switches.sum(1).max(), 1)
+        assert switches.sum(1).max() == 1
         assert_close(switches.float().mean(0), torch.full([3], 0.3), atol=0.04, rtol=0)
 
     def test_the_path_length_of_a_scaling_is_its_factor(self):
@@ -349,12 +342,12 @@ class RecipeParts(Seeded):
     def test_codes_find_clusters_and_idle_ones_restart(self):
         codebook = Codebook(4, 4, patience=5)
         codebook.mean_sums.fill_(-1)
-        self.assertEqual(codebook.measure_use()["codebook_use"], 0)
+        assert codebook.measure_use()["codebook_use"] == 0
         for _ in range(400):
             vectors = torch.eye(4).repeat(8, 1) + 0.01 * torch.randn(32, 4)
             codebook.observe(vectors, codebook.find_nearest(vectors))
             codebook.refresh()
-        self.assertEqual(codebook.measure_use()["codebook_use"], 1)
+        assert codebook.measure_use()["codebook_use"] == 1
         tokens = codebook.find_nearest(vectors)
         centres = F.normalize(torch.zeros(4, 4).index_add(0, tokens, vectors))
         assert_close(codebook(tokens), centres[tokens], atol=0.05, rtol=0)
@@ -363,7 +356,7 @@ class RecipeParts(Seeded):
         image = torch.rand(1, 1, 4, 4)
         step = recipes.FlowMatching(lambda points, times: (image - points) / (1 - times[:, None, None, None]))
         batch = {"image": image.repeat(64, 1, 1, 1)}
-        self.assertLess(step.g(batch)["flow"], 1e-8)
+        assert step.g(batch)["flow"] < 1e-8
         assert_close(step.sample(batch), batch)
 
     def test_guidance_multiplies_what_the_class_adds(self):
@@ -377,7 +370,7 @@ class RecipeParts(Seeded):
         step = recipes.FlowMatching(network, classes=2, guidance=3, label_dropout=0.25)
         batch = {"image": torch.zeros(2000, 1, 1, 1), "label": torch.arange(2000) % 2}
         step.g(batch)
-        self.assertAlmostEqual(float(seen[0].sum(1).mean()), 0.75, delta=0.04)
+        assert float(seen[0].sum(1).mean()) == pytest.approx(0.75, abs=0.04)
         assert_close(step.sample(batch)["image"].flatten(), torch.tensor([0.7, -0.8]).repeat(1000))
 
     def test_a_tone_is_in_its_mel_band_and_a_click_in_its_frame(self):
@@ -386,27 +379,30 @@ class RecipeParts(Seeded):
         for band in (10, 40, 75):
             hertz = 700 * (10 ** ((band + 1) / 81 * highest / 2595) - 1)
             tone = torch.sin(2 * math.pi * hertz * torch.arange(4000) / 16000)
-            self.assertEqual(mel(tone[None, None])[0, :, 8].argmax(), band)
+            assert mel(tone[None, None])[0, :, 8].argmax() == band
         click = F.one_hot(torch.tensor([[5 * 256 + 128]]), 4000).float()
-        self.assertEqual(mel(click).shape, (1, 80, 16))
-        self.assertEqual(mel(click)[0].sum(0).argmax(), 5)
+        assert mel(click).shape == (1, 80, 16)
+        assert mel(click)[0].sum(0).argmax() == 5
 
     def test_a_vocoder_takes_the_spectrogram_of_the_data_and_checks_its_hop(self):
         step = recipes.Vocoder(lambda mel: mel.repeat_interleave(4, 2), sample_rate=8000, window=16, hop=4)
         batch = {"wave": torch.zeros(1, 7), "mel": torch.tensor([[[0.5, -0.5]]])}
         assert_close(step.sample(batch)["wave"], torch.tensor([[0.5] * 4 + [-0.5] * 3]))
-        self.assertRaisesRegex(ValueError, "8 samples.*16.*hop", step.sample, batch | {"wave": torch.zeros(1, 16)})
-        self.assertRaisesRegex(ValueError, r"\[2, 8\].*mono", step.sample, {"wave": torch.zeros(1, 2, 8)})
+        with pytest.raises(ValueError, match="8 samples.*16.*hop"):
+            step.sample(batch | {"wave": torch.zeros(1, 16)})
+        with pytest.raises(ValueError, match=r"\[2, 8\].*mono"):
+            step.sample({"wave": torch.zeros(1, 2, 8)})
 
     def test_mistakes_are_refused(self):
-        self.assertRaisesRegex(ValueError, "l1", recipes.Pairs, None, None, losses={"l1": F.l1_loss})
-        self.assertRaisesRegex(ValueError, "latent_dim", recipes.Pairs, None, None, contrastive=losses.Contrastive())
-        self.assertRaisesRegex(ValueError, "G, D.*generator", recipes.Pairs, None, None, calls={"generator": None})
-        self.assertRaisesRegex(ValueError, "tau=0, negatives=0", losses.Contrastive, tau=0, negatives=0)
+        with pytest.raises(ValueError, match="l1"):
+            recipes.Pairs(None, None, losses={"l1": F.l1_loss})
+        with pytest.raises(ValueError, match="latent_dim"):
+            recipes.Pairs(None, None, contrastive=losses.Contrastive())
+        with pytest.raises(ValueError, match="G, D.*generator"):
+            recipes.Pairs(None, None, calls={"generator": None})
+        with pytest.raises(ValueError, match="tau=0, negatives=0"):
+            losses.Contrastive(tau=0, negatives=0)
         images = torch.zeros(2, 1, 4, 4)
         two_scales = recipes.SuperResolution(nn.Identity(), lambda x: [x, F.avg_pool2d(x, 2)])
-        self.assertRaisesRegex(ValueError, "scales", two_scales.d, {"input": images, "target": images})
-
-
-if __name__ == "__main__":
-    unittest.main()
+        with pytest.raises(ValueError, match="scales"):
+            two_scales.d({"input": images, "target": images})

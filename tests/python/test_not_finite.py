@@ -1,18 +1,15 @@
-"""Tests what users see of skips, divergences and metrics that aren't finite, with the real program.
+"""Tests what users see of skips, divergences and metrics that aren't finite, with the real program."""
 
-PythonNotFiniteTests runs it; by hand: PYTHONPATH=src/python python tests/python/test_not_finite.py
-"""
-
-import io
 import math
 import os
-import tempfile
-import unittest
-import unittest.mock
+import re
 
 import divco
+import pytest
 import torch
 from torch import nn
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 SILENT = 5
 SETTINGS = {"steps": 24, "batch_size": 2, "report_every": 6, "checkpoint": {"every": 12}, "devices": "cpu:1"}
@@ -52,57 +49,40 @@ class Detached(Denoiser):
         return super().g(batch).item()
 
 
-class NotFinite(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.addCleanup(os.chdir, os.getcwd())
-        os.chdir(folder.name)
-        os.environ["DIVCO_CACHE"] = f"{folder.name}/cache"
-        os.environ["DIVCO_STEPS"] = f"{folder.name}/steps"
-        self.printed = io.StringIO()
-        redirection = unittest.mock.patch("sys.stderr", self.printed)
-        redirection.start()
-        self.addCleanup(redirection.stop)
-        torch.manual_seed(0)
-
-    def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self):
+class TestNotFinite:
+    def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self, capsys):
         parameters = {"arguments.gain": [1.0, 1e30]}
         sweep = divco.run(make_clips(), step=Denoiser, goal="loss_g", parameters=parameters, method="grid", **SETTINGS)
 
         table = sweep.trials()
-        self.assertEqual(list(table["state"]), ["succeeded", "failed"])
-        self.assertEqual(table["metrics.skipped_updates"][0], 3)
-        self.assertTrue(math.isnan(table["metrics.error"][0]))
-        self.assertEqual([name for name in table if "/" in name], ["metrics.stderr/error"])
-        self.assertTrue(sweep[1].diverged)
+        assert list(table["state"]) == ["succeeded", "failed"]
+        assert table["metrics.skipped_updates"][0] == 3
+        assert math.isnan(table["metrics.error"][0])
+        assert [name for name in table if "/" in name] == ["metrics.stderr/error"]
+        assert sweep[1].diverged
 
         trial = sweep.best
         skips = trial.skips()
-        self.assertEqual([(step - 1) // 8 for step in skips["step"]], [0, 1, 2])
-        self.assertEqual(list(skips["bad_rows"]), [["row 5 (take-5.wav)"]] * 3)
-        self.assertLessEqual({"grad_norm/G", "lr/G", "max/loss_g"}, set(trial.history()))
+        assert [(step - 1) // 8 for step in skips["step"]] == [0, 1, 2]
+        assert list(skips["bad_rows"]) == [["row 5 (take-5.wav)"]] * 3
+        assert {"grad_norm/G", "lr/G", "max/loss_g"} <= set(trial.history())
 
-        printed = self.printed.getvalue()
-        self.assertEqual(printed.count(f"warning: {trial.id}: Step"), 1)
-        self.assertIn("has skipped 3 updates", printed)
-        self.assertNotIn("no gradient", trial.remark)
-        self.assertIn("error isn't finite, first for row 5 (take-5.wav)", printed)
+        printed = capsys.readouterr().err
+        assert printed.count(f"warning: {trial.id}: Step") == 1
+        assert "has skipped 3 updates" in printed
+        assert "no gradient" not in trial.remark
+        assert "error isn't finite, first for row 5 (take-5.wav)" in printed
 
-    def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self):
-        with self.assertRaises(RuntimeError) as raised:
+    def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self, capsys):
+        with pytest.raises(RuntimeError) as raised:
             divco.run(make_clips(), step=Denoiser(gain=1e30), goal="loss_g", **SETTINGS)
 
         (folder,) = (name for name in os.listdir("results") if not name.startswith("."))
         reason = divco.Sweep(f"results/{folder}")[0].reason
-        self.assertGreater(len(reason.splitlines()), 1)
-        self.assertIn(reason, str(raised.exception))
-        self.assertNotIn("repeat the same call", self.printed.getvalue())
+        assert len(reason.splitlines()) > 1
+        assert reason in str(raised.value)
+        assert "repeat the same call" not in capsys.readouterr().err
 
     def test_a_trial_that_ends_without_a_gradient_says_so(self):
         sweep = divco.run(make_clips(), step=Detached(), goal="loss_g", **SETTINGS)
-        self.assertRegex(sweep.best.remark, "no gradient.*item")
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert re.search("no gradient.*item", sweep.best.remark)

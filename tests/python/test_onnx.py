@@ -1,17 +1,14 @@
-"""Tests divco.onnx.export_network with ONNX Runtime. PythonOnnxTests runs it; by hand:
-
-PYTHONPATH=src/python python tests/python/test_onnx.py
-"""
+"""Tests divco.onnx.export_network with ONNX Runtime."""
 
 import tempfile
-import unittest
 
-import divco.onnx
-import onnxruntime
 import published
+import pytest
 import torch
 from torch import nn
 from torch.nn import functional as F
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("onnx", "onnxscript", "onnxruntime")]
 
 
 class Translator(nn.Module):
@@ -49,14 +46,14 @@ class Modulated(nn.Module):
         return images + torch.randn_like(images)
 
 
-class Networks(unittest.TestCase):
-    def setUp(self):
-        torch.manual_seed(0)
-
+class TestNetworks:
     def export(self, network, *examples):
+        import divco.onnx
+        import onnxruntime
+
         with tempfile.TemporaryDirectory() as folder:
             divco.onnx.export_network(network, examples, f"{folder}/network.onnx")
-            self.assertTrue(network.training)
+            assert network.training
             return onnxruntime.InferenceSession(f"{folder}/network.onnx")
 
     def check(self, session, network, **inputs):
@@ -79,7 +76,7 @@ class Networks(unittest.TestCase):
     def test_sizes_that_a_network_reads_stay_free(self):
         generator = Translator()
         session = self.export(generator, torch.randn(2, 1, 8, 8), torch.randn(2, 3))
-        self.assertEqual(session.get_inputs()[0].shape, ["rows", 1, "height", "width"])
+        assert session.get_inputs()[0].shape == ["rows", 1, "height", "width"]
         self.check(session, generator, image=torch.randn(3, 1, 5, 7), latents=torch.randn(3, 3))
 
     def test_sound_of_any_length_with_two_results(self):
@@ -87,11 +84,7 @@ class Networks(unittest.TestCase):
         self.check(self.export(vocoder, torch.randn(2, 2, 6)), vocoder, spectrum=torch.randn(1, 2, 11))
 
     def test_a_group_for_each_row_and_noise_get_warnings(self):
-        with self.assertWarnsRegex(UserWarning, "exactly one row"):
+        with pytest.warns(UserWarning, match="exactly one row"):
             session = self.export(Modulated(), torch.randn(2, 2))
         one, other = (session.run(None, {"latents": torch.ones(1, 2).numpy()})[0] for _ in range(2))
-        self.assertTrue((one != other).any())
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert (one != other).any()

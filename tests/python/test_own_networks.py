@@ -1,22 +1,18 @@
-"""Tests divco.run(folder, generator=G, discriminator=D). PythonOwnNetworksTests runs each class; by hand:
+"""Tests divco.run(folder, generator=G, discriminator=D)."""
 
-PYTHONPATH=src/python python tests/python/test_own_networks.py Calls
-"""
-
-import contextlib
 import copy
-import io
-import unittest
 
 import divco
 import numpy as np
 import published
+import pytest
 import torch
+from assertions import assert_trained
 from divco import losses, models, recipes
 from divco._child.training.seeds import Generators
 from divco._client import calls, own_networks
 from stand_in import Trial, choose_rows
-from test_run import Discriminator, Generator, InFolder, Network, translator, write_images
+from test_run import Discriminator, Generator, Network, translator, write_images
 from torch import nn
 from torch.nn import functional as F
 from torch.testing import assert_close
@@ -27,11 +23,7 @@ class Translator(Network):
         return self.layers[0](torch.cat([image, z[:, :, None, None].expand(-1, -1, *image.shape[2:])], 1))
 
 
-class WithoutProgram(unittest.TestCase):
-    def setUp(self):
-        torch.manual_seed(0)
-        self.remarks = self.enterContext(contextlib.redirect_stderr(io.StringIO()))
-
+class WithoutProgram:
     def prepare(self, task="class_conditional", data=None, inputs=None, features=None, parameters=None, **settings):
         """Returns the step and the changed sizes, by default for three classes of colour images of 32 x 32."""
         modules = {role: settings.pop(role) for role in ("generator", "discriminator", "encoder") if role in settings}
@@ -48,7 +40,7 @@ class WithoutProgram(unittest.TestCase):
         return own_networks.prepare(modules, inputs or {}, features, shapes | (data or {}), own)
 
 
-class Calls(WithoutProgram):
+class TestCalls(WithoutProgram):
     def fit(self, generator, *task, **options):
         """Returns the number of latents, the sizes that the generator changes, and the shapes of its inputs."""
         builder, sizes = self.prepare(*task, generator=generator, **options)
@@ -57,12 +49,12 @@ class Calls(WithoutProgram):
         return builder.sizes.latent_dim, {path.removeprefix("model."): size for path, size in sizes.items()}, shapes
 
     def test_class_numbers_and_the_size_of_the_images(self):
-        self.assertEqual(self.fit(Generator()), (7, {"image_size": [16, 16]}, [[7], []]))
-        with self.assertRaisesRegex(divco.InputError, "model.image_size.*16"):
+        assert self.fit(Generator()) == (7, {"image_size": [16, 16]}, [[7], []])
+        with pytest.raises(divco.InputError, match="model.image_size.*16"):
             self.fit(Generator(), model={"image_size": 32})
 
     def test_attributes_never_become_class_numbers(self):
-        with self.assertRaisesRegex(ValueError, "found no inputs"):
+        with pytest.raises(ValueError, match="found no inputs"):
             self.fit(Generator(), data={"tensors": [{"name": "label", "shape": [3], "is_integer": False}]})
 
     def test_labels_before_latents_although_either_order_would_run(self):
@@ -70,22 +62,22 @@ class Calls(WithoutProgram):
             def forward(self, labels, noise):
                 return self.layers[0](torch.cat([labels, noise], 1)).view(-1, 1, 32, 32)
 
-        self.assertEqual(self.fit(LabelsFirst(nn.Linear(13, 1024))), (10, {"channels": 1}, [[3], [10]]))
+        assert self.fit(LabelsFirst(nn.Linear(13, 1024))) == (10, {"channels": 1}, [[3], [10]])
 
-    def test_a_single_input_is_only_latents_unless_the_generator_or_the_user_says_otherwise(self):
+    def test_a_single_input_is_only_latents_unless_the_generator_or_the_user_says_otherwise(self, capsys):
         generator = nn.Sequential(nn.ConvTranspose2d(67, 3, 32))
-        self.assertEqual(self.fit(generator), (67, {}, [[67, 1, 1]]))
-        self.assertIn("ignores the 3 classes", self.remarks.getvalue())
-        self.assertEqual(self.fit(generator, model={"latent_dim": 64}), (64, {}, [[67, 1, 1]]))
+        assert self.fit(generator) == (67, {}, [[67, 1, 1]])
+        assert "ignores the 3 classes" in capsys.readouterr().err
+        assert self.fit(generator, model={"latent_dim": 64}) == (64, {}, [[67, 1, 1]])
         generator.nz = 64
-        self.assertEqual(self.fit(generator), (64, {}, [[67, 1, 1]]))
+        assert self.fit(generator) == (64, {}, [[67, 1, 1]])
 
     def test_a_deep_translator_without_latents_gets_larger_images(self):
         deep = nn.Sequential(nn.Conv2d(3, 2, 128, 128), nn.ConvTranspose2d(2, 3, 128, 128))
-        self.assertEqual(self.fit(deep, "paired"), (0, {"image_size": [128, 128]}, [[3, 128, 128]]))
+        assert self.fit(deep, "paired") == (0, {"image_size": [128, 128]}, [[3, 128, 128]])
 
     def test_a_translator_with_latents(self):
-        self.assertEqual(self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "paired"), (6, {}, [[3, 32, 32], [6]]))
+        assert self.fit(Translator(nn.Conv2d(3 + 6, 3, 1)), "paired") == (6, {}, [[3, 32, 32], [6]])
 
     def test_other_inputs_need_an_example(self):
         class Grid(Network):
@@ -93,9 +85,10 @@ class Calls(WithoutProgram):
                 return (second @ torch.ones(9, 8))[:, None] + self.layers[0](first)[:, :, None, None]
 
         generator = Grid(nn.Linear(3, 3))
-        self.assertRaisesRegex(ValueError, "inputs={'generator'", self.fit, generator)
+        with pytest.raises(ValueError, match="inputs={'generator'"):
+            self.fit(generator)
         example = {"generator": (torch.ones(2, 3), torch.ones(2, 8, 9))}
-        self.assertEqual(self.fit(generator, inputs=example), (72, {"image_size": [8, 8]}, [[3], [8, 9]]))
+        assert self.fit(generator, inputs=example) == (72, {"image_size": [8, 8]}, [[3], [8, 9]])
 
     def test_modules_and_the_random_state_stay_as_they_are(self):
         generator = Generator().eval()
@@ -104,8 +97,9 @@ class Calls(WithoutProgram):
         state = torch.get_rng_state()
         self.prepare(generator=generator, discriminator=discriminator)
         assert_close(generator.state_dict(), before, rtol=0, atol=0)
-        self.assertTrue(torch.equal(state, torch.get_rng_state()))
-        self.assertFalse(generator.training or discriminator.last._forward_pre_hooks)
+        assert torch.equal(state, torch.get_rng_state())
+        assert not (generator.training)
+        assert not (discriminator.last._forward_pre_hooks)
 
     def test_the_order_of_a_pair_follows_the_names_of_the_arguments(self):
         orders = {
@@ -118,13 +112,14 @@ class Calls(WithoutProgram):
         }
         for names, expected in orders.items():
             module = type("Judge", (nn.Module,), {"forward": eval(f"lambda self, {names}: None")})()
-            self.assertIs(calls.takes_condition_first(module), expected, names)
+            assert calls.takes_condition_first(module) is expected, names
 
     def test_features_are_activations_and_not_labels(self):
         networks = {"generator": Generator(), "discriminator": Discriminator()}
-        self.assertEqual(self.prepare(**networks)[0]().features, "last")
-        self.assertEqual(self.prepare(features="first", **networks)[0]().features, "first")
-        self.assertRaisesRegex(ValueError, "no layer 'head'.*'last'", self.prepare, features="head", **networks)
+        assert self.prepare(**networks)[0]().features == "last"
+        assert self.prepare(features="first", **networks)[0]().features == "first"
+        with pytest.raises(ValueError, match="no layer 'head'.*'last'"):
+            self.prepare(features="head", **networks)
 
     def test_bce_gets_the_logits_before_a_last_sigmoid_even_if_that_rounds_to_one(self):
         discriminator = nn.Sequential(nn.Conv2d(3, 1, 32), nn.Sigmoid(), nn.Flatten(0))
@@ -137,20 +132,22 @@ class Calls(WithoutProgram):
 
     def test_other_probabilities_are_refused(self):
         last = nn.Sequential(nn.Conv2d(3, 1, 32), nn.Sigmoid())
-        with self.assertRaisesRegex(divco.InputError, "hinge needs logits"):
+        with pytest.raises(divco.InputError, match="hinge needs logits"):
             self.prepare(discriminator=last, parameters={"adversarial": ["bce", "hinge"]})
         averaged = nn.Sequential(nn.Conv2d(3, 1, 8), nn.Sigmoid(), nn.AdaptiveAvgPool2d(1))
-        self.assertRaisesRegex(divco.InputError, "bce needs logits", self.prepare, discriminator=averaged)
+        with pytest.raises(divco.InputError, match="bce needs logits"):
+            self.prepare(discriminator=averaged)
 
     def test_an_encoder_must_pass_gradients_on(self):
         class Detached(nn.Module):
             def forward(self, images):
                 return images.detach()
 
-        self.assertRaisesRegex(ValueError, "no gradient", self.prepare, encoder=Detached())
+        with pytest.raises(ValueError, match="no gradient"):
+            self.prepare(encoder=Detached())
 
 
-class Settings(WithoutProgram):
+class TestSettings(WithoutProgram):
     def list_terms(self, builder, **arguments):
         step = builder(**arguments)
         images = torch.randn(2, 3, 32, 32)
@@ -161,56 +158,56 @@ class Settings(WithoutProgram):
         given = {"tau": 0.1, "negatives": 4, "model": {"latent_dim": 8, "image_size": 16}, "arguments": {"r1": 1}}
         own = own_networks.Settings.translate(given, {"objective": ["divco", "none"], "radius": [0.1]})
         arguments = {"arguments.negatives": 4, "arguments.latent_dim": 8, "arguments.r1": 1}
-        self.assertEqual(own.fixed, {"tau": 0.1, "model.image_size": 16, **arguments})
-        self.assertEqual(list(own.searched), ["arguments.objective", "radius"])
+        assert own.fixed == {"tau": 0.1, "model.image_size": 16, **arguments}
+        assert list(own.searched) == ["arguments.objective", "radius"]
 
     def test_the_objective_chooses_the_terms(self):
         builder, _ = self.prepare("paired", generator=Translator(nn.Conv2d(3 + 6, 3, 1)))
         plain = {"real": 1, "fake": 1, "adv": 1, "l1": 10}
-        self.assertEqual(self.list_terms(builder), plain | {"contra": 0.3})
-        self.assertEqual(self.list_terms(builder, objective="mode_seeking"), plain | {"ms": 0.01})
-        self.assertEqual(self.list_terms(builder, lambda_ms=2), plain | {"contra": 0.3, "ms": 2})
-        self.assertEqual(self.list_terms(builder, objective="none", lambda_l1=3, r1=8), plain | {"l1": 3, "r1": 4})
+        assert self.list_terms(builder) == plain | {"contra": 0.3}
+        assert self.list_terms(builder, objective="mode_seeking") == plain | {"ms": 0.01}
+        assert self.list_terms(builder, lambda_ms=2) == plain | {"contra": 0.3, "ms": 2}
+        assert self.list_terms(builder, objective="none", lambda_l1=3, r1=8) == plain | {"l1": 3, "r1": 4}
 
     def test_lambda_z_adds_latent_regression_to_an_objective(self):
         builder, _ = self.prepare("paired", generator=Translator(nn.Conv2d(3 + 6, 3, 1)))
         plain = {"real": 1, "fake": 1, "adv": 1, "l1": 10}
-        self.assertEqual(self.list_terms(builder, objective="latent_regression"), plain | {"latent": 0.5})
-        self.assertEqual(self.list_terms(builder, lambda_z=2), plain | {"contra": 0.3, "latent": 2})
-        self.assertEqual(self.list_terms(builder, objective="none", lambda_z=2), plain)
+        assert self.list_terms(builder, objective="latent_regression") == plain | {"latent": 0.5}
+        assert self.list_terms(builder, lambda_z=2) == plain | {"contra": 0.3, "latent": 2}
+        assert self.list_terms(builder, objective="none", lambda_z=2) == plain
 
     def test_heads_fit_the_features_and_leave_the_discriminators_as_they_are(self):
         discriminators = [nn.Sequential(nn.Conv2d(3, n, 16, 16), nn.BatchNorm2d(n), nn.Conv2d(n, 1, 1)) for n in (2, 5)]
         before = copy.deepcopy([network.state_dict() for network in discriminators])
         builder, _ = self.prepare("unpaired", discriminator=discriminators, objective="latent_regression")
         step = builder(objective="latent_regression", width=2)
-        self.assertEqual([list(step.E[domain].weight.shape) for domain in "ab"], [[8, 2 * 4], [8, 5 * 4]])
-        self.assertEqual(step.weights["latent"], 10)
+        assert [list(step.E[domain].weight.shape) for domain in "ab"] == [[8, 2 * 4], [8, 5 * 4]]
+        assert step.weights["latent"] == 10
         assert_close([network.state_dict() for network in discriminators], before, rtol=0, atol=0)
 
         builder, _ = self.prepare(encoder=nn.Conv2d(3, 2, 16, 16), encoder_head="projection", model={"feature_dim": 3})
         step = builder(encoder_head="projection", feature_dim=3, width=2)
-        self.assertEqual(step.projection.network.weight.shape, (3, 2 * 4))
+        assert step.projection.network.weight.shape == (3, 2 * 4)
 
     def test_a_trial_without_an_objective_accepts_the_weight_of_the_others(self):
         builder, _ = self.prepare(generator=Generator(), lambda_contra=2, parameters={"objective": ["divco", "none"]})
-        self.assertIn("contra", builder(objective="none", width=2).weights)
+        assert "contra" in builder(objective="none", width=2).weights
 
     def test_counts_may_come_from_numpy_but_not_from_a_range_with_fractions(self):
         whole = {"negatives": divco.uniform(2, 8, step=2), "contrast_every": [np.int64(1), np.int64(2)]}
         self.prepare(generator=Generator(), model={"width": np.int64(2)}, parameters=whole)
-        with self.assertRaisesRegex(divco.InputError, "negatives.*int_uniform"):
+        with pytest.raises(divco.InputError, match="negatives.*int_uniform"):
             self.prepare(generator=Generator(), parameters={"negatives": divco.log_uniform(2, 8)})
 
     def test_what_no_recipe_has_is_refused_all_at_once(self):
         sizes = {"model.image_size": [16, 32]}
-        with self.assertRaises(divco.InputError) as raised:
+        with pytest.raises(divco.InputError) as raised:
             self.prepare(shards={"negatives": 2}, resources={"cuda_graphs": True}, parameters=sizes)
-        fields = {error.field for error in raised.exception.errors}
-        self.assertEqual(fields, {"shards.negatives", "resources.cuda_graphs", "model.image_size"})
+        fields = {error.field for error in raised.value.errors}
+        assert fields == {"shards.negatives", "resources.cuda_graphs", "model.image_size"}
 
     def test_no_setting_is_dropped(self):
-        with self.assertRaises(divco.InputError) as raised:
+        with pytest.raises(divco.InputError) as raised:
             self.prepare(
                 generator=Generator(),
                 discriminator=Discriminator(),
@@ -222,15 +219,13 @@ class Settings(WithoutProgram):
                 model={"width": 4},
                 parameters={"tau": divco.uniform(0.1, 1), "r1": np.array([0, -1]), "adversarial": ["wasserstein"]},
             )
-        fields = {error.field for error in raised.exception.errors}
-        self.assertEqual(
-            fields, {"negatives", "lambda_l1", "lambda_z", "encoder_head", "width", "tau", "r1", "adversarial"}
-        )
+        fields = {error.field for error in raised.value.errors}
+        assert fields == {"negatives", "lambda_l1", "lambda_z", "encoder_head", "width", "tau", "r1", "adversarial"}
 
     def test_a_generator_without_latents_has_no_objective(self):
-        with self.assertRaisesRegex(divco.InputError, "lambda_contra.*no latents"):
+        with pytest.raises(divco.InputError, match="lambda_contra.*no latents"):
             self.prepare("paired", generator=translator(), lambda_contra=1)
-        with self.assertRaisesRegex(divco.InputError, "objective.*takes none"):
+        with pytest.raises(divco.InputError, match="objective.*takes none"):
             self.prepare("paired", generator=translator(), objective="mode_seeking")
 
 
@@ -241,7 +236,7 @@ def draw_published_rows(name):
     return [{"image": image, "label": row % 4} for row, image in enumerate(images)]
 
 
-class PublishedGans(WithoutProgram):
+class TestPublishedGans(WithoutProgram):
     """Trains them in this process, with the stand-in for the server."""
 
     def train(self, name, workers):
@@ -250,7 +245,7 @@ class PublishedGans(WithoutProgram):
         task = "paired" if name == "unet" else "class_conditional"
         grey = {"channels": 1, "input_channels": 1, "labels": None if name == "unet" else 4}
         builder, sizes = self.prepare(task, grey, generator=generator, discriminator=discriminator)
-        self.assertEqual((builder.sizes.latent_dim, sizes), (0 if name == "unet" else 10, {}))
+        assert (builder.sizes.latent_dim, sizes) == (0 if name == "unet" else 10, {})
 
         def create():
             step = copy.deepcopy(builder)()
@@ -260,20 +255,21 @@ class PublishedGans(WithoutProgram):
         trial = Trial(create, workers=workers).train(2, audits=[1])
         return trial, builder
 
-    def test_all_weights_train_to_the_same_bits_on_one_and_two_workers(self):
-        layers = {"unet": None, "resnet": "last", "shuffle": "model.8", "pooled": "last", "maps": "last"}
-        for name, layer in layers.items():
-            with self.subTest(name):
-                trial, builder = self.train(name, workers=1)
-                self.assertEqual((builder.features, trial.probed["warnings"]), (layer, []))
-                self.assertEqual("contra" in trial.probed["terms"]["g"], name != "unet")
-                weights, _ = trial.save()
-                kept = [key for key, first in builder().named_parameters() if torch.equal(first, weights[key])]
-                self.assertEqual([key for key in kept if weights[key].dim() > 1], [])
-                self.assertEqual(self.train(name, workers=2)[0].hash(), trial.hash())
+    @pytest.mark.parametrize(
+        ("name", "layer"),
+        [("unet", None), ("resnet", "last"), ("shuffle", "model.8"), ("pooled", "last"), ("maps", "last")],
+    )
+    def test_all_weights_train_to_the_same_bits_on_one_and_two_workers(self, name, layer):
+        trial, builder = self.train(name, workers=1)
+        assert (builder.features, trial.probed["warnings"]) == (layer, [])
+        assert ("contra" in trial.probed["terms"]["g"]) == (name != "unet")
+        weights, _ = trial.save()
+        kept = [key for key, first in builder().named_parameters() if torch.equal(first, weights[key])]
+        assert [key for key in kept if weights[key].dim() > 1] == []
+        assert self.train(name, workers=2)[0].hash() == trial.hash()
 
 
-class Updates(WithoutProgram):
+class TestUpdates(WithoutProgram):
     """Compares the weights of the stand-in for the server with those of a loop that uses no recipe."""
 
     def test_the_generator_and_its_latent_head_follow_three_updates_of_the_discriminator(self):
@@ -292,7 +288,7 @@ class Updates(WithoutProgram):
         trial = Trial(create, shards=1)
         first, _ = trial.save()
         found, _ = trial.train(7, audits=[2]).save()
-        self.assertEqual(trial.probed["warnings"], [])
+        assert trial.probed["warnings"] == []
 
         head = nn.Linear(3 * 4 * 4, 2)
         head.load_state_dict({"weight": first["E.weight"], "bias": first["E.bias"]})
@@ -327,7 +323,8 @@ class Updates(WithoutProgram):
             assert_close(found[name] - first[name], expected - first[name], rtol=0, atol=2e-6, msg=name)
 
 
-class Trainings(InFolder):
+@pytest.mark.long
+class TestTrainings:
     SMALL = {"steps": 2, "batch_size": 8, "shards": {"data": 2}, "progress": False}
 
     def test_the_short_form_has_the_weights_of_its_recipe_with_the_same_dials(self):
@@ -338,14 +335,14 @@ class Trainings(InFolder):
         dials = {"lambda_contra": 2, "radius": 0.5, "negatives": 3, "parameters": {"tau": [0.1, 1]}}
         sweep = divco.run("photos", **networks, **dials, method="grid", **self.SMALL)
         hashes = {trial.parameters["tau"]: trial.weights_sha256 for trial in (sweep[0], sweep[1])}
-        self.assertNotEqual(hashes[0.1], hashes[1])
+        assert hashes[0.1] != hashes[1]
 
         contrastive = losses.Contrastive(tau=0.1, radius=0.5, negatives=3, every=8)
         step = recipes.Classes(generator, discriminator, 2, latent_dim=6, adversarial="bce", contrastive=contrastive)
         step.weights = {"contra": 2}
         two = {"devices": "cpu:2", "resources": {"workers": 2}}
         recipe = divco.run("photos", step=step, model={"image_size": 8}, **two, **self.SMALL)
-        self.assertEqual(recipe[0].weights_sha256, hashes[0.1])
+        assert recipe[0].weights_sha256 == hashes[0.1]
 
     def test_latent_regression_a_projection_and_two_updates_of_the_discriminator(self):
         write_images("photos", "cats", "dogs", "owls")
@@ -362,8 +359,8 @@ class Trainings(InFolder):
             **self.SMALL,
         )
         terms = [sweep[index].metrics.keys() & {"loss_g", "loss_contra", "loss_latent"} for index in range(2)]
-        self.assertEqual(terms, [{"loss_g", "loss_contra", "loss_latent"}, {"loss_g"}])
-        self.assertTrue(sweep[0].generate(count=1).png)  # a new child must draw the same projection
+        assert terms == [{"loss_g", "loss_contra", "loss_latent"}, {"loss_g"}]
+        assert sweep[0].generate(count=1).png  # a new child must draw the same projection
 
     def test_two_domains_with_an_encoder_and_a_search_of_the_objective(self):
         generators = tuple(Translator(nn.Conv2d(3 + 2, 3, 1)) for _ in "ab")
@@ -381,29 +378,25 @@ class Trainings(InFolder):
             **self.SMALL,
         )
         terms = [sweep[index].metrics.keys() & {"loss_contra", "loss_ms"} for index in range(2)]
-        self.assertEqual(terms, [{"loss_contra"}, {"loss_ms"}])
+        assert terms == [{"loss_contra"}, {"loss_ms"}]
         trained = copy.deepcopy(generators)
         sweep.best.load_into(trained)
         for before, after in zip(generators, trained):
-            self.assert_trained(before, after)
+            assert_trained(before, after)
             assert_close(after.state_dict(), before.state_dict(), atol=0.01, rtol=0)
 
-    def test_published_gans(self):
+    @pytest.mark.parametrize("name", published.GANS)
+    def test_published_gans(self, name):
         images = np.random.default_rng(0).integers(256, size=(16, 32, 32), dtype=np.uint8)
         divco.write_pack("classes.pack", images, classes=[0, 1, 2, 3] * 4)
         divco.write_pack("pairs.pack", images, inputs=255 - images)
-        for name, classes in published.GANS.items():
-            with self.subTest(name):
-                generator, discriminator = (create() for create in classes)
-                source = "pairs.pack" if name == "unet" else "classes.pack"
-                best = divco.run(source, generator=generator, discriminator=discriminator, **self.SMALL).best
-                trained = [create() for create in classes]
-                best.load_into(*trained)
-                self.assert_trained(generator, trained[0])
-                self.assert_trained(discriminator, trained[1])
-                distance = F.l1_loss(next(trained[0].parameters()), next(generator.parameters()))
-                self.assertLess(distance, 0.01)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        classes = published.GANS[name]
+        generator, discriminator = (create() for create in classes)
+        source = "pairs.pack" if name == "unet" else "classes.pack"
+        best = divco.run(source, generator=generator, discriminator=discriminator, **self.SMALL).best
+        trained = [create() for create in classes]
+        best.load_into(*trained)
+        assert_trained(generator, trained[0])
+        assert_trained(discriminator, trained[1])
+        distance = F.l1_loss(next(trained[0].parameters()), next(generator.parameters()))
+        assert distance < 0.01

@@ -1,7 +1,4 @@
-"""Tests examples/python/plane.py, and the pictures of points. PythonPlaneTests runs each class; by hand:
-
-PYTHONPATH=$PWD/src/python python tests/python/test_plane.py Plots
-"""
+"""Tests examples/python/plane.py, and the pictures of points."""
 
 import contextlib
 import importlib
@@ -9,54 +6,55 @@ import io
 import math
 import pathlib
 import re
-import sys
-import unittest
 from unittest import mock
 
 import divco
 import numpy
 import PIL.Image
+import pytest
 import torch
-from test_run import InFolder
 from torch import nn
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("pandas", "matplotlib")]
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 
 
-class Example(InFolder):
-    def setUp(self):
-        super().setUp()
-        self.addCleanup(setattr, sys, "path", sys.path)
-        sys.path = [str(REPOSITORY / "examples/python"), str(REPOSITORY / "docs/scripts"), *sys.path]
+class TestExample:
+    @pytest.fixture(autouse=True)
+    def example(self, monkeypatch):
+        monkeypatch.syspath_prepend(REPOSITORY / "docs/scripts")
+        monkeypatch.syspath_prepend(REPOSITORY / "examples/python")
         self.plane = importlib.import_module("plane")
 
     def test_it_trains_each_term_and_ends_with_a_picture(self):
         with contextlib.redirect_stdout(io.StringIO()) as output:
             self.plane.main(steps=4)
         terms = re.findall(r"^(\w+): \d of 8 modes, \d+%", output.getvalue(), re.MULTILINE)
-        self.assertCountEqual(terms, ["none", "latent_regression", "mode_seeking", "contra"])
-        self.assertTrue(pathlib.Path("plane.png").exists())
+        assert sorted(terms) == sorted(["none", "latent_regression", "mode_seeking", "contra"])
+        assert pathlib.Path("plane.png").exists()
 
-    def test_its_figures_have_known_answers(self):
+    @pytest.mark.parametrize(
+        ("change", "modes", "share"),
+        [
+            pytest.param(lambda points, labels: (points, labels), 8, 1 - math.exp(-(3**2) / 2), id="the truth"),
+            pytest.param(lambda points, labels: (points, 1 - labels), 0, 0, id="the wrong class"),
+            pytest.param(lambda _, labels: (torch.tensor([[2.0, 0.0]] * 8000), labels), 1, 0.5, id="one point"),
+        ],
+    )
+    def test_its_figures_have_known_answers(self, change, modes, share):
         data = self.plane.draw_mixture(8000, seed=5)[:]
-        cases = {
-            "the truth": (data["point"], data["label"], 8, 1 - math.exp(-(3**2) / 2)),
-            "the wrong class": (data["point"], 1 - data["label"], 0, 0),
-            "one point": (torch.tensor([[2.0, 0.0]] * 8000), data["label"], 1, 0.5),
-        }
-        for name, (points, labels, modes, share) in cases.items():
-            with self.subTest(name):
-                shares = self.plane.measure_shares(points, labels)
-                self.assertEqual(self.plane.count_modes(shares), modes)
-                self.assertAlmostEqual(shares.sum().item(), share, delta=0.005)
+        shares = self.plane.measure_shares(*change(data["point"], data["label"]))
+        assert self.plane.count_modes(shares) == modes
+        assert shares.sum().item() == pytest.approx(share, abs=0.005)
 
     def test_in_the_study_a_weight_changes_only_its_own_training(self):
         train = importlib.import_module("plane_study").train
         for term in self.plane.WEIGHTS:
-            with self.subTest(term), mock.patch.object(self.plane, "STEPS", 3):
+            with mock.patch.object(self.plane, "STEPS", 3):
                 before = train(term, [(1.0, 1), (0.0, 2)])
                 after = train(term, [(1.0, 1), (3.0, 2)])
-                self.assertEqual(list(map(torch.equal, before, after)), [True, False])
+                assert list(map(torch.equal, before, after)) == [True, False], term
 
 
 class Strips(nn.Module):
@@ -82,7 +80,7 @@ class Strips(nn.Module):
         return {"point": points}
 
 
-class Plots(InFolder):
+class TestPlots:
     def draw(self, reads_label, workers=1):
         settings = {"steps": 2, "batch_size": 48, "shards": {"data": 2}, "resources": {"workers": workers}}
         sweep = divco.run(
@@ -98,13 +96,9 @@ class Plots(InFolder):
     def test_samples_have_the_colours_of_their_classes_for_any_workers(self):
         png = self.draw(reads_label=True)
         first, second, *samples = self.list_colours(png)
-        self.assertEqual([len(first), len(second), len(first | second)], [1, 1, 2])
-        self.assertEqual(samples, [first, second])
-        self.assertEqual(png, self.draw(reads_label=True, workers=2))
+        assert [len(first), len(second), len(first | second)] == [1, 1, 2]
+        assert samples == [first, second]
+        assert png == self.draw(reads_label=True, workers=2)
 
     def test_unconditional_samples_are_white(self):
-        self.assertEqual(self.list_colours(self.draw(reads_label=False))[2:], [{(255, 255, 255)}] * 2)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert self.list_colours(self.draw(reads_label=False))[2:] == [{(255, 255, 255)}] * 2

@@ -1,17 +1,15 @@
-"""Tests with the real program what happens when a step fails, changes or hides state. By hand:
+"""Tests with the real program what happens when a step fails, changes or hides state."""
 
-PYTHONPATH=src/python python tests/python/test_promise.py Proofs
-"""
-
-import contextlib
 import hashlib
 import os
 import pathlib
-import tempfile
-import unittest
+import re
 from unittest import mock
 
 import divco
+import pytest
+
+pytestmark = pytest.mark.long
 
 STEPS = pathlib.Path(__file__).resolve().with_name("promised_steps.py")
 
@@ -30,37 +28,32 @@ def read_output(results):
     return "".join(file.read_text() for file in pathlib.Path(results).glob("*/trials/0/logs/*"))
 
 
-class InFolder(unittest.TestCase):
-    def setUp(self):
-        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
-
-
-class Proofs(InFolder):
+class TestProofs:
     def test_a_trial_continues_only_with_the_code_that_it_had(self):
         run("whole")
         pathlib.Path("raise").touch()
-        with self.assertRaisesRegex(RuntimeError, "(?s)the disk is gone.*promised_steps.py"):
+        with pytest.raises(RuntimeError, match="(?s)the disk is gone.*promised_steps.py"):
             run()
         kept = hash_checkpoint("results", 3)
 
         pathlib.Path("new-library").touch()
-        with self.assertRaisesRegex(RuntimeError, "(?s)step 3.*update g.*start_from: .*/0@3"):
+        with pytest.raises(RuntimeError, match="(?s)step 3.*update g.*start_from: .*/0@3"):
             run()
-        self.assertEqual(kept, hash_checkpoint("results", 3))
+        assert kept == hash_checkpoint("results", 3)
 
         os.remove("new-library")
         run()
-        self.assertEqual(hash_checkpoint("whole", 9), hash_checkpoint("results", 9))
+        assert hash_checkpoint("whole", 9) == hash_checkpoint("results", 9)
 
 
-class Sources(InFolder):
+class TestSources:
     def test_a_trial_from_a_checkpoint_has_the_weights_of_the_whole_one_and_may_change_its_rate(self):
         whole = run()
         same = run(start_from=f"{whole.id}/0@3")
         slower = run(start_from=f"{whole.id}/0@3", arguments={"rate": 1e-9}, steps=4)
         weights = [self.read_weights(*one) for one in [(whole, 9), (same, 9), (whole, 3), (slower, 4)]]
-        self.assertTrue(all(weights[0][name].equal(weights[1][name]) for name in weights[0]))
-        self.assertLess(max((weights[2][name] - weights[3][name]).abs().max() for name in weights[2]), 1e-6)
+        assert all(weights[0][name].equal(weights[1][name]) for name in weights[0])
+        assert max((weights[2][name] - weights[3][name]).abs().max() for name in weights[2]) < 1e-6
 
     @staticmethod
     def read_weights(sweep, step):
@@ -70,7 +63,7 @@ class Sources(InFolder):
         return load_file(file)
 
 
-class Faults(InFolder):
+class TestFaults:
     def test_a_crash_and_a_hang_cost_new_children_which_get_no_secrets(self):
         run("whole")
         pathlib.Path("crash").touch()
@@ -78,26 +71,22 @@ class Faults(InFolder):
         variables = {"DIVCO_SERVER_STALL_MINUTES": "0.2", "MLFLOW_TRACKING_TOKEN": "x", "RANK": "3", "HF_TOKEN": "own"}
         with mock.patch.dict(os.environ, variables):
             run()
-        self.assertEqual([], [name for name in ("crash", "hang") if os.path.exists(name)])
-        self.assertEqual(hash_checkpoint("whole", 9), hash_checkpoint("results", 9))
+        assert [name for name in ("crash", "hang") if os.path.exists(name)] == []
+        assert hash_checkpoint("whole", 9) == hash_checkpoint("results", 9)
         output = read_output("results")
-        self.assertRegex(output, "(?s)Segmentation fault.*promised_steps.py")
-        self.assertIn("HF_TOKEN", output)
-        self.assertNotRegex(output, r"MLFLOW_TRACKING_TOKEN|\bRANK")
+        assert re.search("(?s)Segmentation fault.*promised_steps.py", output)
+        assert "HF_TOKEN" in output
+        assert not re.search(r"MLFLOW_TRACKING_TOKEN|\bRANK", output)
 
 
-class Inexact(InFolder):
+class TestInexact:
     def test_hidden_state_is_named_and_trains_with_one_setting(self):
-        with self.assertRaisesRegex((RuntimeError, divco.InputError), "(?s)step.calls.*exact: false"):
+        with pytest.raises((RuntimeError, divco.InputError), match="(?s)step.calls.*exact: false"):
             run(arguments={"counts": True})
         sweep = run(arguments={"counts": True}, exact=False, resources={"workers": 2})
-        self.assertEqual(9, sweep.best.step)
-        self.assertTrue(sweep.best.inexact)
+        assert sweep.best.step == 9
+        assert sweep.best.inexact
 
     def test_initial_weights_without_a_seed_are_named(self):
-        with self.assertRaisesRegex(RuntimeError, "different initial weights"):
+        with pytest.raises(RuntimeError, match="different initial weights"):
             run(step="Unseeded", resources={"workers": 2})
-
-
-if __name__ == "__main__":
-    unittest.main()

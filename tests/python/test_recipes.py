@@ -1,18 +1,14 @@
-"""Trains the recipes and published GANs with divco and in plain PyTorch. PythonRecipesTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_recipes.py Recipes
-"""
+"""Trains the recipes and published GANs with divco and in plain PyTorch."""
 
 import tempfile
-import unittest
 
 import divco
 import plain_loop
+import pytest
 import step_peer
 import torch
 from divco import losses, models, recipes
 from papers import acgan, biggan, cyclegan, dcgan, pix2pix, spade, stylegan2, wgan_gp
-from test_child import for_each
 
 ROWS = 16
 
@@ -130,8 +126,10 @@ PAPERS = [
 ]
 
 
-class Comparison(unittest.TestCase):
-    def check(self, create):
+@pytest.mark.long
+class TestComparison:
+    @pytest.mark.parametrize("create", RECIPES + PAPERS)
+    def test_it_trains_as_in_pytorch(self, create):
         torch.manual_seed(0)
         _, rows = create()
         with tempfile.TemporaryDirectory() as folder:
@@ -142,26 +140,16 @@ class Comparison(unittest.TestCase):
             steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
             settings = {"steps": steps, "batch_size": 8, "workers": (2,), "goal": "loss_g"}
             found = step_peer.compare(lambda: create()[0], source, rows=rows, **settings)
-        print(f"{self.id()}: {found.errors}; sensitivity: {found.sensitivity}")
+        print(f"{found.errors}; sensitivity: {found.sensitivity}")
         for error, own in zip(found.errors, found.sensitivity):
-            self.assertLess(error, max(1e-4, 10 * own))
+            assert error < max(1e-4, 10 * own)
 
 
-@for_each(RECIPES)
-class Recipes(Comparison):
-    pass
-
-
-@for_each(PAPERS)
-class Papers(Comparison):
-    pass
-
-
-@for_each(RECIPES + PAPERS)
-class Devices(unittest.TestCase):
+class TestDevices:
     """Steps must create their tensors on the batch's device. Here, all others land on the device meta."""
 
-    def check(self, create):
+    @pytest.mark.parametrize("create", RECIPES + PAPERS)
+    def test_no_tensor_is_on_the_default_device(self, create):
         step, rows = create()
         batch = {name: tensor[:4] for name, tensor in rows.items()} | {"step": torch.tensor(0.0)}
         loop = plain_loop.Loop(step, steps=1, shards=1)
@@ -171,9 +159,5 @@ class Devices(unittest.TestCase):
                 results += [getattr(step, after)(batch["step"]) for after in loop.afters]
                 sample = step.sample(batch) if hasattr(step, "sample") else {}
                 results += [sample, step.measure(batch, sample) if hasattr(step, "measure") else {}]
-        self.assertFalse(any(tensor.is_meta for tensor in plain_loop.flatten(results) if tensor is not None))
-        self.assertTrue(all(len(tensor) == 4 for tensor in sample.values()))
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert not any(tensor.is_meta for tensor in plain_loop.flatten(results) if tensor is not None)
+        assert all(len(tensor) == 4 for tensor in sample.values())

@@ -1,13 +1,9 @@
-"""Compares the child's replacements for GPU operators with PyTorch's kernels for CPUs. To run it by hand:
-
-PYTHONPATH=src/python python tests/python/test_replacements.py OnCpu
-PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_replacements.py OnGpu
-"""
+"""Compares the child's replacements for GPU operators with PyTorch's kernels for CPUs."""
 
 import functools
 import itertools
-import unittest
 
+import pytest
 import torch
 from divco._child.process import deterministic_operators
 from torch.nn import functional as F
@@ -50,7 +46,8 @@ def list_cases(is_thorough):
     """Yields the shape of an input and a function. Unless thorough, each operator gets one set of options."""
 
     def case(shape, function, **options):
-        return shape, functools.partial(function, **options)
+        words = [function.__name__, *(f"{name}={value}" for name, value in options.items()), str(shape)]
+        return pytest.param(shape, functools.partial(function, **options), id="-".join(words).replace(" ", ""))
 
     def choose(*choices):
         return itertools.islice(itertools.product(*choices), None if is_thorough else 1)
@@ -98,14 +95,13 @@ def differentiate(function, x, penalizes):
     return [tensor.detach().cpu() for tensor in (output, gradient, *second)]
 
 
-class OnCpu(unittest.TestCase):
-    def test_the_first_two_derivatives_are_those_of_pytorch(self):
-        for shape, function in list_cases(is_thorough=True):
-            with self.subTest(function=function, shape=shape):
-                penalizes = function.func is not warp  # PyTorch has no second derivative for it
-                expected = differentiate(function, draw(shape), penalizes)
-                with deterministic_operators.register("CPU"):
-                    assert_close(differentiate(function, draw(shape), penalizes), expected)
+class TestOnCpu:
+    @pytest.mark.parametrize(("shape", "function"), list(list_cases(is_thorough=True)))
+    def test_the_first_two_derivatives_are_those_of_pytorch(self, shape, function):
+        penalizes = function.func is not warp  # PyTorch has no second derivative for it
+        expected = differentiate(function, draw(shape), penalizes)
+        with deterministic_operators.register("CPU"):
+            assert_close(differentiate(function, draw(shape), penalizes), expected)
 
     def test_grid_sample_gets_a_second_derivative(self):
         for mode in ("bilinear", "bicubic"):
@@ -114,30 +110,32 @@ class OnCpu(unittest.TestCase):
                 torch.autograd.gradgradcheck(function, draw((2, 1, 3, 4)).requires_grad_())
 
 
-class OnGpu(unittest.TestCase):
-    def setUp(self):
+@pytest.mark.long
+@pytest.mark.null_gpu
+class TestOnGpu:
+    @pytest.fixture(autouse=True)
+    def deterministic_mode(self):
         torch.use_deterministic_algorithms(True)
 
-    def test_deterministic_mode_accepts_every_case(self):
-        for shape, function in list_cases(is_thorough=False):
-            with self.subTest(function=function, shape=shape):
-                x = draw(shape).float()
-                with deterministic_operators.register("CPU"):
-                    expected = differentiate(function, x, penalizes=True)
-                with deterministic_operators.register("CUDA"):
-                    found = differentiate(function, x.cuda(), penalizes=True)
-                assert_close(found, expected, rtol=1e-3, atol=1e-3)
+    @pytest.mark.parametrize(("shape", "function"), list(list_cases(is_thorough=False)))
+    def test_deterministic_mode_accepts_every_case(self, shape, function):
+        x = draw(shape).float()
+        with deterministic_operators.register("CPU"):
+            expected = differentiate(function, x, penalizes=True)
+        with deterministic_operators.register("CUDA"):
+            found = differentiate(function, x.cuda(), penalizes=True)
+        assert_close(found, expected, rtol=1e-3, atol=1e-3)
 
-    def test_autocast_keeps_its_types(self):
-        for shape, function in list_cases(is_thorough=False):
-            with self.subTest(function=function, shape=shape), torch.autocast("cuda", torch.bfloat16):
-                x = draw(shape).bfloat16().cuda()
-                torch.use_deterministic_algorithms(False)
-                expected = differentiate(function, x, penalizes=False)
-                torch.use_deterministic_algorithms(True)
-                with deterministic_operators.register("CUDA"):
-                    found = differentiate(function, x, penalizes=False)
-                self.assertEqual([tensor.dtype for tensor in found], [tensor.dtype for tensor in expected])
+    @pytest.mark.parametrize(("shape", "function"), list(list_cases(is_thorough=False)))
+    def test_autocast_keeps_its_types(self, shape, function):
+        with torch.autocast("cuda", torch.bfloat16):
+            x = draw(shape).bfloat16().cuda()
+            torch.use_deterministic_algorithms(False)
+            expected = differentiate(function, x, penalizes=False)
+            torch.use_deterministic_algorithms(True)
+            with deterministic_operators.register("CUDA"):
+                found = differentiate(function, x, penalizes=False)
+            assert [tensor.dtype for tensor in found] == [tensor.dtype for tensor in expected]
 
     def test_they_work_in_a_checkpoint_and_in_inference_mode(self):
         x = draw(IMAGE).float()
@@ -146,7 +144,3 @@ class OnGpu(unittest.TestCase):
             assert_close(differentiate(function, x.cuda(), False), differentiate(function, x, False))
             with torch.inference_mode():
                 assert_close(classify(x.cuda()).cpu(), classify(x))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,10 +1,8 @@
-"""Tests the direct route with gloo. All ranks are in this process; DirectRouteTests has real servers and kills."""
+"""Tests the direct route with gloo. All ranks are in this process; DirectRoutes has real servers and kills."""
 
 import contextlib
 import os
 import socket
-import unittest
-from unittest import mock
 
 import torch
 from divco._child.process.device import Device
@@ -24,7 +22,7 @@ def list_listening_hosts():
     return hosts
 
 
-class RouteTests(unittest.TestCase):
+class TestRoutes:
     def connect(self, counts, pairs):
         hosts = ["127.0.0.1"] * len(counts)
         places = [Membership(rank, hosts, True, counts, pairs, PATIENCE_SECONDS) for rank in range(len(counts))]
@@ -37,11 +35,11 @@ class RouteTests(unittest.TestCase):
 
     def finish(self, routes):
         tasks = [route.poll(PATIENCE_SECONDS) for route in routes]
-        self.assertEqual([(task["is_done"], task.get("fault")) for task in tasks], [(True, None)] * len(routes))
+        assert [(task["is_done"], task.get("fault")) for task in tasks] == [(True, None)] * len(routes)
         return tasks[0]
 
-    @mock.patch("divco._child.training.direct_route._PIECE", 1000)
-    def test_all_ranks_get_the_bits_of_the_given_order_for_any_length(self):
+    def test_all_ranks_get_the_bits_of_the_given_order_for_any_length(self, monkeypatch):
+        monkeypatch.setattr("divco._child.training.direct_route._PIECE", 1000)
         routes = self.connect([2, 3, 1], [[0, [1, 2]], [3, [4, 5]]])
         for length in (1, 65, 192, 1000, 2001):
             sums = torch.randn(6, length, generator=torch.Generator().manual_seed(length))
@@ -52,25 +50,21 @@ class RouteTests(unittest.TestCase):
                 route.add_up(own)
             self.finish(routes)
             for total in (a, c, f):
-                self.assertTrue(torch.equal(total.view(torch.int32), expected.view(torch.int32)), length)
+                assert torch.equal(total.view(torch.int32), expected.view(torch.int32)), length
 
     def test_a_late_peer_changes_nothing_after_the_route_is_closed(self):
         early, late = self.connect([1, 1], [0, 1])
         own = torch.ones(1000)
         early.add_up([own])
-        self.assertFalse(early.poll(0)["is_done"])
+        assert not early.poll(0)["is_done"]
         early.close()
         late.add_up([torch.ones(1000)])
-        self.assertTrue(early.poll(PATIENCE_SECONDS)["is_done"])
-        self.assertTrue(late.poll(PATIENCE_SECONDS)["is_done"])
-        self.assertEqual(own.unique().tolist(), [1])
+        assert early.poll(PATIENCE_SECONDS)["is_done"]
+        assert late.poll(PATIENCE_SECONDS)["is_done"]
+        assert own.unique().tolist() == [1]
 
-    def test_the_group_is_private_and_listens_only_on_loopback(self):
+    def test_the_group_is_private_and_listens_only_on_loopback(self, request):
         for route in self.connect([1, 1], [0, 1]):
-            self.addCleanup(route.close)
-        self.assertFalse(torch.distributed.is_initialized())
-        self.assertEqual(set(list_listening_hosts()), {"127.0.0.1"})
-
-
-if __name__ == "__main__":
-    unittest.main()
+            request.addfinalizer(route.close)
+        assert not torch.distributed.is_initialized()
+        assert set(list_listening_hosts()) == {"127.0.0.1"}

@@ -1,26 +1,24 @@
-"""Tests divco.run with the real program. PythonRunTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_run.py Errors
-"""
+"""Tests divco.run with the real program."""
 
 import contextlib
 import copy
-import importlib
 import io
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import unittest
-import unittest.mock
+from unittest import mock
 
 import divco
 import numpy as np
 import PIL.Image
+import pytest
 import torch
+from assertions import assert_trained
 from divco import _program, metrics
 from torch import nn
 
@@ -78,52 +76,34 @@ def write_images(folder, *subfolders):
     return folder
 
 
-class InFolder(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.addCleanup(os.chdir, os.getcwd())
-        os.chdir(folder.name)
-        os.environ["DIVCO_CACHE"] = f"{folder.name}/cache"
-        os.environ["DIVCO_STEPS"] = f"{folder.name}/steps"
-        torch.manual_seed(0)
-
-    def assert_trained(self, before, after):
-        self.assertTrue(
-            all(
-                not torch.equal(one, other)
-                for one, other in zip(before.parameters(), after.parameters())
-                if one.dim() > 1
-            )
-        )
-
-
-class Budgets(InFolder):
+@pytest.mark.long
+class TestBudgets:
     def count_processes(self, **settings):
         """Trains, and counts the started processes. The dynamic loader writes a file for each."""
         torch.manual_seed(0)
         with tempfile.TemporaryDirectory() as logs:
-            with unittest.mock.patch.dict(os.environ, LD_DEBUG="libs", LD_DEBUG_OUTPUT=f"{logs}/process"):
+            with mock.patch.dict(os.environ, LD_DEBUG="libs", LD_DEBUG_OUTPUT=f"{logs}/process"):
                 divco.run("photos", generator=Generator(), discriminator=Discriminator(), progress=False, **settings)
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
     def test_the_program_starts_three_times(self):
         write_images("photos", "cats", "dogs", "owls")
-        self.assertEqual(self.count_processes(**SMALL), len(["shapes", "run", "the server"]))
+        assert self.count_processes(**SMALL) == len(["shapes", "run", "the server"])
 
     def test_too_few_devices_are_refused_before_the_networks_are_packed(self):
         write_images("photos", "cats", "dogs", "owls")
-        with self.assertRaisesRegex(divco.InputError, "resources.workers.*2.*cpu:1"):
+        with pytest.raises(divco.InputError, match="resources.workers.*2.*cpu:1"):
             divco.run("photos", generator=Generator(), devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
-        self.assertFalse(os.path.exists("results"))
+        assert not os.path.exists("results")
 
 
-class FirstRun(InFolder):
+@pytest.mark.slow
+class TestFirstRun:
     """The call that users make first. These tests are short enough for CI."""
 
     def test_own_networks_train_on_a_folder_with_two_starts_of_the_program(self):
         generator = Generator()
-        with unittest.mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
+        with mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
             sweep = divco.run(
                 write_images("photos", "cats", "dogs", "owls"),
                 generator=generator,
@@ -132,28 +112,26 @@ class FirstRun(InFolder):
                 **SMALL,
             )
         commands = [call.args[0] for call in start.call_args_list if _program.__file__ in call.args[0]]
-        self.assertEqual([words[words.index(_program.__file__) + 1] for words in commands], ["shapes", "run"])
+        assert [words[words.index(_program.__file__) + 1] for words in commands] == ["shapes", "run"]
         trained = Generator()
         sweep.best.load_into(trained)
-        self.assert_trained(generator, trained)
-        self.assertLess((trained.linear.weight - generator.linear.weight).abs().max(), 0.01)
+        assert_trained(generator, trained)
+        assert (trained.linear.weight - generator.linear.weight).abs().max() < 0.01
 
     def test_a_trial_that_a_limit_cut_short_is_marked(self):
         status = {"id": "s/0", "state": "STATE_STOPPED", "reason": "", "step": 1, "parameters": {}, "metrics": {}}
-        self.assertEqual("cut short", divco.Trial(None, {**status, "cut_short": True}).state)
-        self.assertEqual("stopped", divco.Trial(None, {**status, "cut_short": False}).state)
+        assert divco.Trial(None, {**status, "cut_short": True}).state == "cut short"
+        assert divco.Trial(None, {**status, "cut_short": False}).state == "stopped"
 
     def test_errors_have_their_fields_and_places(self):
         pathlib.Path("sweep.yaml").write_text(
             "apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: s}\nspec:\n  resources: "
             "{cuda_graphs: False}\n  trial: {tua: 1}\n"
         )
-        with self.assertRaises(divco.InputError) as raised:
+        with pytest.raises(divco.InputError) as raised:
             divco.run("sweep.yaml", stpes=3)
-        places = {error.field: (error.file, error.line, error.column) for error in raised.exception.errors}
-        self.assertEqual(
-            places, {"trial.stpes": (None, None, None), "trial.tua": (os.path.abspath("sweep.yaml"), 6, 11)}
-        )
+        places = {error.field: (error.file, error.line, error.column) for error in raised.value.errors}
+        assert places == {"trial.stpes": (None, None, None), "trial.tua": (os.path.abspath("sweep.yaml"), 6, 11)}
 
     def test_a_package_without_a_program_takes_the_one_on_the_path(self):
         shutil.copytree(divco.__path__[0], "site/packages/of/divco", ignore=shutil.ignore_patterns("program"))
@@ -168,30 +146,37 @@ class FirstRun(InFolder):
                 [sys.executable, "-m", "divco", "explain", "trial.steps"], env=variables, capture_output=True, text=True
             )
 
-        self.assertIn("PATH", start("bin").stderr)
-        self.assertIn("trial.steps", start("bin", str(_program.find_program().parent)).stdout)
+        assert "PATH" in start("bin").stderr
+        assert "trial.steps" in start("bin", str(_program.find_program().parent)).stdout
 
 
-class Errors(InFolder):
+@pytest.mark.long
+class TestErrors:
     def test_all_wrong_fields_are_named(self):
-        with self.assertRaisesRegex(ValueError, r"(?s)(?=.*stpes.*steps)(?=.*parameters\.tau)"):
+        with pytest.raises(ValueError, match=r"(?s)(?=.*stpes.*steps)(?=.*parameters\.tau)"):
             divco.run({"trial": {"dataset": {"name": "modes"}}}, stpes=3, parameters={"tau": divco.log_uniform(0, 1)})
 
     def test_a_setting_of_the_user_is_never_dropped(self):
-        with self.assertRaisesRegex(ValueError, r"trial\.negatives"):
+        with pytest.raises(ValueError, match=r"trial\.negatives"):
             divco.run(write_images("photos", "cats", "dogs"), objective="none", negatives=4)
 
     def test_missing_things(self):
-        self.assertRaises(FileNotFoundError, divco.run, "photos")
-        self.assertRaises(FileNotFoundError, divco.Sweep, "results/absent")
-        self.assertRaises(ConnectionError, divco.Sweep, "absent", server="http://127.0.0.1:9")
+        with pytest.raises(FileNotFoundError):
+            divco.run("photos")
+        with pytest.raises(FileNotFoundError):
+            divco.Sweep("results/absent")
+        with pytest.raises(ConnectionError):
+            divco.Sweep("absent", server="http://127.0.0.1:9")
 
     def test_a_key_that_a_file_has_twice(self):
         pathlib.Path("twice.yaml").write_text("spec: {trial: {steps: 1, steps: 2}}")
-        self.assertRaisesRegex(ValueError, "steps", divco.run, "twice.yaml")
+        with pytest.raises(ValueError, match="steps"):
+            divco.run("twice.yaml")
 
 
-class Tasks(InFolder):
+@pytest.mark.long
+@pytest.mark.needs("pandas")
+class TestTasks:
     def test_classes_with_own_networks_and_all_that_a_sweep_can_do(self):
         def run():
             return divco.run(
@@ -210,19 +195,19 @@ class Tasks(InFolder):
         discriminator = Discriminator()
         first = run()
         sweep = divco.Sweep(f"results/{first.id}", devices="cpu:1").extend(1)
-        self.assertEqual(list(sweep.trials()["state"]), ["succeeded"] * 2)
-        self.assertEqual(run().id, first.id)
-        self.assertEqual(list(sweep[1].history()["loss_g"].dropna().index), [2, 4])
-        self.assertEqual(
-            (sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]), (PNG, PNG)
-        )
-        self.assertIn("G.safetensors", [file.name for file in sweep.export("exported")])
-        self.assertRaisesRegex(ValueError, "mice", sweep.generate, condition="mice")
-        self.assertRaises(LookupError, sweep.__getitem__, 2)
+        assert list(sweep.trials()["state"]) == ["succeeded"] * 2
+        assert run().id == first.id
+        assert list(sweep[1].history()["loss_g"].dropna().index) == [2, 4]
+        assert (sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]) == (PNG, PNG)
+        assert "G.safetensors" in [file.name for file in sweep.export("exported")]
+        with pytest.raises(ValueError, match="mice"):
+            sweep.generate(condition="mice")
+        with pytest.raises(LookupError):
+            sweep.__getitem__(2)
         trained = Generator(), Discriminator()
         sweep.best.load_into(*trained)
-        self.assert_trained(generator, trained[0])
-        self.assertLess((trained[0].linear.weight - generator.linear.weight).abs().max(), 0.01)
+        assert_trained(generator, trained[0])
+        assert (trained[0].linear.weight - generator.linear.weight).abs().max() < 0.01
 
     def test_networks_without_labels_train_as_they_are_written(self):
         generator = nn.Sequential(nn.ConvTranspose2d(20, 3, 16), nn.Tanh())
@@ -237,12 +222,12 @@ class Tasks(InFolder):
                 devices="cpu:1",
                 **SMALL,
             )
-        self.assertRegex(lines.getvalue(), "G.spare get no gradient")
+        assert re.search("G.spare get no gradient", lines.getvalue())
 
         trained = copy.deepcopy(generator)
         sweep.best.load_into(trained)
-        self.assert_trained(generator, trained)
-        self.assertEqual(sweep.generate("generated", count=1).png[:4], PNG)
+        assert_trained(generator, trained)
+        assert sweep.generate("generated", count=1).png[:4] == PNG
 
     def test_pairs_with_an_own_metric_as_the_goal(self):
         generator = translator()
@@ -257,8 +242,8 @@ class Tasks(InFolder):
                 devices="cpu:1",
                 **SMALL,
             )
-        self.assertIn("input images and images", lines.getvalue())
-        self.assertEqual(sweep.best.value, sweep.best.metrics["psnr"])
+        assert "input images and images" in lines.getvalue()
+        assert sweep.best.value == sweep.best.metrics["psnr"]
 
     def test_a_frozen_norm_and_the_condition_first(self):
         class Judge(Network):
@@ -281,13 +266,15 @@ class Tasks(InFolder):
         trained = copy.deepcopy(generator)
         sweep.best.load_into(trained, copy.deepcopy(discriminator))
         torch.testing.assert_close(trained[1].state_dict(), generator[1].state_dict(), rtol=0, atol=0)
-        self.assertTrue(trained[2].running_mean.any())
+        assert trained[2].running_mean.any()
 
         # The generator learns only if the discriminator gets its images as `image`.
-        self.assertGreater((trained[0].weight - generator[0].weight).abs().max(), 1e-6)
-        self.assertNotIn("forward", vars(discriminator))
+        assert (trained[0].weight - generator[0].weight).abs().max() > 1e-6
+        assert "forward" not in vars(discriminator)
         [chosen] = [line for line in lines.getvalue().splitlines() if "chosen by divco" in line]
-        self.assertTrue("task=paired" in chosen and "shards" not in chosen and "steps" not in chosen, chosen)
+        assert "task=paired" in chosen
+        assert "shards" not in chosen
+        assert "steps" not in chosen
 
     def test_two_domains_from_a_file_in_another_folder(self):
         write_images("project/domains", "trainA", "trainB")
@@ -301,14 +288,15 @@ class Tasks(InFolder):
         """.replace("\n            ", "\n")
         )
         sweep = divco.run("project/sweep.yaml", model={"width": 2}, devices="cpu:1", **SMALL)
-        self.assertEqual((sweep.id[:3], sweep.best.step), ("no-", 4))
-        self.assertRaisesRegex(ValueError, "a_to_b, b_to_a", divco.run, "project/sweep.yaml", generator=translator())
-        self.assertRaisesRegex(
-            TypeError, "docs/steps.md", divco.run, "project/sweep.yaml", losses={"dark": Brightness()}
-        )
+        assert (sweep.id[:3], sweep.best.step) == ("no-", 4)
+        with pytest.raises(ValueError, match="a_to_b, b_to_a"):
+            divco.run("project/sweep.yaml", generator=translator())
+        with pytest.raises(TypeError, match="docs/steps.md"):
+            divco.run("project/sweep.yaml", losses={"dark": Brightness()})
 
 
-class Interruptions(InFolder):
+@pytest.mark.long
+class TestInterruptions:
     CALL = (
         """divco.run("photos", generator=Generator(), discriminator=Discriminator(), """
         """devices="cpu:1", steps=1000, batch_size=4, results={!r})"""
@@ -334,57 +322,54 @@ class Interruptions(InFolder):
 
     def test_the_same_call_continues_with_the_same_weights(self):
         write_images("photos", "cats", "dogs", "owls")
-        self.assertEqual(self.interrupt(signal.SIGINT), -signal.SIGINT)
+        assert self.interrupt(signal.SIGINT) == -signal.SIGINT
         [folder] = pathlib.Path("results").glob("photos-*")
         stopped = divco.Sweep(folder)[0]
-        self.assertTrue(stopped.state == "stopped" and 0 < stopped.step < 1000 and stopped.weights_sha256)
+        assert stopped.state == "stopped"
+        assert 0 < stopped.step < 1000
+        assert stopped.weights_sha256
 
         # If its caller dies, the program stops the sweep by itself.
-        self.assertEqual(self.interrupt(signal.SIGKILL), -signal.SIGKILL)
+        assert self.interrupt(signal.SIGKILL) == -signal.SIGKILL
         subprocess.run(["flock", "--wait", "120", "results/.divco/run.lock", "true"], check=True)
-        self.assertEqual(divco.Sweep(folder).state, "stopped")
+        assert divco.Sweep(folder).state == "stopped"
 
-        # The module of a network's class belongs to the step's identity, and this file runs as __main__.
-        imported = vars(importlib.import_module("test_run"))
         hashes = []
         for results in ("results", "undisturbed"):
             torch.manual_seed(0)
             with contextlib.redirect_stderr(io.StringIO()) as lines:
-                hashes.append(eval(self.CALL.format(results), imported).best.weights_sha256)
-            self.assertEqual(
-                "/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue(), results == "undisturbed"
+                hashes.append(eval(self.CALL.format(results)).best.weights_sha256)
+            assert ("/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue()) == (
+                results == "undisturbed"
             )
-        self.assertEqual(hashes[0], hashes[1])
-        self.assertEqual(list(pathlib.Path("results").glob("photos-*")), [folder])
+        assert hashes[0] == hashes[1]
+        assert list(pathlib.Path("results").glob("photos-*")) == [folder]
 
 
-@unittest.skipUnless("DIVCO_SERVER" in os.environ, "needs a server")
-class Cluster(InFolder):
-    def test_images_and_networks_are_sent_and_results_come_back(self):
+@pytest.mark.long
+@pytest.mark.needs("pandas")
+class TestCluster:
+    def test_images_and_networks_are_sent_and_results_come_back(self, remote_server):
         def run(**options):
             return divco.run(
                 "photos",
                 generator=generator,
                 parameters={"tau": divco.uniform(0.1, 1)},
                 trials=1,
-                server=server,
+                server=remote_server,
                 **BUILT_IN,
                 **options,
             )
 
         write_images("photos", "cats", "dogs", "owls")
-        server = os.environ["DIVCO_SERVER"]
         generator = Generator()
         sweep = run(wait=False)
-        self.assertEqual((run().id, sweep.state), (sweep.id, "succeeded"))
-        self.assertEqual(len(sweep.extend(1).trials()), 2)
-        self.assertEqual(sweep.best.picture().png[:4], PNG)
-        self.assertEqual(sweep.download("copy").best.weights_sha256, sweep.best.weights_sha256)
+        assert (run().id, sweep.state) == (sweep.id, "succeeded")
+        assert len(sweep.extend(1).trials()) == 2
+        assert sweep.best.picture().png[:4] == PNG
+        assert sweep.download("copy").best.weights_sha256 == sweep.best.weights_sha256
         trained = Generator()
-        divco.Sweep(sweep.id, server=server).best.load_into(trained)
-        self.assert_trained(generator, trained)
-        self.assertRaises(LookupError, divco.Sweep, "absent", server=server)
-
-
-if __name__ == "__main__":
-    unittest.main()
+        divco.Sweep(sweep.id, server=remote_server).best.load_into(trained)
+        assert_trained(generator, trained)
+        with pytest.raises(LookupError):
+            divco.Sweep("absent", server=remote_server)

@@ -1,14 +1,11 @@
-"""Tests the samples of a step's child, without the program. PythonSamplingTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_sampling.py Sessions
-"""
+"""Tests the samples of a step's child, without the program."""
 
 import contextlib
 import itertools
 import random
-import unittest
 
 import divco
+import pytest
 import stand_in
 import torch
 from divco._core import tensors
@@ -98,7 +95,7 @@ def probe(sample, **attributes):
     return found["inputs"], found["is_random"], found["rows"]
 
 
-class Sessions(unittest.TestCase):
+class TestSessions:
     def test_the_probe_counts_how_often_a_sample_passes_through_the_networks(self):
         class Iterating(Plain):
             def sample(self, batch):
@@ -106,14 +103,14 @@ class Sessions(unittest.TestCase):
 
         trial = stand_in.Trial(Iterating, shards=1)
         with sampling(trial, save(trial)) as messages:
-            self.assertEqual(7, messages.probe()["passes"])
+            assert messages.probe()["passes"] == 7
 
     def test_the_training_does_not_depend_on_its_samples(self):
         trial = stand_in.Trial(Meddling).train(1)
         checkpoint = save(trial)
         with sampling(trial.train(3), checkpoint) as messages:
             messages.sample()
-        self.assertEqual(trial.train(5).hash(), stand_in.Trial(Meddling).train(5).hash())
+        assert trial.train(5).hash() == stand_in.Trial(Meddling).train(5).hash()
 
     def test_sample_gets_the_needed_names_unless_its_results_are_measured(self):
         class Choosy(Plain):
@@ -124,18 +121,18 @@ class Sessions(unittest.TestCase):
         with sampling(trial, save(trial)) as messages:
             for measured, names, expected in (0, ["other"], 1), (0, None, 2), (1, ["other"], 2):
                 samples, _ = messages.sample(measured=measured, names=names)
-                self.assertEqual(samples[0], expected)
+                assert samples[0] == expected
 
     def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self):
         trial = stand_in.Trial(Plain).train(2)
         weights, frozen = save(trial)
-        self.assertIn("late.running_mean", frozen)
+        assert "late.running_mean" in frozen
         with sampling(trial.train(4), (weights, frozen)) as messages:
             samples, _ = messages.sample()
 
         plain = Plain().eval()
         averages = {name.removesuffix(".average"): one for name, one in weights.items() if name.endswith(".average")}
-        self.assertEqual(len(averages), 4)
+        assert len(averages) == 4
         plain.load_state_dict(weights | averages, strict=False)
         images = torch.stack([row["image"] for row in trial.children[0].worker.rows._data.held_out])
         torch.testing.assert_close(torch.stack(samples), plain.sample({"image": images})["image"])
@@ -144,9 +141,9 @@ class Sessions(unittest.TestCase):
         trial = stand_in.Trial(type("Step", (Plain,), {"sample": lambda *_: torch.randn(3) + random.random()}))
         with sampling(trial, save(trial)) as messages:
             first = messages.sample()
-            self.assertNotEqual(first, messages.sample(first=3))
+            assert first != messages.sample(first=3)
         with sampling(trial.train(2), save(trial)) as messages:
-            self.assertEqual(first, messages.sample())
+            assert first == messages.sample()
 
     def test_measure_gets_each_row_as_it_was_even_if_they_cannot_be_collated(self):
         class Measuring(Plain):
@@ -161,7 +158,7 @@ class Sessions(unittest.TestCase):
             trial = stand_in.Trial(type("Step", (Measuring,), {"held_out_sides": sides}))
             with sampling(trial, save(trial)) as messages:
                 expected = [{"text": row, "side": side, "kept": 1} for row, side in enumerate(sides)]
-                self.assertEqual(messages.sample()[1], expected)
+                assert messages.sample()[1] == expected
 
     def test_frozen_tensors_must_be_those_of_the_training_and_stay_so(self):
         class Merging(Plain):
@@ -171,9 +168,9 @@ class Sessions(unittest.TestCase):
 
         trial = stand_in.Trial(Merging)
         checkpoint = save(trial)
-        with self.assertRaisesRegex(StepError, "sample.*frozen.bias"), sampling(trial, checkpoint) as messages:
+        with pytest.raises(StepError, match="sample.*frozen.bias"), sampling(trial, checkpoint) as messages:
             messages.sample()
-        with self.assertRaisesRegex(ChangedError, "frozen.bias"), sampling(trial, checkpoint):
+        with pytest.raises(ChangedError, match="frozen.bias"), sampling(trial, checkpoint):
             pass
 
     def test_the_probe_finds_the_inputs_and_the_size_of_a_batch(self):
@@ -183,14 +180,16 @@ class Sessions(unittest.TestCase):
         def draw(_, batch):
             return torch.randn_like(batch["image"]) + batch.get("label").view(-1, 1, 1, 1)
 
-        self.assertEqual(probe(Plain.sample), (["image"], False, 3))
-        self.assertEqual(probe(draw), (["label"], True, 3))
-        self.assertEqual(probe(lambda _, batch: use_all(**batch)), (["image", "label", "text"], False, 3))
-        self.assertEqual(probe(lambda _, batch: batch["image"].new_ones(len(batch["label"]))), ([], False, 3))
-        self.assertEqual(probe(lambda *_: torch.tensor([random.random()])), ([], True, 1))
-        self.assertEqual(probe(Plain.sample, held_out_sides=(9, 9, 9)), (["image"], False, 1))
-        self.assertRaisesRegex(StepError, r"2 rows.*\[3, 5\]", probe, lambda *_: torch.zeros(3, 5))
-        self.assertRaisesRegex(StepError, "words.*tensor", probe, lambda _, batch: {"words": batch["text"]})
+        assert probe(Plain.sample) == (["image"], False, 3)
+        assert probe(draw) == (["label"], True, 3)
+        assert probe(lambda _, batch: use_all(**batch)) == (["image", "label", "text"], False, 3)
+        assert probe(lambda _, batch: batch["image"].new_ones(len(batch["label"]))) == ([], False, 3)
+        assert probe(lambda *_: torch.tensor([random.random()])) == ([], True, 1)
+        assert probe(Plain.sample, held_out_sides=(9, 9, 9)) == (["image"], False, 1)
+        with pytest.raises(StepError, match=r"2 rows.*\[3, 5\]"):
+            probe(lambda *_: torch.zeros(3, 5))
+        with pytest.raises(StepError, match="words.*tensor"):
+            probe(lambda _, batch: {"words": batch["text"]})
 
 
 class Remembering(Plain):
@@ -223,20 +222,25 @@ def measure_rows(measure, reduce=None):
     return metrics
 
 
-class Measuring(unittest.TestCase):
-    def test_results_that_depend_on_earlier_rows_are_refused(self):
-        cases = {
-            "a mean whose first rows are equal": lambda step, row: step.remember(row != 9).mean(),
-            "a maximum that the first row has": lambda step, row: step.remember(-row).max(),
-            "a maximum that the last row has": lambda step, row: step.remember(row == 5 or row == 11).max(),
-            "the row before": lambda step, row: step.remember(row)[-2:].sum(),
-            "a random mean": lambda step, _: step.remember(random.random()).mean(),
-            "a buffer": lambda step, _: step.calls.add_(1),
-            "a counter that can't be rewound": lambda step, _: next(step.counter),
-        }
-        for (name, measure), reduce in itertools.product(cases.items(), [None, lambda *_: 0]):
-            with self.subTest(name), self.assertRaisesRegex(StepError, "earlier rows.*reduce_measures"):
-                measure_rows(measure, reduce)
+class TestMeasuring:
+    @pytest.mark.parametrize("reduce", [None, lambda *_: 0], ids=["means", "reduced"])
+    @pytest.mark.parametrize(
+        "measure",
+        [
+            pytest.param(lambda step, row: step.remember(row != 9).mean(), id="a mean whose first rows are equal"),
+            pytest.param(lambda step, row: step.remember(-row).max(), id="a maximum that the first row has"),
+            pytest.param(
+                lambda step, row: step.remember(row == 5 or row == 11).max(), id="a maximum that the last row has"
+            ),
+            pytest.param(lambda step, row: step.remember(row)[-2:].sum(), id="the row before"),
+            pytest.param(lambda step, _: step.remember(random.random()).mean(), id="a random mean"),
+            pytest.param(lambda step, _: step.calls.add_(1), id="a buffer"),
+            pytest.param(lambda step, _: next(step.counter), id="a counter that can't be rewound"),
+        ],
+    )
+    def test_results_that_depend_on_earlier_rows_are_refused(self, measure, reduce):
+        with pytest.raises(StepError, match="earlier rows.*reduce_measures"):
+            measure_rows(measure, reduce)
 
     def test_random_numbers_caches_and_logs_are_allowed(self):
         def project(step, row):
@@ -259,18 +263,15 @@ class Measuring(unittest.TestCase):
             return {"mask": torch.ones(row, 2, dtype=torch.bool), "half": torch.tensor(row).bfloat16(), "sum": row / 7}
 
         def reduce(step, rows):
-            self.assertEqual([row.pop("text") for row in rows], [["a" * row] for row in range(12)])
+            assert [row.pop("text") for row in rows] == [["a" * row] for row in range(12)]
             torch.testing.assert_close(rows, [measure(step, row) for row in range(12)], atol=0, rtol=0)
             return {"count": len(rows), "mean": [row["half"] for row in rows]}
 
         metrics = measure_rows(lambda step, row: measure(step, row) | {"text": ["a" * row]}, reduce)
-        self.assertEqual(metrics, {"count": [12], "mean": list(range(12))})
-        self.assertRaisesRegex(StepError, "3 values.*12 rows", measure_rows, measure, lambda *_: torch.ones(3))
+        assert metrics == {"count": [12], "mean": list(range(12))}
+        with pytest.raises(StepError, match="3 values.*12 rows"):
+            measure_rows(measure, lambda *_: torch.ones(3))
 
     def test_the_reduction_must_not_read_what_measure_has_collected(self):
-        with self.assertRaisesRegex(StepError, "reduce_measures depends.*step.seen"):
+        with pytest.raises(StepError, match="reduce_measures depends.*step.seen"):
             measure_rows(lambda step, row: step.remember(row)[-1], lambda step, _: sum(step.seen))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,23 +1,19 @@
-"""Tests how a child skips updates that aren't finite, and its loss scaling. PythonChildTests and StepGpuTests run it:
-
-PYTHONPATH=src/python python tests/python/test_skips.py OnCpu
-PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/python/test_skips.py OnGpu
-"""
+"""Tests how a child skips updates that aren't finite, and its loss scaling."""
 
 import copy
-import functools
 import math
-import unittest
 from unittest import mock
 
 import divco
 import plain_loop
+import pytest
 import stand_in
 import torch
 from divco._child.process import deterministic_operators
 from ordinary_steps import Base
-from test_child import ChildTest
 from torch import nn, optim
+
+pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
 
 BAD_STEPS = (0, 3)
 
@@ -145,56 +141,58 @@ def list_skips(trial):
     return tuple(step for step, record in enumerate(trial.records) if is_skipped(record))
 
 
-class OnCpu(ChildTest):
+class TestOnCpu:
     device = "cpu"
 
     def start(self, create, **settings):
         return stand_in.Trial(create, device=self.device, **settings)
 
-    def test_a_skipped_update_changes_nothing_and_the_rest_trains_as_without_it(self):
-        for case in (BadGradient, HugeGradient, BadBuffer, BadWideBuffer, OwnOptimizer, OwnFusedAdam, WithTeacher):
-            for shards in (1, 2):
-                with self.subTest(case.__name__, shards=shards):
-                    trial = self.start(case, shards=shards).train(3)
-                    before = trial.hash()
-                    self.assertEqual(before, trial.train(4).hash())
-                    self.assertEqual(BAD_STEPS, list_skips(trial.train(6, audits=[4])))
-                    self.assertEqual([], trial.children[0].send("list_state")["non_finite"])
-                    loop = stand_in.run_loop(case, 6, shards, create_loop=LoopWithoutBadSteps)
-                    errors = plain_loop.measure_errors(loop, *trial.save())
-                    self.assertTrue(all(error < 1e-4 for error in errors), errors)
+    @pytest.mark.parametrize(
+        "case", [BadGradient, HugeGradient, BadBuffer, BadWideBuffer, OwnOptimizer, OwnFusedAdam, WithTeacher]
+    )
+    @pytest.mark.parametrize("shards", [1, 2])
+    def test_a_skipped_update_changes_nothing_and_the_rest_trains_as_without_it(self, case, shards):
+        trial = self.start(case, shards=shards).train(3)
+        before = trial.hash()
+        assert before == trial.train(4).hash()
+        assert list_skips(trial.train(6, audits=[4])) == BAD_STEPS
+        assert trial.children[0].send("list_state")["non_finite"] == []
+        loop = stand_in.run_loop(case, 6, shards, create_loop=LoopWithoutBadSteps)
+        errors = plain_loop.measure_errors(loop, *trial.save())
+        assert all(error < 1e-4 for error in errors), errors
 
-    def test_two_new_workers_continue_with_the_hash_of_one(self):
-        for case, precision in [(BadGradient, "float32"), (BadBuffer, "float32"), (SteepLoss, "fp16")]:
-            with self.subTest(case.__name__):
-                alone = self.start(case, precision=precision).train(2)
-                continued = self.start(case, workers=2, precision=precision).load(2, alone.save())
-                self.assertEqual(alone.check("audit"), continued.check("prove"))
-                self.assertEqual(alone.train(9).hash(), continued.train(9).hash())
+    @pytest.mark.parametrize(
+        ("case", "precision"), [(BadGradient, "float32"), (BadBuffer, "float32"), (SteepLoss, "fp16")]
+    )
+    def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
+        alone = self.start(case, precision=precision).train(2)
+        continued = self.start(case, workers=2, precision=precision).load(2, alone.save())
+        assert alone.check("audit") == continued.check("prove")
+        assert alone.train(9).hash() == continued.train(9).hash()
 
     def test_infinities_that_a_buffer_starts_with_are_harmless(self):
         trial = self.start(Masked).train(3)
-        self.assertEqual((), list_skips(trial))
-        self.assertEqual([], trial.children[0].send("list_state")["non_finite"])
+        assert list_skips(trial) == ()
+        assert trial.children[0].send("list_state")["non_finite"] == []
 
     def test_a_state_that_is_not_finite_is_named(self):
         trial = self.start(SpoilsItsTeacher).train(2)
         for message in ("list_state", "inspect_state"):
-            self.assertEqual(["teacher.weight"], trial.children[0].send(message)["non_finite"])
+            assert trial.children[0].send(message)["non_finite"] == ["teacher.weight"]
 
-    def test_a_record_has_the_norm_before_clipping_and_the_rate(self):
-        for case, rate in [(BadGradient, 3e-3), (OwnOptimizer, 0.05)]:
-            with self.subTest(case.__name__):
-                record = self.start(case, shards=1).train(2).records[1]
-                step = plain_loop.construct(case)
-                batch = plain_loop.DatasetReader(step).read(*stand_in.choose_rows(24, 1, step=1, shard=0))
-                step.g(batch | {"step": 1}).backward()
-                norm = torch.cat([weight.grad.flatten() for weight in step.G.parameters()]).norm()
-                self.assertGreater(norm, 0.5)
-                self.assertAlmostEqual(norm.item(), record["norms"]["G"], places=4)
-                self.assertEqual({"G": rate}, record["rates"])
+    @pytest.mark.parametrize(("case", "rate"), [(BadGradient, 3e-3), (OwnOptimizer, 0.05)])
+    def test_a_record_has_the_norm_before_clipping_and_the_rate(self, case, rate):
+        record = self.start(case, shards=1).train(2).records[1]
+        step = plain_loop.construct(case)
+        batch = plain_loop.DatasetReader(step).read(*stand_in.choose_rows(24, 1, step=1, shard=0))
+        step.g(batch | {"step": 1}).backward()
+        norm = torch.cat([weight.grad.flatten() for weight in step.G.parameters()]).norm()
+        assert norm > 0.5
+        assert norm.item() == pytest.approx(record["norms"]["G"], abs=5e-5)
+        assert {"G": rate} == record["rates"]
 
-    def test_fp16_trains_as_with_GradScaler(self):
+    @pytest.mark.parametrize("case", [SteepLoss, OwnBackward])
+    def test_fp16_trains_as_with_GradScaler(self, case):
         steps = 12
         step = plain_loop.construct(SteepLoss)
         reader = plain_loop.DatasetReader(step)
@@ -213,32 +211,28 @@ class OnCpu(ChildTest):
             scaler.step(adam)
             scaler.update()
         expected = step.G[0].weight.detach().cpu()
-        self.assertLess(scales[-1], scales[0])
+        assert scales[-1] < scales[0]
 
-        for case in (SteepLoss, OwnBackward):
-            with self.subTest(case.__name__):
-                trial = self.start(case, shards=1, precision="fp16").train(steps, audits=[1, 8])
-                self.assertEqual(scales, [record["loss_scale"] for record in trial.records])
-                self.assertTrue(all(record["has_overflowed"] == is_skipped(record) for record in trial.records))
-                error = (trial.save()[0]["G.0.weight"] - expected).norm() / (expected - first).norm()
-                self.assertLess(error, 1e-3)
+        trial = self.start(case, shards=1, precision="fp16").train(steps, audits=[1, 8])
+        assert scales == [record["loss_scale"] for record in trial.records]
+        assert all(record["has_overflowed"] == is_skipped(record) for record in trial.records)
+        error = (trial.save()[0]["G.0.weight"] - expected).norm() / (expected - first).norm()
+        assert error < 1e-3
 
     def test_an_overflow_in_the_forward_pass_counts_and_keeps_the_scale(self):
         trial = self.start(ForwardOverflow, precision="fp16").train(5)
-        self.assertEqual(BAD_STEPS, list_skips(trial))
-        self.assertEqual({(2.0**16, False)}, {(one["loss_scale"], one["has_overflowed"]) for one in trial.records})
+        assert list_skips(trial) == BAD_STEPS
+        assert {(2.0**16, False)} == {(one["loss_scale"], one["has_overflowed"]) for one in trial.records}
 
 
-class OnGpu(OnCpu):
+@pytest.mark.long
+@pytest.mark.null_gpu
+class TestOnGpu(TestOnCpu):
     device = "cuda"
 
+    @pytest.fixture(scope="class", autouse=True)
     @classmethod
-    def setUpClass(cls):
-        # A process can register the operators only once, and these tests have many children.
-        cls.enterClassContext(
-            mock.patch.object(deterministic_operators, "register", functools.cache(deterministic_operators.register))
-        )
-
-
-if __name__ == "__main__":
-    unittest.main()
+    def shared_operators(cls):
+        """A process can register the operators only once, and these tests have many children."""
+        with deterministic_operators.register(), mock.patch.object(deterministic_operators, "register"):
+            yield

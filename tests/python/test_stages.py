@@ -1,7 +1,4 @@
-"""Tests second stages with the real program. PythonStagesTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_stages.py NewWeights
-"""
+"""Tests second stages with the real program."""
 
 import copy
 import importlib
@@ -9,17 +6,16 @@ import json
 import math
 import os
 import pathlib
+import re
 import sys
-import unittest
-import unittest.mock
 import zipfile
 
 import divco
+import pytest
 import torch
 from divco import _program
 from divco._bundle import packing
 from divco._client.weights import _read_file
-from test_run import InFolder
 from torch import nn
 
 RATE = 0.01
@@ -115,7 +111,8 @@ def read_curve(trial, name):
     return {report["step"]: float(report["metrics"][name]) for report in reports if name in report["metrics"]}
 
 
-class NewWeights(InFolder):
+@pytest.mark.long
+class TestNewWeights:
     def assert_plain(self, weights, name, start, steps):
         weight, average = train_plainly(start.state_dict()[name], map(warm_up, range(steps)))
         torch.testing.assert_close(weights[name], weight, msg=lambda text: f"{name}: {text}")
@@ -142,11 +139,11 @@ class NewWeights(InFolder):
         # The frozen encoder is the one that made the first stage's samples.
         first.best.load_into(one)
         third.best.load_into(three)
-        self.assertTrue(three.encoder.weight.equal(one.encoder.weight))
+        assert three.encoder.weight.equal(one.encoder.weight)
         summary = "new: G.new.weight, grown.new.weight, D; frozen: encoder, base; no longer frozen: G.thawed.weight"
-        self.assertIn(summary, second[0].remark)
-        self.assertRegex(second[0].remark, "warning: [^;]*: base; schedules that begin at step 20: D, grown")
-        self.assertNotRegex(third[0].remark, "new|warning|schedules")
+        assert summary in second[0].remark
+        assert re.search("warning: [^;]*: base; schedules that begin at step 20: D, grown", second[0].remark)
+        assert not re.search("new|warning|schedules", third[0].remark)
 
 
 class Scheduled(nn.Module):
@@ -164,7 +161,8 @@ class Scheduled(nn.Module):
         return pull(self)
 
 
-class Schedules(InFolder):
+@pytest.mark.long
+class TestSchedules:
     def assert_rates(self, sweep, factors):
         for network in ("G", "own"):
             rates = list(read_curve(sweep[0], f"lr/{network}").values())
@@ -216,7 +214,8 @@ class MeasuredMore(Tuned):
         return {name: [row[name] for row in rows] for name in rows[0]}
 
 
-class Measuring(InFolder):
+@pytest.mark.long
+class TestMeasuring:
     def test_the_start_is_measured_and_new_metrics_need_no_training(self):
         def create(kind):
             torch.manual_seed(0)
@@ -225,22 +224,22 @@ class Measuring(InFolder):
         settings = {"steps": 4, "checkpoint": {"every": 2}}
         trial = run(create(Tuned), **settings).best
         errors = read_curve(trial, "error")
-        self.assertEqual(list(errors), [0, 2, 4])
+        assert list(errors) == [0, 2, 4]
         torch.testing.assert_close(list(errors.values()), [0.0, 2 * RATE, 4 * RATE], atol=1e-4, rtol=0)
-        self.assertRegex(trial.remark, r"worse than its start: error was 0 .* 0\.0\d+ at step 4; no kept checkpoint")
+        assert re.search(r"worse than its start: error was 0 .* 0\.0\d+ at step 4; no kept checkpoint", trial.remark)
         folder = pathlib.Path("results", trial.id.replace("/", "/trials/"))
-        self.assertTrue((folder / "samples/step-000000.png").exists())
-        self.assertLess(sum(file.stat().st_size for file in folder.glob("checkpoints/*/*")), 200 * 200 * 4)
+        assert (folder / "samples/step-000000.png").exists()
+        assert sum(file.stat().st_size for file in folder.glob("checkpoints/*/*")) < 200 * 200 * 4
 
         more = create(MeasuredMore)
         expected = {"error": errors[2], "judged": 1.0}
         evaluated = trial.evaluate(step=2, using=more, against="train")
         torch.testing.assert_close({name: evaluated[name] for name in expected}, expected)
         again = run(more, **settings).best
-        self.assertIn(f"takes the training of {trial.id}", again.remark)
-        self.assertNotIn("from the beginning", again.remark)
-        self.assertEqual(again.weights_sha256, trial.weights_sha256)
-        self.assertEqual(read_curve(again, "judged"), dict.fromkeys([2, 4], expected["judged"]))
+        assert f"takes the training of {trial.id}" in again.remark
+        assert "from the beginning" not in again.remark
+        assert again.weights_sha256 == trial.weights_sha256
+        assert read_curve(again, "judged") == dict.fromkeys([2, 4], expected["judged"])
 
 
 STEP = """
@@ -280,14 +279,12 @@ class Step(nn.Module):
 """
 
 
-class Identities(InFolder):
-    """Needs no program."""
-
+class TestIdentities:
     def digest(self, *changes, imports=True, **arguments):
         """Returns the digest of the training. Without `imports`, the process keeps the code that it has imported."""
         text = STEP
         for old, new in changes:
-            self.assertIn(old, text)
+            assert old in text
             text = text.replace(old, new)
         pathlib.Path("staged.py").write_text(text)
         if imports:
@@ -297,9 +294,11 @@ class Identities(InFolder):
         with zipfile.ZipFile(f"steps/{packed.value.rpartition(':')[2]}.zip") as bundle:
             return json.loads(bundle.read("bundle.json"))["training"]
 
-    def setUp(self):
-        super().setUp()
-        self.enterContext(unittest.mock.patch.object(sys, "dont_write_bytecode", True))
+    @pytest.fixture(autouse=True)
+    def forgotten_module(self, monkeypatch):
+        monkeypatch.setattr(sys, "dont_write_bytecode", True)
+        yield
+        sys.modules.pop("staged", None)
 
     def test_what_only_samples_and_measures_does_not_count(self):
         changes = [
@@ -309,10 +308,11 @@ class Identities(InFolder):
             ('"error": self.margin', '"error": self.margin, "other": judge(self)'),
             ('"minimize"}', '"maximize"}\n    sample_rate = 8000'),
         ]
-        self.assertEqual(self.digest(*changes), self.digest())
+        assert self.digest(*changes) == self.digest()
 
-    def test_what_an_update_can_reach_counts(self):
-        for use, change in [
+    @pytest.mark.parametrize(
+        ("use", "change"),
+        [
             ("", ("FACTOR = 1", "FACTOR = 2")),
             ("", ("nn.Linear(2, width)", "nn.Linear(2, width, bias=False)")),
             ("", ("PASSES = 1", "torch.backends.mkldnn.enabled = True; PASSES = 1")),
@@ -321,18 +321,15 @@ class Identities(InFolder):
             ("+ self.margin", ("self.margin = 1", "self.margin = 2")),
             ("+ judge(self)", ("self.margin = 1", "self.margin = 2")),
             ("+ getattr(self, 'margin')", ("self.margin = 1", "self.margin = 2")),
-        ]:
-            with self.subTest(use=use, change=change):
-                update = ("# update", use)
-                self.assertNotEqual(self.digest(update, change), self.digest(update))
+        ],
+    )
+    def test_what_an_update_can_reach_counts(self, use, change):
+        update = ("# update", use)
+        assert self.digest(update, change) != self.digest(update)
 
     def test_a_constructor_with_arguments_counts(self):
         change = ("nn.Linear(2, width)", "nn.Linear(2, min(width, 3))")
-        self.assertNotEqual(self.digest(change, width=3), self.digest(width=3))
+        assert self.digest(change, width=3) != self.digest(width=3)
 
     def test_a_file_counts_even_if_this_process_has_older_code(self):
-        self.assertNotEqual(self.digest(), self.digest(("FACTOR * x", "FACTOR + x"), imports=False))
-
-
-if __name__ == "__main__":
-    unittest.main()
+        assert self.digest() != self.digest(("FACTOR * x", "FACTOR + x"), imports=False)

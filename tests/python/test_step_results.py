@@ -1,7 +1,4 @@
-"""Tests what works with a trial that has its own step. PythonStepResultsTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_step_results.py FirstStep
-"""
+"""Tests what works with a trial that has its own step."""
 
 import base64
 import contextlib
@@ -13,18 +10,19 @@ import re
 import shutil
 import subprocess
 import sys
-import unittest
 import warnings
 import wave
 
 import divco
 import numpy as np
 import PIL.Image
+import pytest
 import torch
+from assertions import assert_trained
 from divco import _program
 from divco._client.weights import _read_file
 from test_inputs import write_project
-from test_run import PNG, InFolder, write_images
+from test_run import PNG, write_images
 from torch import nn
 from torch.nn import functional
 
@@ -234,30 +232,33 @@ def load(trial):
     return step.eval()
 
 
-class FirstStep(InFolder):
+@pytest.mark.slow
+class TestFirstStep:
     def test_the_goal_and_the_samples_are_those_of_the_loaded_step_in_pytorch(self):
         step = Restoring()
         best = run(write_images("pairs", *PAIRS), step).best
-        self.assertEqual(best.picture().png[:4], PNG)
+        assert best.picture().png[:4] == PNG
 
         trained = load(best)
-        self.assert_trained(step.G, trained.G)
-        self.assertEqual((trained.G.prime, trained.G[1].num_batches_tracked), (step.G.prime, 4))
-        self.assertAlmostEqual(best.value, measure_folder(trained, "test"), places=4)
+        assert_trained(step.G, trained.G)
+        assert (trained.G.prime, trained.G[1].num_batches_tracked) == (step.G.prime, 4)
+        assert best.value == pytest.approx(measure_folder(trained, "test"), abs=5e-5)
 
         best.generate("out", input="pairs/testA/3.png")
         expected = trained.sample({"input": read_image("pairs/testA/3.png")})["target"].clamp(-1, 1)
         torch.testing.assert_close(read_image("out/target/3.png"), expected, atol=0.004, rtol=0)
 
 
-class Commands(InFolder):
+@pytest.mark.long
+@pytest.mark.needs("pandas")
+class TestCommands:
     def test_pairs(self):
         sweep = run(write_images("pairs", *PAIRS), Restoring())
         best = sweep.best
-        self.assertEqual(best.generate().png, best.picture().png)
+        assert best.generate().png == best.picture().png
         best.generate("all", condition="all")
-        self.assertEqual(list_files("all"), sorted(f"target/{row}.png" for row in range(12)))
-        with self.assertRaisesRegex(ValueError, "(?s)--truncation.*--seed.*--count"):
+        assert list_files("all") == sorted(f"target/{row}.png" for row in range(12))
+        with pytest.raises(ValueError, match="(?s)--truncation.*--seed.*--count"):
             best.generate(truncation=0.5, seed=1, count=2)
 
         names = (
@@ -271,57 +272,61 @@ class Commands(InFolder):
         )
         names += ("stderr/psnr", "measured_rows")
         figures = _program.call("evaluate", best.id, "--metrics", "psnr", "fit_gap")["figures"]
-        self.assertEqual(figures, {name: best.metrics[name] for name in names})
+        assert figures == {name: best.metrics[name] for name in names}
 
         names = {file.name for file in best.export("exported")}
-        self.assertEqual(names, {"G.safetensors", "step.own.safetensors", "frozen.json", "row.json", "README.md"})
+        assert names == {"G.safetensors", "step.own.safetensors", "frozen.json", "row.json", "README.md"}
         network = Restoring().G
         best.load_into(G=network)
         torch.testing.assert_close(network.state_dict(), load(best).G.state_dict(), atol=0, rtol=0)
-        self.assertRaisesRegex(ValueError, "no discriminator.*whole step", best.load_into, network, network)
-        self.assertRaisesRegex(ValueError, "no D.*are G", best.load_into, D=network)
+        with pytest.raises(ValueError, match="no discriminator.*whole step"):
+            best.load_into(network, network)
+        with pytest.raises(ValueError, match="no D.*are G"):
+            best.load_into(D=network)
 
         PIL.Image.new("RGB", (21, 13)).save("odd.png")
         best.generate("sized", input="odd.png")
-        self.assertEqual(read_image("sized/target/odd.png").shape, (1, 3, 13, 21))
+        assert read_image("sized/target/odd.png").shape == (1, 3, 13, 21)
 
         table = command("get", sweep.id)
-        self.assertRegex(table, "psnr.*loss_f")
-        self.assertNotIn("loss_d", table + sweep._repr_html_())
+        assert re.search("psnr.*loss_f", table)
+        assert "loss_d" not in table + sweep._repr_html_()
 
     def test_classes_with_random_samples(self):
         best = run(MODES, Sampling()).best
-        self.assertEqual(best.value, best.metrics["image_distance"])
-        self.assertAlmostEqual(best.metrics["diversity"], 0.1 * 2**0.5, places=2)
+        assert best.value == best.metrics["image_distance"]
+        assert best.metrics["diversity"] == pytest.approx(0.1 * 2**0.5, abs=5e-3)
 
         best.generate("two", condition=2, count=2)
         best.generate("three", condition=2, count=3)
         best.generate("seeded", condition=2, count=2, seed=77)
         first, second, label, _ = list_files("two")
-        self.assertEqual(np.load(f"two/{label}"), 2)
+        assert np.load(f"two/{label}") == 2
         images = [pathlib.Path(folder, first).read_bytes() for folder in ("two", "three", "seeded")]
-        self.assertEqual(images[0], images[1])
-        self.assertNotIn(images[0], (images[2], pathlib.Path("two", second).read_bytes()))
-        self.assertRaisesRegex(ValueError, "--input.*label", best.generate, input="two")
+        assert images[0] == images[1]
+        assert images[0] not in (images[2], pathlib.Path("two", second).read_bytes())
+        with pytest.raises(ValueError, match="--input.*label"):
+            best.generate(input="two")
 
     def test_domains(self):
         step = Translating()
         best = run(write_images("domains", *PAIRS), step, task="unpaired").best
         best.generate("out", input="domains/testB/1.png", **{"from": "B"})
-        self.assertEqual(list_files("out"), ["a/1.png"])
+        assert list_files("out") == ["a/1.png"]
         torch.testing.assert_close(read_image("out/a/1.png"), -read_image("domains/testB/1.png"))
         best.load_into(step)
-        self.assertGreater(step.last.min(), 0.5)
+        assert step.last.min() > 0.5
 
     def test_tensors(self):
         clips = [{"mel": torch.randn(20, 30), "wave": torch.randn(1, 480)} for _ in range(12)]
         divco.write_tensor_pack("voices", clips, held_out=4)
         best = run("voices", Vocoder()).best
-        self.assertEqual(PIL.Image.open(io.BytesIO(best.picture().png)).format, "PNG")
+        assert PIL.Image.open(io.BytesIO(best.picture().png)).format == "PNG"
 
         expected = {"error": best.value, "stderr/error": best.metrics["stderr/error"], "measured_rows": 4}
-        self.assertEqual(_program.call("evaluate", best.id)["figures"], expected)
-        self.assertRaisesRegex(ValueError, "recall.*image", _program.call, "evaluate", best.id, "--metrics", "recall")
+        assert _program.call("evaluate", best.id)["figures"] == expected
+        with pytest.raises(ValueError, match="recall.*image"):
+            _program.call("evaluate", best.id, "--metrics", "recall")
 
         mel = torch.randn(1, 20, 30)
         divco.write_tensor_pack("new.pack", [{"mel": mel[0]}])
@@ -332,44 +337,47 @@ class Commands(InFolder):
             torch.testing.assert_close(torch.tensor(np.load(f"out/{name}/0000.npy")), expected[0])
 
         divco.write_tensor_pack("other.pack", [{"wave": torch.randn(1, 480)}])
-        self.assertRaisesRegex(RuntimeError, "no 'mel'.*wave", best.generate, input="other.pack")
+        with pytest.raises(RuntimeError, match="no 'mel'.*wave"):
+            best.generate(input="other.pack")
 
     def test_a_dataset_with_labels_and_an_adapter(self):
         torch.save(torch.randn(192, 192), "base.pt")
         best = run(None, Adapting, arguments={"base": os.path.abspath("base.pt")}).best
-        self.assertEqual(best.metrics["level"], 4)
-        self.assertLess(best.metrics["fit_gap"], 0.2)
-        self.assertEqual(best.generate().png, best.picture().png)
+        assert best.metrics["level"] == 4
+        assert best.metrics["fit_gap"] < 0.2
+        assert best.generate().png == best.picture().png
         metrics = _program.call("evaluate", best.id, "--metrics", "level")["figures"]
-        self.assertEqual(metrics, {name: best.metrics[name] for name in metrics})
-        self.assertLessEqual({"level", "image_distance"}, metrics.keys())
+        assert metrics == {name: best.metrics[name] for name in metrics}
+        assert {"level", "image_distance"} <= metrics.keys()
 
         best.export("exported")
         stored = _read_file(pathlib.Path("exported/G.safetensors"))
-        self.assertEqual(
-            {name: one.dtype for name, one in stored.items()}, dict.fromkeys(("gain", "tied"), torch.bfloat16)
-        )
+        assert {name: one.dtype for name, one in stored.items()} == dict.fromkeys(("gain", "tied"), torch.bfloat16)
         step = Adapting("base.pt")
         with warnings.catch_warnings():
             warnings.simplefilter("error")
             best.load_into(step)
-        self.assertNotEqual(step.G.gain, 0)
+        assert step.G.gain != 0
 
         torch.save(torch.randn(192, 192), "base.pt")
-        self.assertWarnsRegex(UserWarning, "frozen.*base", best.load_into, G=Adapting("base.pt").G)
-        self.assertRaisesRegex(RuntimeError, "frozen.*G.*base", best.generate)
-        self.assertRaisesRegex(RuntimeError, "weight.*gain", best.load_into, G=nn.Linear(1, 1))
+        with pytest.warns(UserWarning, match="frozen.*base"):
+            best.load_into(G=Adapting("base.pt").G)
+        with pytest.raises(RuntimeError, match="frozen.*G.*base"):
+            best.generate()
+        with pytest.raises(RuntimeError, match="weight.*gain"):
+            best.load_into(G=nn.Linear(1, 1))
 
     def test_plan_and_verify(self):
         trial = MODES["trial"] | SMALL | {"step": f"{os.path.abspath(__file__)}:Sampling", "shards": {"data": 4}}
         sweep = write_project(pathlib.Path.cwd(), trial).source
         plan = _program.call("plan", sweep, "--devices=1")
-        self.assertGreater(plan["disk_bytes"], 0)
-        self.assertNotIn("shards", str(plan["recommended"]))
+        assert plan["disk_bytes"] > 0
+        assert "shards" not in str(plan["recommended"])
         command("verify", sweep, "--kill", "--workers=2", "--devices=cpu:1")
 
 
-class Sounds(InFolder):
+@pytest.mark.long
+class TestSounds:
     def test_sounds_play_in_a_notebook_and_in_tensorboard_and_generate_translates_files(self):
         row = {"wave": torch.tensor([[0.25], [-0.125]]).repeat(1, 50), "file": "take.wav"}
         whole = {"wave": row["wave"].repeat(1, 3), "file": "<new>.wav"}
@@ -380,17 +388,17 @@ class Sounds(InFolder):
         picture = sweep.best.picture()
         PIL.Image.open(io.BytesIO(picture.png)).verify()
         clips = re.findall(r'<audio [^>]*src="data:audio/wav;base64,([^"]+)"', picture._repr_html_())
-        self.assertEqual([read_sound(io.BytesIO(base64.b64decode(clip))) for clip in clips], [real, generated])
-        self.assertIn("row 0 &lt;new&gt;.wav", picture._repr_html_())
+        assert [read_sound(io.BytesIO(base64.b64decode(clip))) for clip in clips] == [real, generated]
+        assert "row 0 &lt;new&gt;.wav" in picture._repr_html_()
 
         os.makedirs("in/day")
         write_sound("in/day/short.wav", 8000, [[1, 2], [3, 4]])
         write_sound("in/loud.WAV", 8000, [[30000, 0]] * 3)
         write_sound("in/fast.wav", 44100, [[1, 2]])
         printed = command("generate", sweep.best.id, "--input", "in", "--output-dir", "out")
-        self.assertEqual(list_files("out"), ["wave/day/short.wav", "wave/loud.wav"])
-        self.assertEqual(read_sound("out/wave/day/short.wav"), (8000, [[4, 8], [2, 6]]))
-        self.assertRegex(printed, "(?s)fast.wav has 44100 Hz.*8000 Hz.*clipped 1 sound")
+        assert list_files("out") == ["wave/day/short.wav", "wave/loud.wav"]
+        assert read_sound("out/wave/day/short.wav") == (8000, [[4, 8], [2, 6]])
+        assert re.search("(?s)fast.wav has 44100 Hz.*8000 Hz.*clipped 1 sound", printed)
 
         if importlib.util.find_spec("tensorboard"):
             from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
@@ -402,24 +410,27 @@ class Sounds(InFolder):
                 for clip in events.Audio(tag)
             ]
             samples = [("wave sample 0", step, generated) for step in (0, 2, 4)]
-            self.assertEqual(heard, [("wave data", 0, real), *samples])
+            assert heard == [("wave data", 0, real), *samples]
 
     def test_a_wrong_name_is_refused_before_the_training(self):
         step = Amplifier()
         step.sample_rate = {"audio": 8000}
         rows = [{"wave": torch.zeros(2, 50)}] * 4
-        self.assertRaisesRegex(ValueError, "sample_rate.*'audio'.*wave", run, divco.Data(rows), step)
+        with pytest.raises(ValueError, match="sample_rate.*'audio'.*wave"):
+            run(divco.Data(rows), step)
 
 
-class Searches(InFolder):
+@pytest.mark.long
+@pytest.mark.needs("pandas")
+class TestSearches:
     def test_a_step_without_samples_is_ranked_by_a_loss_that_is_no_sign_of_collapse(self):
-        self.assertRaisesRegex(
-            ValueError, "diversity.*loss_d, loss_g, loss_contra", run, MODES, Drawing(), goal="diversity"
-        )
+        with pytest.raises(ValueError, match="diversity.*loss_d, loss_g, loss_contra"):
+            run(MODES, Drawing(), goal="diversity")
         best = run(MODES, Drawing(), steps=250, checkpoint={"every": 50}, on_collapse="stop").best
-        self.assertEqual((best.state, best.step, best.value), ("succeeded", 250, best.metrics["recent_loss"]))
-        self.assertFalse(_program.call("get", best.id).get("collapse"))
-        self.assertRaisesRegex(ValueError, "no method sample", best.generate)
+        assert (best.state, best.step, best.value) == ("succeeded", 250, best.metrics["recent_loss"])
+        assert not _program.call("get", best.id).get("collapse")
+        with pytest.raises(ValueError, match="no method sample"):
+            best.generate()
 
     def test_early_stopping(self):
         search = {"method": "grid", "parameters": {"numbers.shift": [0, 0.01, 0.02, 0.03, 30]}}
@@ -433,10 +444,10 @@ class Searches(InFolder):
             limits={"max_concurrent": 1},  # otherwise the worst trial may get the device first
             **search,
         )
-        self.assertLess(sweep[4].step, 3000)
+        assert sweep[4].step < 3000
 
         # A large shift may help in the first ten steps. At the second rung, it's far behind.
-        self.assertRegex(command("why", sweep[4].id), r"stopped: rank (\d) of \1 at step [13]0;")
+        assert re.search(r"stopped: rank (\d) of \1 at step [13]0;", command("why", sweep[4].id))
 
     def test_population(self):
         parameters = {
@@ -448,56 +459,54 @@ class Searches(InFolder):
         sweep = run(
             write_images("pairs", *PAIRS), Restoring(), early_terminate={"type": "pbt", "min_steps": 2}, **search
         )
-        self.assertEqual((sweep[5].state, sweep[5].history().index[-1]), ("succeeded", 4))
-        self.assertIn("continues from", command("why", sweep[5].id))
+        assert (sweep[5].state, sweep[5].history().index[-1]) == ("succeeded", 4)
+        assert "continues from" in command("why", sweep[5].id)
 
     def test_start_from(self):
         step = Restoring()
         whole = run(write_images("pairs", *PAIRS), step).best
         continued = run("pairs", step, start_from=f"{whole.id}@2").best
-        self.assertEqual((continued.weights_sha256, continued.value), (whole.weights_sha256, whole.value))
+        assert (continued.weights_sha256, continued.value) == (whole.weights_sha256, whole.value)
         step.G[0].requires_grad_(False)
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
             run("pairs", step, start_from=f"{whole.id}@2")
-        self.assertRegex(remarks.getvalue(), "frozen: [^;]*G.0.weight")
+        assert re.search("frozen: [^;]*G.0.weight", remarks.getvalue())
 
 
-class HeldOutRows(InFolder):
+@pytest.mark.long
+class TestHeldOutRows:
     def test_results_are_the_same_for_any_workers(self):
         step = Sampling()
         one = run(MODES, step).best
         two = run(MODES, step, results="other", devices="cpu:2", resources={"workers": 2}).best
-        self.assertEqual(one.metrics | {"samples_per_s": 0}, two.metrics | {"samples_per_s": 0})
-        self.assertEqual(one.picture(), two.picture())
+        assert one.metrics | {"samples_per_s": 0} == two.metrics | {"samples_per_s": 0}
+        assert one.picture() == two.picture()
 
     def test_other_rows_give_other_metrics(self):
         step = Restoring()
         first = run(write_images("pairs", *PAIRS), step).best
         shutil.copy("pairs/testA/0.png", "pairs/testB/0.png")
         changed = run("pairs", step).best
-        self.assertEqual(changed.weights_sha256, first.weights_sha256)
-        self.assertNotEqual(changed.value, first.value)
-        self.assertAlmostEqual(changed.value, measure_folder(load(changed), "test"), places=4)
+        assert changed.weights_sha256 == first.weights_sha256
+        assert changed.value != first.value
+        assert changed.value == pytest.approx(measure_folder(load(changed), "test"), abs=5e-5)
 
     def test_without_them_training_rows_are_measured_for_the_whole_sweep(self):
         write_images("pairs", *PAIRS[:2])
         search = {"parameters": {"weights.features": divco.uniform(0, 1)}, "trials": 1}
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
             sweep = run("pairs", Restoring(), dataset={"load_size": 32}, **search)
-        self.assertRegex(remarks.getvalue(), "warning.*no held-out rows")
+        assert re.search("warning.*no held-out rows", remarks.getvalue())
         best = sweep.extend(1)[1]
-        self.assertAlmostEqual(best.value, measure_folder(load(best), "train"), places=4)
+        assert best.value == pytest.approx(measure_folder(load(best), "train"), abs=5e-5)
         write_images("pairs", *PAIRS[2:])
-        self.assertRaisesRegex((ValueError, RuntimeError), "began with none", sweep.extend, 1)
+        with pytest.raises((ValueError, RuntimeError), match="began with none"):
+            sweep.extend(1)
 
 
-@unittest.skipUnless("DIVCO_SERVER" in os.environ, "needs a server")
-class Cluster(InFolder):
-    def test_the_step_and_the_held_out_rows_are_sent_and_results_come_back(self):
-        sweep = run(write_images("pairs", *PAIRS), Restoring(), server=os.environ["DIVCO_SERVER"])
-        self.assertAlmostEqual(sweep.best.value, measure_folder(load(sweep.best), "test"), places=4)
-        self.assertEqual(sweep.download("copy").generate(), sweep.best.picture())
-
-
-if __name__ == "__main__":
-    unittest.main()
+@pytest.mark.long
+class TestCluster:
+    def test_the_step_and_the_held_out_rows_are_sent_and_results_come_back(self, remote_server):
+        sweep = run(write_images("pairs", *PAIRS), Restoring(), server=remote_server)
+        assert sweep.best.value == pytest.approx(measure_folder(load(sweep.best), "test"), abs=5e-5)
+        assert sweep.download("copy").generate() == sweep.best.picture()

@@ -1,18 +1,13 @@
-"""Tests own steps with the real program. PythonStepsTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_steps.py AgainstPyTorch
-"""
-
-import contextlib
-import tempfile
-import unittest
+"""Tests own steps with the real program."""
 
 import divco
 import hidden_steps
 import numpy as np
 import ordinary_steps
+import pytest
 import step_peer
 import torch
+from assertions import assert_mentions
 from four_updates import FourUpdates
 from torch import nn
 
@@ -37,43 +32,37 @@ class LateDiscriminator(ordinary_steps.LateStart):
     optimizers = {"D": {"lr": 0.01, "warmup": 3, "schedule": "linear", "average": 0.9}}
 
 
-class InFolder(unittest.TestCase):
-    def setUp(self):
-        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
-
-    def assert_mentions(self, error, *parts):
-        for part in parts:
-            self.assertIn(part, str(error))
-
-
-class AgainstPyTorch(InFolder):
+@pytest.mark.slow
+class TestAgainstPyTorch:
     def test_seven_steps_with_every_feature(self):
         torch.manual_seed(0)
         rows = {"image": torch.rand(20, 1, 32, 32) * 2 - 1, "label": torch.arange(20) % 4}
         divco.write_pack("rows.pack", rows["image"], classes=rows["label"].tolist())
         source = {"dataset": {"name": "image-folder", "path": "rows.pack"}, "model": {"channels": 1}}
         found = step_peer.compare(FourUpdates, source, rows=rows, steps=7, batch_size=6, shards=3, workers=(2,))
-        self.assertLess(np.max(found.errors), 1e-3, found.errors)
+        assert np.max(found.errors) < 1e-3, found.errors
 
 
-class OwnData(InFolder):
+@pytest.mark.long
+class TestOwnData:
     def test_a_late_network_counts_from_its_start_over_several_epochs(self):
         found = step_peer.compare(LateDiscriminator, steps=10, batch_size=8, workers=(2,), goal="loss_g")
-        self.assertLess(np.max(found.errors), 1e-4, found.errors)
+        assert np.max(found.errors) < 1e-4, found.errors
 
     def test_an_audit_fails_the_trial_and_names_the_attribute(self):
-        with self.assertRaisesRegex(RuntimeError, "step.calls"):
+        with pytest.raises(RuntimeError, match="step.calls"):
             divco.run(step=hidden_steps.LateCounter, steps=20, batch_size=8, shards={"data": 2}, progress=False)
 
 
-class Settings(InFolder):
+@pytest.mark.long
+class TestSettings:
     def run_step(self, step, **settings):
         return divco.run(MODES, step=step, progress=False, **({"batch_size": 2, "steps": 2} | settings))
 
     def refuse(self, step, settings, *parts):
-        with self.assertRaises(divco.InputError) as raised:
+        with pytest.raises(divco.InputError) as raised:
             self.run_step(step, **settings)
-        self.assert_mentions(raised.exception, *parts)
+        assert_mentions(raised.value, *parts)
 
     def test_searched_values_reach_the_step(self):
         tau = divco.number("tau", 9)
@@ -82,7 +71,7 @@ class Settings(InFolder):
         step.weights = {"b": 100}
         parameters = {"weights.b": [0, 1], "numbers.n": [-3], "tau": [0.5], "lambda_contra": [4]}
         sweep = self.run_step(step, parameters=parameters, method="grid", goal="loss_g")
-        self.assertEqual([2, -1], [sweep[index].metrics["loss_g"] for index in range(2)])
+        assert [sweep[index].metrics["loss_g"] for index in range(2)] == [2, -1]
 
     def test_the_trial_overrides_the_optimizers_of_the_step(self):
         step = Simple(lambda x: x)
@@ -103,7 +92,3 @@ class Settings(InFolder):
         step = Simple(lambda x: x)
         step.optimizers = {"G": {"lr": 7, "betas": (0, 0.9)}}
         self.refuse(step, {}, "optimizers.G.lr", "7", "optimizers.G.betas", "beta1")
-
-
-if __name__ == "__main__":
-    unittest.main()

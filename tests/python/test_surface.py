@@ -1,6 +1,6 @@
 """Guards the public names of the package. After a deliberate change, write the list anew:
 
-PYTHONPATH=src/python python tests/python/test_surface.py --write
+PYTHONPATH=src/python python tests/python/test_surface.py
 """
 
 import ast
@@ -8,7 +8,6 @@ import inspect
 import pathlib
 import subprocess
 import sys
-import unittest
 
 import divco
 
@@ -43,19 +42,14 @@ def list_names():
     return sorted([*list_top_level(), *(name for path in modules for name in list_in_module(path))])
 
 
-class Surface(unittest.TestCase):
-    maxDiff = None
-
+class TestSurface:
     def test_the_public_names_are_those_of_the_list(self):
-        self.assertEqual(list_names(), LIST.read_text().splitlines(), __doc__)
+        assert list_names() == LIST.read_text().splitlines(), __doc__
 
     def test_the_command_starts_without_the_large_libraries(self):
         code = "import divco, sys; print(*sorted({'torch', 'numpy', 'pandas'} & sys.modules.keys()))"
-        self.assertEqual(subprocess.check_output([sys.executable, "-c", code], text=True).strip(), "")
+        assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == ""
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--write"]:
-        LIST.write_text("".join(f"{name}\n" for name in list_names()))
-    else:
-        unittest.main()
+    LIST.write_text("".join(f"{name}\n" for name in list_names()))

@@ -1,7 +1,4 @@
-"""Tests the metrics of `measure`, and the rank without any. PythonValidationTests runs each class; by hand:
-
-PYTHONPATH=src/python python tests/python/test_validation.py Perplexity
-"""
+"""Tests the metrics of `measure`, and the rank without any."""
 
 import contextlib
 import io
@@ -9,14 +6,15 @@ import math
 import pathlib
 import re
 import statistics
-import unittest
 
 import divco
+import pytest
 import torch
-from test_run import InFolder
 from test_step_results import command
 from torch import nn
 from torch.nn import functional as F
+
+pytestmark = [pytest.mark.long, pytest.mark.needs("pandas", "torchmetrics")]
 
 GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs/step-results.md"
 
@@ -86,9 +84,9 @@ def run(data, step, workers=1, **settings):
     return divco.run(data, step=step, devices=f"cpu:{workers}", resources={"workers": workers}, **defaults | settings)
 
 
-class Perplexity(InFolder):
-    def setUp(self):
-        super().setUp()
+class TestPerplexity:
+    @pytest.fixture(autouse=True)
+    def tokens(self):
         rows = [{"tokens": torch.tensor([1] * 30 if row % 2 else [0] * 2 + [-100] * 28)} for row in range(200)]
         self.data = divco.Data(rows[:96], held_out=rows)
 
@@ -97,13 +95,13 @@ class Perplexity(InFolder):
         names = {"__name__": "__main__", "LanguageModel": Unigram}
         exec(code, names)
         trials = [run(self.data, names["Validated"], workers).best for workers in (1, 2, 3)]
-        self.assertEqual({trial.value for trial in trials}, {trials[0].evaluate(metrics=["perplexity"])["perplexity"]})
+        assert {trial.value for trial in trials} == {trials[0].evaluate(metrics=["perplexity"])["perplexity"]}
 
         step = Unigram()
         trials[0].load_into(step)
         rare, common = step.net[0].log_softmax(0).tolist()
-        self.assertAlmostEqual(trials[0].value, math.exp(-(2 * rare + 30 * common) / 32), places=5)
-        self.assertEqual(round(trials[0].value, 2), 1.26)
+        assert trials[0].value == pytest.approx(math.exp(-(2 * rare + 30 * common) / 32), abs=5e-6)
+        assert round(trials[0].value, 2) == 1.26
 
     def test_a_mean_of_single_rows_gets_a_warning_and_a_running_value_is_refused(self):
         from torchmetrics import text
@@ -122,15 +120,16 @@ class Perplexity(InFolder):
 
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
             run(self.data, Called)
-        self.assertRegex(remarks.getvalue(), "warning.*step.metric.*reduce_measures")
-        self.assertRaisesRegex(divco.InputError, "earlier rows.*running.*reduce_measures", run, self.data, Running)
+        assert re.search("warning.*step.metric.*reduce_measures", remarks.getvalue())
+        with pytest.raises(divco.InputError, match="earlier rows.*running.*reduce_measures"):
+            run(self.data, Running)
 
 
-class Rows(InFolder):
+class TestRows:
     def assert_median(self, trial, data):
-        self.assertEqual(trial.value, 2 * torch.cat([row["x"][0] for row in data.held_out]).median())
-        self.assertEqual((trial.metrics["measured_rows"], trial.metrics["is_in_order"]), (len(data.held_out), 1))
-        self.assertLessEqual(trial.evaluate().items(), trial.history().iloc[-1].to_dict().items())
+        assert trial.value == 2 * torch.cat([row["x"][0] for row in data.held_out]).median()
+        assert (trial.metrics["measured_rows"], trial.metrics["is_in_order"]) == (len(data.held_out), 1)
+        assert trial.evaluate().items() <= trial.history().iloc[-1].to_dict().items()
 
     def test_whole_rows_of_unequal_lengths_are_reduced(self):
         data = create_data(5, length=lambda row: 20 + row)
@@ -146,38 +145,38 @@ class Rows(InFolder):
         short = run(data, Counted, workers=2, **settings).best
         self.assert_median(short, data)
         history = short.history()
-        self.assertEqual(history["subset/noise"][20], history["noise"][10])
+        assert history["subset/noise"][20] == history["noise"][10]
 
         longer = run(data, Counted, steps=21, results="results2", **settings).best
-        self.assertEqual(longer.history()["measured_rows"].dropna().to_dict(), {0: 256, 10: 256, 20: 256, 21: 300})
+        assert longer.history()["measured_rows"].dropna().to_dict() == {0: 256, 10: 256, 20: 256, 21: 300}
         few = run(data, Counted, held_out_rows=7, results="results2", **settings).best
-        self.assertEqual(set(few.history()["measured_rows"].dropna()), {7})
-        self.assertEqual(few.weights_sha256, short.weights_sha256)
+        assert set(few.history()["measured_rows"].dropna()) == {7}
+        assert few.weights_sha256 == short.weights_sha256
 
     def test_means_have_errors_and_ties(self):
         sweep = run(create_data(50), Shifted, steps=1, method="grid", parameters={"arguments.shift": [0, 1, 30]})
-        self.assertAlmostEqual(sweep.best.metrics["stderr/x"], statistics.stdev(range(50)) / math.sqrt(50))
-        self.assertEqual(list(sweep.trials()["tied"]), [True, True, False])
-        self.assertRegex(command("get", sweep.id, "--results", "results1"), r"24\.5\d* +2\.06\d* +tie")
+        assert sweep.best.metrics["stderr/x"] == pytest.approx(statistics.stdev(range(50)) / math.sqrt(50), abs=5e-8)
+        assert list(sweep.trials()["tied"]) == [True, True, False]
+        assert re.search(r"24\.5\d* +2\.06\d* +tie", command("get", sweep.id, "--results", "results1"))
 
     def test_an_unknown_goal_and_too_many_bytes_are_refused_before_the_training(self):
         class Large(Collecting):
             def measure(self, batch, sample):
                 return super().measure(batch, sample) | {"logits": torch.zeros(1 << 17)}
 
-        with self.assertRaisesRegex(divco.InputError, "loss_none.*noise, median, is_in_order, loss_fit"):
+        with pytest.raises(divco.InputError, match="loss_none.*noise, median, is_in_order, loss_fit"):
             run(create_data(3), Collecting, goal="loss_none")
-        with self.assertRaisesRegex(divco.InputError, "held_out_rows.*1024 MiB.*below 2047"):
+        with pytest.raises(divco.InputError, match="held_out_rows.*1024 MiB.*below 2047"):
             run(create_data(2100), Large, held_out_rows=5000)
 
 
-class Losses(InFolder):
+class TestLosses:
     def test_the_last_tenth_ranks_a_trial_however_it_has_trained(self):
         data = create_data(1)
         whole = run(data, Fit, steps=50, report_every=1).best
-        self.assertAlmostEqual(whole.value, whole.history()["loss_fit"].loc[46:50].mean(), places=12)
+        assert whole.value == pytest.approx(whole.history()["loss_fit"].loc[46:50].mean(), abs=5e-13)
         run(data, Fit, steps=47, results="results2")
-        self.assertEqual(run(data, Fit, steps=50, workers=2).best.value, whole.value)
+        assert run(data, Fit, steps=50, workers=2).best.value == whole.value
 
     def test_a_search_over_a_weight_needs_another_goal(self):
         class Sampling(Fit):
@@ -185,9 +184,5 @@ class Losses(InFolder):
                 return self.net(batch["x"])
 
         for step in Fit, Sampling:
-            with self.assertRaisesRegex(divco.InputError, "weights.kl.*recent_loss.*measure.*goal"):
+            with pytest.raises(divco.InputError, match="weights.kl.*recent_loss.*measure.*goal"):
                 run(create_data(1), step, method="grid", parameters={"weights.kl": [0, 1]})
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -25,7 +25,8 @@ assert not torch.equal(G.embed.weight, Generator().embed.weight) and discs.std()
 divco.run("shapes.pack", name="built-in", steps=2, model=dict(width=2))
 """
 
-assert os.geteuid() != 0 and not shutil.which("dotnet")
+assert os.geteuid() != 0
+assert not shutil.which("dotnet")
 notebook = nbformat.read(sys.argv[1], as_version=4)
 nbformat.validate(notebook)
 notebook.cells.append(nbformat.v4.new_code_cell(CHECK))
@@ -33,7 +34,8 @@ nbclient.NotebookClient(notebook, timeout=900).execute()
 
 training = next(cell for cell in notebook.cells if cell.cell_type == "code" and "divco.run(" in cell.source)
 shown = {kind: content for output in training.outputs for kind, content in output.get("data", {}).items()}
-assert shown["text/html"].count("<td>succeeded</td>") == 3 and "image/png" in shown, shown.keys()
+assert shown["text/html"].count("<td>succeeded</td>") == 3, shown
+assert "image/png" in shown, shown.keys()
 
 manifest = next(pathlib.Path("results").glob("built-in-*/trials/0/checkpoints/*/manifest.json"))
 hardware = json.loads(manifest.read_text())["hardware_class"]

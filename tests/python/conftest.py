@@ -1,0 +1,107 @@
+"""Gives each test its own folder, undoes what it does to this process, and skips it if the machine lacks something."""
+
+import ctypes
+import importlib.util
+import os
+import pathlib
+import sys
+
+import pytest
+
+# tests/run lays out a release for the long tests, with the program inside the package.
+PACKAGE_ROOT = os.environ.get("DIVCO_TEST_RELEASE") or str(pathlib.Path(__file__).resolve().parents[2] / "src/python")
+sys.path.insert(0, PACKAGE_ROOT)
+
+import workspace  # noqa: E402
+from divco._program import find_program  # noqa: E402
+
+
+def pytest_configure():
+    for name in ("DIVCO_SERVER", "DIVCO_TOKEN", "DIVCO_CA", "SLURM_JOB_ID"):
+        os.environ.pop(name, None)
+    os.environ.update(PYTHONPATH=PACKAGE_ROOT, OMP_NUM_THREADS="1", DIVCO_CPU_INSTRUCTIONS="avx2")
+
+    # Plain loops need the program's kernels: AVX-512 would change CycleGAN's gradients by 2.5e-4 within two steps.
+    os.environ.update(ATEN_CPU_CAPABILITY="avx2", MKL_CBWR="AVX2", ONEDNN_MAX_CPU_ISA="AVX2")
+
+
+def require_packages(*names):
+    if missing := [name for name in names if not importlib.util.find_spec(name)]:
+        pytest.skip(
+            f"{sys.executable} lacks {', '.join(missing)}; add what's missing, or install micromamba and use tests/run"
+        )
+
+
+class ModuleWithPyTorch(pytest.Module):
+    """A file of tests that is skipped, instead of failing at its imports, if PyTorch is missing."""
+
+    def collect(self):
+        require_packages("torch", "cloudpickle", "numpy", "safetensors")
+        return super().collect()
+
+
+def pytest_pycollect_makemodule(module_path, parent):
+    return ModuleWithPyTorch.from_parent(parent, path=module_path)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    for marker in item.iter_markers("needs"):
+        require_packages(*marker.args)
+
+    if item.get_closest_marker("null_gpu"):
+        if not hasattr(ctypes.CDLL(None), "nullgpu_counters"):
+            pytest.skip("needs PyTorch for CUDA on a null GPU; see tests/null-gpu/README.md")
+    elif item.get_closest_marker("slow") or item.get_closest_marker("long"):
+        try:
+            find_program()
+        except FileNotFoundError:
+            pytest.skip("needs the program; run dotnet build src/DivCo.Cli -c Release")
+
+
+@pytest.fixture(autouse=True)
+def folder(request):
+    """The working folder, which also gets the cache and the results. It's empty, unless the class shares one."""
+    if "shared_folder" in request.fixturenames:
+        yield request.getfixturevalue("shared_folder")
+    else:
+        with workspace.enter() as path:
+            yield path
+
+
+@pytest.fixture(autouse=True)
+def preserved_process(folder):
+    """Seeds PyTorch. Afterwards, restores the global flags that a worker sets, the environment and sys.path."""
+    import torch
+    from divco._client.replay import _preserve_process
+
+    with _preserve_process("cpu"):
+        torch.manual_seed(0)
+        yield
+
+
+@pytest.fixture(scope="class")
+def shared_folder():
+    """One working folder for all tests of a class."""
+    with workspace.enter() as path:
+        yield path
+
+
+@pytest.fixture(scope="class")
+def server(shared_folder):
+    """The address of a server with two devices, for all tests of a class."""
+    with workspace.serve("--devices=cpu:2") as address:
+        yield address
+
+
+@pytest.fixture(scope="class")
+def remote_server(shared_folder):
+    """The address of a server with TLS. It reads no files for a client with a token, so the data have to be sent."""
+    with workspace.use_credentials() as options, workspace.serve("--devices=cpu:1", *options) as address:
+        yield address
+
+
+@pytest.fixture
+def unchecked_rows(monkeypatch):
+    """Leaves out a worker's check of the Dataset. It forks twice, which takes half of a quick test's time."""
+    monkeypatch.setattr("divco._child.data.rows.Rows.fingerprint", lambda *_, **__: "")

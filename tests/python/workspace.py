@@ -1,0 +1,80 @@
+"""The temporary folders and the servers behind the fixtures of conftest.py."""
+
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+import pytest
+from divco._program import find_program
+
+PATIENCE_SECONDS = 120
+
+MARK = "STARTED_BY_TEST_IN"
+"""The environment variable by which we find a test's processes, even after their parents have died."""
+
+
+@contextlib.contextmanager
+def enter():
+    """Works in a new folder. Afterwards, kills all processes that were started there, and deletes it."""
+    with tempfile.TemporaryDirectory(prefix="divco-") as name, pytest.MonkeyPatch.context() as patch:
+        folder = pathlib.Path(name).resolve()
+        patch.chdir(folder)
+        patch.setenv("DIVCO_CACHE", str(folder / "cache"))
+        patch.setenv("DIVCO_STEPS", str(folder / "steps"))
+        patch.setenv(MARK, name)
+        try:
+            yield folder
+        finally:
+            wait_until("the test's processes have ended", lambda: kill_marked(name) == 0)
+
+
+def kill_marked(value):
+    """Kills the processes whose mark has a value. Returns their number."""
+    count = 0
+    for process in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            if f"{MARK}={value}\0".encode() in pathlib.Path(f"/proc/{process}/environ").read_bytes():
+                os.kill(int(process), signal.SIGKILL)
+                count += 1
+    return count
+
+
+@contextlib.contextmanager
+def serve(*options):
+    """Runs a server in the working folder, and yields its address. pytest shows its log if a test fails."""
+    ready = pathlib.Path("ready")
+    command = [find_program(), "serve", "--no-restart", "--results=results", f"--ready-file={ready}", "--allow-code"]
+    command += [f"--{name}-port=0" for name in ("api", "exchange", "silo", "gateway", "admin")]
+    server = subprocess.Popen([*command, *options], env=os.environ | {"DIVCO_PYTHON": sys.executable})
+    try:
+        wait_until("the server is ready", lambda: ready.exists() or server.poll() is not None)
+        assert server.poll() is None, f"the server has ended with exit code {server.returncode}"
+        yield json.loads(ready.read_text())["api"]
+    finally:
+        server.terminate()
+        server.wait(PATIENCE_SECONDS)
+
+
+@contextlib.contextmanager
+def use_credentials():
+    """Creates certificates and a token, and gives them to all clients. Yields the options for their server."""
+    subprocess.check_call([find_program(), "certs", "--to=certs", "--host=localhost"])
+    token = subprocess.check_output([find_program(), "token", "user", "--role=submitter", "--file=tokens"], text=True)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("DIVCO_CA", os.path.abspath("certs/ca.crt"))
+        patch.setenv("DIVCO_TOKEN", token.strip())
+        yield "--tls=certs", "--tokens=tokens"
+
+
+def wait_until(description, condition):
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited {PATIENCE_SECONDS} s until {description}")
+        time.sleep(0.05)
