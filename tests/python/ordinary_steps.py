@@ -205,7 +205,7 @@ add("Tied", setup=tie)
 add("ForwardHook", lambda s, out, b: s.features["hidden"].square(), hook_features)
 add("SameCallTwice", same_call_twice)
 add("OnlyStatistics", only_statistics, lambda s: setattr(s, "norm", nn.BatchNorm1d(4, affine=False)))
-add("CumulativeBatchNorm", setup=insert(lambda: nn.BatchNorm1d(16, momentum=None)))
+add("CumulativeBatchNorm", setup=lambda s: s.G.insert(2, nn.BatchNorm1d(16, momentum=None)))
 add("FrozenForAPart", toggle)
 add("AutocastBlock", in_autocast)
 add("EvalForAPart", in_eval, lambda s: s.G.insert(2, nn.BatchNorm1d(16)))
@@ -312,7 +312,7 @@ for name, draw in {
 class Written(nn.Module):
     def __init__(self):
         super().__init__()
-        self.qkv = nn.Linear(16, 48)
+        self.qkv = nn.Linear(16, 48, bias=False)  # softmax cancels the keys' bias, so Adam would follow noise
 
     def forward(self, x):
         q, k, v = (one.view(len(x), -1, 2, 8).transpose(1, 2) for one in self.qkv(x).split(16, 2))
