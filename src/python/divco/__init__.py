@@ -43,6 +43,7 @@ __all__ = [
     "write_pack",
 ]
 
+_SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "packs", "recipes", "steps"}
 _IMPORTED_LATER = {
     "after": ".steps",
     "number": ".steps",
@@ -51,11 +52,34 @@ _IMPORTED_LATER = {
 }
 
 if typing.TYPE_CHECKING:
+    from divco import data as data
+    from divco import features as features
+    from divco import losses as losses
+    from divco import metrics as metrics
+    from divco import models as models
+    from divco import onnx as onnx
+    from divco import packs as packs
+    from divco import recipes as recipes
+    from divco import steps as steps
     from divco.packs import write_pack
     from divco.steps import after, number, update
 else:
 
-    def __getattr__(name):
+    def __getattr__(name: str) -> object:
+        if name in _SUBMODULES:
+            return _import_submodule(name)
         if name not in _IMPORTED_LATER:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         return getattr(importlib.import_module(_IMPORTED_LATER[name], __name__), name)
+
+
+def __dir__() -> list[str]:
+    return sorted({*__all__, *_SUBMODULES})
+
+
+def _import_submodule(name: str) -> object:
+    try:
+        return importlib.import_module(f"{__name__}.{name}")
+    except ModuleNotFoundError as error:
+        # help(divco) reads every attribute, and only survives this type of error.
+        raise AttributeError(f"divco.{name} needs the module {error.name}, which is missing; install it") from error
