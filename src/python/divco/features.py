@@ -12,10 +12,9 @@ import argparse
 import collections
 import hashlib
 import io
-import json
 import os
 import pathlib
-import struct
+import shutil
 from collections.abc import Mapping
 
 import torch
@@ -26,8 +25,8 @@ from divco._core import tensors
 
 __all__ = ["Classifier", "InceptionV3", "Lpips", "read_classes", "read_published", "save", "train_classifier"]
 
-_HEADER_LENGTH = struct.Struct("<Q")
-_LONGEST_HEADER = 1 << 20
+_MOST_BYTES = 128 << 20  # InceptionV3, the largest network, has 84 MiB
+_ADVICE = "write it with python -m divco.features"
 
 # The SHA-256 and the source of each file.
 # Files that only look like them give other values: torchvision's InceptionV3, or LPIPS 0.0.
@@ -224,51 +223,56 @@ def read_published(name: str, file: str | os.PathLike[str]) -> dict[str, Tensor]
 
 def save(network: nn.Module, path: str | os.PathLike[str]) -> None:
     """Writes the weights of an InceptionV3, an Lpips or a Classifier to a safetensors file, with the class's name."""
+    import safetensors.torch
+
     name = f"divco.features:{type(network).__name__}"
     if name not in _NETWORKS:
         raise ValueError(f"{type(network).__name__} isn't one of ours; name its code instead: networks.py:Features")
-    header = json.dumps({"__metadata__": {"network": name}, **_lay_out(network)}).encode()
-    header += b" " * (-len(header) % _HEADER_LENGTH.size)
-    with open(path, "wb") as file:
-        file.write(_HEADER_LENGTH.pack(len(header)) + header)
-        for tensor in network.state_dict().values():
-            dense = tensor.cpu().contiguous()
-            file.write(tensors.view_memory(dense))
+    weights = {key: tensor.contiguous() for key, tensor in network.state_dict().items()}
+
+    # The library writes several entries of metadata in a random order. With one, equal weights give equal bytes.
+    pathlib.Path(path).write_bytes(safetensors.torch.save(weights, {"network": name}))
 
 
 def read(file: io.BufferedIOBase) -> nn.Module:
     """Returns the network in an open file that `save` has written. A stranger's file can't make it run other code.
 
-    Raises ValueError for any other file, and ImportError if its network needs torchvision, which is missing.
+    Raises ValueError for any other file, and ImportError without safetensors, or if the network needs torchvision,
+    which is missing.
     """
-    advice = "write it with python -m divco.features"
-    try:
+    size = file.seek(0, os.SEEK_END)
+    if size > _MOST_BYTES:
+        raise ValueError(f"it has {size} bytes, but our networks have at most {_MOST_BYTES}; {_ADVICE}")
+
+    # The library reads metadata only from a path, and a child may have no right to open the file itself.
+    with open(tensors.create_memory_file(), "wb") as copy:
         file.seek(0)
-        (length,) = _HEADER_LENGTH.unpack(file.read(_HEADER_LENGTH.size))
-        header = json.loads(file.read(min(length, _LONGEST_HEADER)))
-        name = header.pop("__metadata__")["network"]
-        create = _NETWORKS[name]
-    except (struct.error, ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
-        raise ValueError(f"it names none of {', '.join(_NETWORKS)}; {advice}") from error
+        shutil.copyfileobj(file, copy)
+        copy.flush()
+        return _read_path(f"/proc/self/fd/{copy.fileno()}")
 
-    network = create()
-    if header != _lay_out(network):
-        raise ValueError(f"its tensors aren't those of {name}; {advice}")
-    for key, tensor in network.state_dict().items():
-        if file.readinto(tensors.view_memory(tensor)) != tensor.nbytes:
-            raise ValueError(f"it ends inside {key}; {advice}")
+
+def _read_path(path: str) -> nn.Module:
+    import safetensors  # every child imports this module, and a training needs only PyTorch
+
+    try:
+        stored = safetensors.safe_open(path, "pt")
+    except safetensors.SafetensorError as error:
+        raise ValueError(f"it's damaged, or no safetensors file ({error}); {_ADVICE}") from error
+
+    with stored:
+        name = (stored.metadata() or {}).get("network")
+        if name not in _NETWORKS:
+            raise ValueError(f"it names none of {', '.join(_NETWORKS)}; {_ADVICE}")
+
+        network = _NETWORKS[name]()
+        entries = {key: stored.get_slice(key) for key in stored.keys()}
+        found = {key: (tensors.TYPES.get(entry.get_dtype()), entry.get_shape()) for key, entry in entries.items()}
+        expected = {key: (tensor.dtype, list(tensor.shape)) for key, tensor in network.state_dict().items()}
+        if found != expected:
+            raise ValueError(f"its tensors aren't those of {name}; {_ADVICE}")
+        network.load_state_dict({key: stored.get_tensor(key) for key in expected})
     return network.eval()
-
-
-def _lay_out(network: nn.Module) -> dict[str, dict[str, object]]:
-    """Returns the entries of a safetensors header for a network's state_dict, in its order."""
-    entries = {}
-    end = 0
-    for name, tensor in network.state_dict().items():
-        entries[name] = tensors.describe(name, tensor) | {"data_offsets": [end, end + tensor.nbytes]}
-        del entries[name]["name"]
-        end += tensor.nbytes
-    return entries
 
 
 def main() -> None:

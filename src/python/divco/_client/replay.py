@@ -3,11 +3,9 @@
 import contextlib
 import copy
 import importlib.machinery
-import json
 import linecache
 import os
 import random
-import struct
 import sys
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -22,6 +20,7 @@ from divco._bundle import bundle
 from divco._child.training.object_graph import numpy
 from divco._child.training.seeds import Generators
 from divco._child.worker import Json, Worker
+from divco._client.weights import read_file
 from divco._core import tensors
 from divco._core.errors import format_names
 from divco._program import write_remark
@@ -78,7 +77,7 @@ class Replayer(Worker):
         """Returns the names of the tensors that differ from those in a checkpoint's two files."""
         names = []
         for path, own in zip(files, self.state.list_files()):
-            stored = _read_checksums(path)
+            stored = tensors.checksum_each(read_file(path))
             found = {name: tensors.checksum(tensor.cpu()) for name, tensor in own.items()}
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
         return names
@@ -153,16 +152,6 @@ def find_difference(replayer: Replayer, recorded: Json) -> str | None:
 
 def _average(values: list[float]) -> float:
     return sum(values) / len(values)
-
-
-def _read_checksums(path: str) -> dict[str, str]:
-    """Reads a safetensors file that the program has written."""
-    with open(path, "rb") as file:
-        [length] = struct.unpack("<Q", file.read(8))
-        header = json.loads(file.read(length))
-        header.pop("__metadata__", None)
-        entries = {name: one | {"offset": 8 + length + one["data_offsets"][0]} for name, one in header.items()}
-        return {name: tensors.checksum(tensors.read(file.fileno(), entry)) for name, entry in entries.items()}
 
 
 @contextlib.contextmanager

@@ -8,11 +8,12 @@ import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import safetensors.torch
 from torch import Tensor, nn
 
 from divco._core import tensors
 from divco._core.errors import format_names
-from divco._program import Json
+from divco._program import AnyPath, Json
 from divco.steps import Update
 
 _OWN_TENSORS = "step.own"
@@ -43,7 +44,7 @@ def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapp
             "Give the whole step, or a network by name: load_into(NAME=module)"
         )
     for name, stem in stems.items():
-        stored = _read_file(files[stem])
+        stored = read_file(files[stem])
         module = _join(name, named[name], stored)
         if has_step:
             own = {key.partition(".")[2]: checksum for key, checksum in frozen.items() if key.startswith(f"{stem}.")}
@@ -71,9 +72,9 @@ def _read_step(step: nn.Module, files: Mapping[str, pathlib.Path]) -> dict[str, 
     state: dict[str, Tensor] = {}
     for name, file in files.items():
         if name == _OWN_TENSORS:
-            state |= _read_file(file)
+            state |= read_file(file)
         elif hasattr(step, name):
-            state |= {f"{name}.{key}": tensor for key, tensor in _read_file(file).items()}
+            state |= {f"{name}.{key}": tensor for key, tensor in read_file(file).items()}
         else:
             raise ValueError(
                 f"{type(step).__name__} has no {name}; give the whole step, or a network by name: load_into({name}=...)"
@@ -111,12 +112,12 @@ def _drop_wrappers(key: str) -> str:
     return key.replace("_orig_mod.", "")
 
 
-def _read_file(path: pathlib.Path) -> dict[str, Tensor]:
-    """Reads a safetensors file that the program has written. The package of that name may not be installed."""
-    with path.open("rb") as file:
-        length = int.from_bytes(file.read(8), "little")
-        header = json.loads(file.read(length))
-        return {
-            name: tensors.read(file.fileno(), entry | {"offset": 8 + length + entry["data_offsets"][0]})
-            for name, entry in header.items()
-        }
+def read_file(path: AnyPath) -> dict[str, Tensor]:
+    """Returns the tensors of a safetensors file. Raises ValueError if it's damaged."""
+    try:
+        mapped = safetensors.torch.load_file(path)
+    except safetensors.SafetensorError as error:
+        raise ValueError(f"{path} is damaged ({error}); export the trial again") from error
+
+    # These tensors would change with the file, and their addresses may not suit their types.
+    return {name: tensor.clone() for name, tensor in mapped.items()}

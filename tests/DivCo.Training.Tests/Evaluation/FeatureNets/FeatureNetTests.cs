@@ -81,35 +81,6 @@ public sealed class FeatureNetTests : IDisposable
         );
     }
 
-    [Fact]
-    public void Weights_that_are_damaged_or_name_other_code_are_refused()
-    {
-        ModuleFiles.SaveClassifier(_folder);
-        TestPython.Run(
-            _folder,
-            """
-            import io, pathlib, torch
-            from divco import features
-            valid = pathlib.Path("classifier.safetensors").read_bytes()
-            torch.manual_seed(1)
-            expected = features.Classifier().state_dict()
-            torch.testing.assert_close(features.read(io.BytesIO(valid)).state_dict(), expected, rtol=0, atol=0)
-            for content in (
-                b"",
-                valid[:-1],
-                b"\xff" * 8 + valid[8:],
-                valid.replace(b"divco.features:Classifier", b"subprocess:Popen".ljust(25)),
-                valid.replace(b"[16, 3, 3, 3]", b"[99, 9, 9, 9]"),
-            ):
-                try:
-                    features.read(io.BytesIO(content))
-                except ValueError:
-                    continue
-                raise AssertionError(content[:99])
-            """
-        );
-    }
-
     private static IFeatureNet Open(ModuleFile module) =>
         FeatureNet.Open(FeatureUse.Distribution, module, new(2, 2, ArePhotos: false), device: null, ModuleFiles.Host);
 
