@@ -189,7 +189,7 @@ internal static class ModelCard
 
             ## PyTorch
 
-            `generator.py` requires only torch:
+            `generator.py` needs only PyTorch and safetensors (`pip install 'safetensors[torch]'`):
 
             ```python
             import torch, generator

@@ -1,32 +1,18 @@
 """PyTorch module for the translator of an unpaired DivCo.Cluster checkpoint (DRIT).
 
-It combines the content of an image with an attribute of the other domain. Requires only torch.
+It combines the content of an image with an attribute of the other domain. Needs safetensors[torch].
 """
 
-import json
-import math
-import struct
 
 import torch
+from safetensors.torch import load_file
 from torch import nn
 from torch.nn.functional import conv2d, conv_transpose2d, instance_norm, layer_norm, leaky_relu, pad
 
 
 def read_safetensors(path):
-    """Returns {name: tensor}, like `safetensors.torch.load_file`."""
-    with open(path, "rb") as file:
-        (length,) = struct.unpack("<Q", file.read(8))
-        header = json.loads(file.read(length))
-        data = bytearray(file.read())
-    return {
-        name: torch.frombuffer(
-            data, dtype=torch.float32, offset=entry["data_offsets"][0], count=math.prod(entry["shape"])
-        )
-        .reshape(entry["shape"])
-        .clone()
-        for name, entry in header.items()
-        if name != "__metadata__"
-    }
+    """Returns copies of a file's tensors, so that the file may change afterwards."""
+    return {name: tensor.clone() for name, tensor in load_file(path).items()}
 
 
 class Translator(nn.Module):
