@@ -1,6 +1,5 @@
 """PyTorch module for the modulated U-Net of a DivCo.Cluster checkpoint. Needs safetensors[torch]."""
 
-
 import torch
 from safetensors.torch import load_file
 from torch import nn

@@ -3,7 +3,6 @@
 Needs safetensors[torch].
 """
 
-
 import torch
 from safetensors.torch import load_file
 from torch import nn

@@ -3,7 +3,6 @@
 It combines the content of an image with an attribute of the other domain. Needs safetensors[torch].
 """
 
-
 import torch
 from safetensors.torch import load_file
 from torch import nn
