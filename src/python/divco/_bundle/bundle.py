@@ -11,6 +11,7 @@ A bundle is a ZIP archive with these entries:
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import importlib
 import inspect
@@ -22,7 +23,7 @@ import struct
 import sys
 import tempfile
 import zipfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
@@ -182,6 +183,11 @@ def restore_parametrized(module: nn.Module, state: dict[str, Any]) -> None:
     parametrize._inject_new_class(module)
     for name, _ in module.get_submodule("parametrizations").named_children():
         parametrize._inject_property(module, name)
+
+
+def restore_cached(function: Callable[..., object], parameters: Mapping[str, Any]) -> Callable[..., object]:
+    """Unpickles a function with functools.cache or lru_cache. Its cache starts empty."""
+    return functools.lru_cache(**parameters)(function)
 
 
 def _fit_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> dict[str, Any]:

@@ -395,6 +395,8 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
                 raise pickle.PicklingError(f"torch.compile has wrapped {value.__qualname__}")
             if isinstance(value, torch.Tensor) and list_hooks(value):
                 raise pickle.PicklingError(f"a tensor of the shape {list(value.shape)} would lose its gradient hook")
+            if not isinstance(value, (type, types.FunctionType)) and type(value) not in self.dispatch_table:
+                return _reduce_instance(value)
             reduced = super().reducer_override(value)
             return _restore_order(value, reduced) if isinstance(value, type) else reduced
 
@@ -407,6 +409,19 @@ def _pickle(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
             f"{name} or its data can't be sent to the workers: {error}. Create such an object in the step's "
             "constructor or in its method load_data, and give the step's class, or its file: step='train.py:Step'"
         ) from error
+
+
+def _reduce_instance(value: object) -> str | tuple[Any, ...]:
+    """Returns what pickle stores for an object, but never a name in __main__, which is another module in a child."""
+    reduced = value.__reduce_ex__(pickle.DEFAULT_PROTOCOL)
+    if not isinstance(reduced, str) or getattr(value, "__module__", None) != "__main__":
+        return reduced
+    if isinstance(value, functools._lru_cache_wrapper):
+        return bundle.restore_cached, (value.__wrapped__, value.cache_parameters()), vars(value)
+    raise StepError(
+        f"{reduced}, a {type(value).__name__} of your script or notebook, can't be sent to the workers, because pickle "
+        "stores only its name; define it in a file that you import, or give the step's file: step='train.py:Step'"
+    )
 
 
 def _restore_order(kind: type, reduced: Any) -> Any:
