@@ -11,13 +11,17 @@ import collections
 import itertools
 import math
 import numbers
+import os
 import pathlib
 import re
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+from typing import SupportsInt
 
 import numpy as np
+from numpy.typing import ArrayLike, NDArray
 
 from divco.packs._file import PackFile, check_floats, check_range
-from divco.packs._rows import BadRows, Rows, check_readable
+from divco.packs._rows import BadRows, Indexed, Rows, check_readable
 
 __all__ = ["write_pack"]
 
@@ -29,21 +33,21 @@ _MISSING = object()
 
 
 def write_pack(
-    path,
-    images,
+    path: str | os.PathLike[str],
+    images: Iterable[ArrayLike] | Indexed,
     *,
-    inputs=None,
-    classes=None,
-    attributes=None,
-    domains=None,
-    names=None,
-    row_names=None,
-    range=None,
-    label_map=None,
-    input_range=None,
-    input_label_map=None,
-    channels_last=False,
-):
+    inputs: Iterable[ArrayLike] | Indexed | None = None,
+    classes: Iterable[object] | None = None,
+    attributes: Iterable[ArrayLike] | Indexed | None = None,
+    domains: Iterable[object] | None = None,
+    names: Iterable[object] | None = None,
+    row_names: Iterable[object] | None = None,
+    range: ArrayLike | None = None,
+    label_map: Iterable[SupportsInt] | None = None,
+    input_range: ArrayLike | None = None,
+    input_label_map: Iterable[SupportsInt] | None = None,
+    channels_last: bool = False,
+) -> str:
     """Writes a pack of images, and returns its SHA-256. Only one sample is in memory at a time.
 
     If anything fails, an existing pack stays as it was.
@@ -78,8 +82,8 @@ def write_pack(
         for name, values in (("inputs", inputs), ("classes", classes), ("attributes", attributes), ("domains", domains))
         if values is not None
     }
-    images = Rows(images)
-    if images.have_names():
+    source = Rows(images)
+    if source.have_names():
         raise ValueError("images has rows of several or named tensors; give arrays, or pass the Dataset to divco.run")
     if len(given) > 1:
         raise ValueError(f"{' and '.join(given)} can't be combined; give one of them")
@@ -92,37 +96,41 @@ def write_pack(
     parts.append(_Part("images", "", range, label_map, channels_last))
     with PackFile(path) as pack:
         sizes = []
-        labels = []
+        labels: list[str] = []
+        vectors: list[bytes] = []
         titles = [] if row_names is None else list(map(str, row_names))
         bad_rows = BadRows()
-        for number, (image, other) in enumerate(_zip(images, given)):
+        for number, (image, other) in enumerate(_zip(source, given)):
             if row_names is None:
-                titles.append(images.find_name(number))
+                titles.append(source.find_name(number) or "")
             title = titles[number] if number < len(titles) else None
             place = f"[{number}] ({title})" if title else f"[{number}]"
             with bad_rows.collect():
                 check_readable(f"images{place}", image)
                 sizes.append(_write_sample(pack, place, parts, [image] if inputs is None else [other, image]))
             if attributes is not None:
-                labels.append(np.asarray(other, np.float32).tobytes())
-            else:
-                labels.append(_name_of(other) if inputs is None else None)
+                vectors.append(np.asarray(other, np.float32).tobytes())
+            elif inputs is None:
+                labels.append(_name_of(other))
         bad_rows.raise_if_any()
         if not sizes:
             raise ValueError("images has 0 arrays; give at least one")
         if len(titles) != len(sizes):
             raise ValueError(f"row_names has {len(titles)} names, but there are {len(sizes)} images; give one for each")
 
-        kind = {"inputs": "pairs", "domains": "domains"}.get(next(iter(given), None), "classes")
+        kind = {"inputs": "pairs", "domains": "domains"}.get(next(iter(given), ""), "classes")
         if attributes is not None:
-            vectors = [vector for vector, _ in collections.Counter(labels).most_common()]
-            meaning = _describe_vectors(vectors, names)
-            names = vectors
+            distinct = [vector for vector, _ in collections.Counter(vectors).most_common()]
+            meaning = _describe_vectors(distinct, names)
+            positions = _find_positions(vectors, distinct)
+        elif kind == "pairs":
+            meaning = {"names": []}
+            positions = [0] * len(sizes)
         else:
-            names = [] if kind == "pairs" else _list_names(kind, labels, names)
-            meaning = {"names": names}
-        positions = {name: position for position, name in enumerate(names)}
-        rows = [(*size, positions.get(label, 0)) for size, label in zip(sizes, labels)]
+            listed = _list_names(kind, labels, names)
+            meaning = {"names": listed}
+            positions = _find_positions(labels, listed)
+        rows = [(*size, position) for size, position in zip(sizes, positions)]
         description = {"kind": kind, **meaning, "parts": [part.description for part in parts]}
         return pack.finish(rows, description, titles if all(titles) else None)
 
@@ -130,19 +138,26 @@ def write_pack(
 class _Part:
     """The images or the inputs of a pack. The first array decides the channels and the type of all."""
 
-    def __init__(self, name, prefix, limits, labels, channels_last):
+    def __init__(
+        self,
+        name: str,
+        prefix: str,
+        limits: ArrayLike | None,
+        labels: Iterable[SupportsInt] | None,
+        channels_last: bool,
+    ) -> None:
         self.name = name
         self.prefix = prefix
         self.channels_last = channels_last
-        self.description = {}
-        self.labels = None
+        self.description: dict[str, object] = {}
+        self.labels: list[SupportsInt] = []
         if limits is not None and labels is not None:
             raise ValueError(f"a label map has no range; remove {prefix}range or {prefix}label_map")
         if limits is not None:
             self.description["range"] = check_range(f"{prefix}range", limits)
         if labels is not None:
             self.labels = list(labels)
-            are_whole = all(isinstance(label, numbers.Integral) and 0 <= label <= 65_535 for label in self.labels)
+            are_whole = all(isinstance(label, numbers.Integral) and 0 <= int(label) <= 65_535 for label in self.labels)
             if not are_whole or not 2 <= len(set(self.labels)) == len(self.labels) <= _MAX_CHANNELS:
                 raise ValueError(
                     f"{prefix}label_map is {self.labels}; "
@@ -150,7 +165,7 @@ class _Part:
                 )
             self.description["labels"] = [str(int(label)) for label in self.labels]
 
-    def convert(self, place, image):
+    def convert(self, place: str, image: object) -> NDArray[np.generic]:
         """Returns an image as the pack stores it, [channels, height, width]."""
         name = f"{self.name}{place}"
         array = np.asarray(image)
@@ -170,7 +185,7 @@ class _Part:
                 f"{name} has shape {shape}; use 1 to {_MAX_CHANNELS} channels, and sides of 1 to {_MAX_SIDE} pixels"
             )
 
-        array = self._check_numbers(name, array) if self.labels is None else self._find_labels(name, array)
+        array = self._find_labels(name, array) if self.labels else self._check_numbers(name, array)
         for key, found in (("channels", len(array)), ("type", array.dtype.name)):
             if self.description.setdefault(key, found) != found:
                 raise ValueError(
@@ -178,7 +193,7 @@ class _Part:
                 )
         return array
 
-    def _check_numbers(self, name, array):
+    def _check_numbers(self, name: str, array: NDArray[np.generic]) -> NDArray[np.generic]:
         if array.dtype.kind == "f":
             array = check_floats(name, array.astype(np.float32, copy=False))
         if array.dtype.name not in _TYPES:
@@ -188,7 +203,7 @@ class _Part:
             )
         return array
 
-    def _find_labels(self, name, array):
+    def _find_labels(self, name: str, array: NDArray[np.generic]) -> NDArray[np.generic]:
         if len(array) != 1:
             raise ValueError(f"{name} has {len(array)} channels, but a label map has one, with the label of each pixel")
         values, places = np.unique(array, return_inverse=True)
@@ -199,20 +214,20 @@ class _Part:
         return positions[places].reshape(array.shape)
 
 
-def _zip(images, given):
+def _zip(images: Rows, given: Mapping[str, Iterable[object] | Indexed]) -> Iterator[tuple[object, object]]:
     """Yields each image with its input, class or domain."""
     if not given:
         yield from zip(images, itertools.repeat("images"))
         return
     [(name, others)] = given.items()
-    for number, (image, other) in enumerate(itertools.zip_longest(images, others, fillvalue=_MISSING)):
+    for number, (image, other) in enumerate(itertools.zip_longest(images, iter(others), fillvalue=_MISSING)):
         if image is _MISSING or other is _MISSING:
             shorter = "images" if image is _MISSING else name
             raise ValueError(f"images and {name} must have the same length, but {shorter} ends after {number}")
         yield image, other
 
 
-def _write_sample(pack, place, parts, images):
+def _write_sample(pack: PackFile, place: str, parts: list[_Part], images: list[object]) -> list[int]:
     """Writes a sample, and returns its height and width."""
     arrays = [part.convert(place, image) for part, image in zip(parts, images)]
     first = list(arrays[0].shape[1:])
@@ -226,16 +241,21 @@ def _write_sample(pack, place, parts, images):
     return first
 
 
-def _name_of(label):
+def _find_positions(labels: Iterable[Hashable], distinct: Iterable[Hashable]) -> list[int]:
+    positions = {label: position for position, label in enumerate(distinct)}
+    return [positions[label] for label in labels]
+
+
+def _name_of(label: object) -> str:
     """Returns the name of a class or domain. NumPy's and PyTorch's scalars are named by their values."""
     return str(label.item() if hasattr(label, "item") else label)
 
 
-def _describe_vectors(vectors, names):
+def _describe_vectors(packed: list[bytes], given: Iterable[object] | None) -> dict[str, object]:
     """Returns the keys of a description for different vectors of attributes, each given as bytes."""
-    vectors = [np.frombuffer(vector, np.float32) for vector in vectors]
+    vectors = [np.frombuffer(vector, np.float32) for vector in packed]
     names = (
-        [f"a{number}" for number, _ in enumerate(vectors[0])] if names is None else [_name_of(name) for name in names]
+        [f"a{number}" for number, _ in enumerate(vectors[0])] if given is None else [_name_of(name) for name in given]
     )
     if not names or any(len(vector) != len(names) or not np.isfinite(vector).all() for vector in vectors):
         raise ValueError(
@@ -257,8 +277,8 @@ def _describe_vectors(vectors, names):
     }
 
 
-def _list_names(kind, labels, names):
-    if names is None:
+def _list_names(kind: str, labels: list[str], given: Iterable[object] | None) -> list[str]:
+    if given is None:
         names = sorted(
             set(labels),
             key=lambda name: (
@@ -266,7 +286,8 @@ def _list_names(kind, labels, names):
                 name,
             ),
         )
-    names = [_name_of(name) for name in names]
+    else:
+        names = [_name_of(name) for name in given]
     for name in names:
         if not 0 < len(name) <= 255 or not name.isprintable():
             raise ValueError(f"{kind} has the name {name!r}; use 1 to 255 printable characters")

@@ -4,12 +4,15 @@ import hashlib
 import json
 import math
 import os
+import pathlib
 import struct
 import uuid
 import warnings
 import zlib
+from collections.abc import Iterable, Sequence
 
 import numpy as np
+from numpy.typing import ArrayLike, NDArray
 
 _MAX_SAMPLE_BYTES = 1 << 30
 _MAX_SAMPLES = 30_000_000
@@ -19,19 +22,19 @@ _MAX_DESCRIPTION_BYTES = 256 << 20
 class PackFile:
     """A pack that is being written. It replaces `path` when its `with` block ends without an error."""
 
-    def __init__(self, path):
+    def __init__(self, path: pathlib.Path) -> None:
         if path.suffix != ".pack":
             raise ValueError(f"path is {path}; use a name that ends with .pack")
         self._path = path
         self._unfinished = path.with_name(f".{path.name}.{uuid.uuid4().hex}")
-        self._samples = []
+        self._samples: list[tuple[int, int, bytes]] = []
 
-    def __enter__(self):
+    def __enter__(self) -> "PackFile":
         self._path.parent.mkdir(parents=True, exist_ok=True)
         self._file = open(self._unfinished, "xb")
         return self
 
-    def __exit__(self, error, *_):
+    def __exit__(self, error: type[BaseException] | None, *_: object) -> None:
         try:
             self._file.close()
             if error is None:
@@ -39,7 +42,7 @@ class PackFile:
         finally:
             self._unfinished.unlink(missing_ok=True)
 
-    def append(self, name, arrays):
+    def append(self, name: str, arrays: Sequence[NDArray[np.generic]]) -> None:
         """Writes the arrays of a sample. `name` is for errors."""
         size = sum(array.nbytes for array in arrays)
         if size > _MAX_SAMPLE_BYTES:
@@ -50,7 +53,9 @@ class PackFile:
         self._samples.append((self._file.tell(), zlib.crc32(sample), hashlib.sha256(sample).digest()))
         self._file.write(sample)
 
-    def finish(self, rows, description, names):
+    def finish(
+        self, rows: Sequence[tuple[int, ...]], description: dict[str, object], names: Iterable[str] | None
+    ) -> str:
         """Writes the index, and returns the pack's hash.
 
         Args:
@@ -74,11 +79,11 @@ class PackFile:
         return identity.hex()
 
 
-def _to_printable(name):
+def _to_printable(name: str) -> str:
     return name if name.isprintable() else ascii(name)[1:-1]
 
 
-def check_range(name, limits):
+def check_range(name: str, limits: ArrayLike) -> list[float]:
     """Returns the two values that become -1 and 1, as floats."""
     limits = [float(limit) for limit in np.ravel(limits)]
     if len(limits) != 2 or not -math.inf < limits[0] < limits[1] < math.inf:
@@ -86,7 +91,7 @@ def check_range(name, limits):
     return limits
 
 
-def check_floats(name, array):
+def check_floats(name: str, array: NDArray[np.float32]) -> NDArray[np.float32]:
     """Returns the array if all its values are finite."""
     if not np.isfinite(array).all():
         raise ValueError(f"{name} has values that are NaN or infinite; replace them, for example with numpy.nan_to_num")
