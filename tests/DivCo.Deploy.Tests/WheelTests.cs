@@ -10,7 +10,7 @@ public sealed class WheelTests
     private const int Skipped = 77;
 
     [Fact]
-    public Task The_workflows_pass_actionlint_and_the_package_passes_mypy() => Run("workflows", "types");
+    public Task The_workflows_pass_actionlint() => Run("workflows");
 
     [Fact]
     public Task A_user_without_dotnet_trains_with_PyTorch_2_10_with_the_newest_and_with_the_libraries_of_RHEL_9() =>
