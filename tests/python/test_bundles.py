@@ -134,6 +134,38 @@ for method in ("register_hook", "register_post_accumulate_grad_hook"):
 print(json.dumps({"values": values, "refusals": refusals}))
 """
 
+CACHING = """
+import functools, json, typing, torch
+from divco._bundle.packing import Request, StepError, pack
+
+@functools.cache
+def factorial(n):
+    return n * factorial(n - 1) if n else 1
+
+class Step(torch.nn.Module):
+    function = staticmethod(factorial)
+    @functools.lru_cache(maxsize=3, typed=True)
+    def scale(self, n):
+        return 2 * factorial(n)
+
+class Sentinel:
+    def __reduce__(self):
+        return "ABSENT"
+
+ABSENT = Sentinel()
+Width = typing.NewType("Width", int)
+step = Step()
+step.scale(9)
+value = pack(Request(step)).value
+refusals = []
+for step.named in (ABSENT, Width):
+    try:
+        pack(Request(step))
+    except StepError as error:
+        refusals.append(str(error))
+print(json.dumps({"value": value, "refusals": refusals}))
+"""
+
 SETTINGS = """
 import types
 SCALE = 1
@@ -273,6 +305,15 @@ class TestNotebooks(InProject):
         assert packed["refusals"] == ["would lose its gradient hook"] * 2
         code = "result = [name for name in vars(type(bundle.create({}))) if len(name) == 1]"
         assert [self.open(value, code) for value in packed["values"]] == [list("gdza")] * 2
+
+    def test_a_scripts_cached_functions_arrive_empty_and_other_bare_names_are_refused(self):
+        packed = self.python("-c", CACHING)
+        code = """
+            step = bundle.create({})
+            result = [step.scale(4), step.function.cache_info().currsize, step.scale.cache_parameters()]
+            """
+        assert self.open(packed["value"], code) == [48, 5, {"maxsize": 3, "typed": True}]
+        assert [refusal.partition(",")[0] for refusal in packed["refusals"]] == ["ABSENT", "Width"]
 
     def test_a_value_that_the_caller_assigns_in_an_own_module_is_named(self):
         (self.project / "settings.py").write_text(SETTINGS)

@@ -6,10 +6,12 @@ PYTHONPATH=src/python python tests/python/test_surface.py
 import ast
 import inspect
 import pathlib
+import pydoc
 import subprocess
 import sys
 
 import divco
+import pytest
 
 PACKAGE = pathlib.Path(divco.__path__[0])
 LIST = pathlib.Path(__file__).with_name("public_names.txt")
@@ -37,9 +39,12 @@ def list_in_module(path):
     yield from (f"divco.{path.stem}.{name}" for name in ast.literal_eval(names))
 
 
+def list_modules():
+    return [*PACKAGE.glob("[a-z]*.py"), *(file.parent for file in PACKAGE.glob("[a-z]*/__init__.py"))]
+
+
 def list_names():
-    modules = [*PACKAGE.glob("[a-z]*.py"), *(file.parent for file in PACKAGE.glob("[a-z]*/__init__.py"))]
-    return sorted([*list_top_level(), *(name for path in modules for name in list_in_module(path))])
+    return sorted([*list_top_level(), *(name for path in list_modules() for name in list_in_module(path))])
 
 
 class TestSurface:
@@ -47,8 +52,26 @@ class TestSurface:
         assert list_names() == LIST.read_text().splitlines(), __doc__
 
     def test_the_command_starts_without_the_large_libraries(self):
-        code = "import divco, sys; print(*sorted({'torch', 'numpy', 'pandas'} & sys.modules.keys()))"
+        code = "import divco, sys; dir(divco); print(*sorted({'torch', 'numpy', 'pandas'} & sys.modules.keys()))"
         assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == ""
+
+    def test_every_public_module_is_listed_for_completion_and_for_type_checkers(self):
+        modules = [path.stem for path in list_modules()]
+        assert dir(divco) == sorted([*divco.__all__, *modules])
+        source = (PACKAGE / "__init__.py").read_text()
+        assert [name for name in modules if f"from divco import {name} as {name}" not in source] == []
+
+    def test_a_public_module_loads_on_its_first_use(self):
+        code = "import divco; print(divco.recipes.Classes.__name__, hasattr(divco, 'recipe'))"
+        assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == ["Classes", "False"]
+
+    def test_a_missing_library_is_named_and_does_not_break_the_help(self, monkeypatch):
+        monkeypatch.delitem(vars(divco), "onnx", raising=False)
+        monkeypatch.delitem(sys.modules, "divco.onnx", raising=False)
+        monkeypatch.setitem(sys.modules, "onnx", None)
+        with pytest.raises(AttributeError, match="divco.onnx needs the module onnx"):
+            _ = divco.onnx
+        assert "write_pack" in pydoc.plain(pydoc.render_doc(divco))
 
 
 if __name__ == "__main__":
