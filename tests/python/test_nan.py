@@ -7,7 +7,7 @@ import faulty_steps as cases
 import PIL.Image
 import pytest
 from assertions import assert_mentions
-from divco._client.weights import _read_file
+from divco._client.weights import read_file
 from divco._program import call
 from test_run import write_images
 
@@ -30,7 +30,7 @@ def assert_finite_checkpoints():
     files = list(pathlib.Path("results").rglob("*.safetensors"))
     assert files
     for file in files:
-        assert all(tensor.isfinite().all() for tensor in _read_file(file).values()), file
+        assert all(tensor.isfinite().all() for tensor in read_file(file).values()), file
 
 
 def assert_bad_row(trial, case, name):

@@ -15,7 +15,7 @@ import pytest
 import torch
 from divco import _program
 from divco._bundle import packing
-from divco._client.weights import _read_file
+from divco._client.weights import read_file
 from torch import nn
 
 RATE = 0.01
@@ -101,7 +101,7 @@ def run(step, **settings):
 
 def read_weights(sweep, step):
     [file] = pathlib.Path("results", sweep.id).glob(f"trials/0/checkpoints/step-{step:06}-*/weights.safetensors")
-    return _read_file(file)
+    return read_file(file)
 
 
 def read_curve(trial, name):

@@ -20,7 +20,7 @@ import pytest
 import torch
 from assertions import assert_trained
 from divco import _program
-from divco._client.weights import _read_file
+from divco._client.weights import read_file
 from test_inputs import write_project
 from test_run import PNG, write_images
 from torch import nn
@@ -351,7 +351,7 @@ class TestCommands:
         assert {"level", "image_distance"} <= metrics.keys()
 
         best.export("exported")
-        stored = _read_file(pathlib.Path("exported/G.safetensors"))
+        stored = read_file(pathlib.Path("exported/G.safetensors"))
         assert {name: one.dtype for name, one in stored.items()} == dict.fromkeys(("gain", "tied"), torch.bfloat16)
         step = Adapting("base.pt")
         with warnings.catch_warnings():
