@@ -1,13 +1,17 @@
 """Losses for your own steps, in plain PyTorch. docs/recipes.md describes them."""
 
+from __future__ import annotations
+
+import copy
 import math
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, cast
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from divco._core.frozen import Frozen
 from divco._core.resnet import ResNet18
 from divco.steps import number
 
@@ -23,6 +27,9 @@ class Contrastive(nn.Module):
         contra = self.contrastive(lambda z, y: self.D.features(self.G(z, y), y), z, y)      # in the generator's update
         return {"adv": ..., "contra": contra}
 
+    If you leave out `tau`, `radius` or `every`, a recipe uses the value that is tuned for its task. In any other step,
+    they are 1, 0.001 and 1.
+
     Args:
         tau: The temperature, unless the trial sets `tau`.
         radius: The most that an element of a positive differs from its query's, unless the trial sets `radius`.
@@ -35,17 +42,33 @@ class Contrastive(nn.Module):
     """
 
     def __init__(
-        self, tau: float = 1.0, radius: float = 0.001, negatives: int = 10, every: int = 1, normalize: bool = True
+        self,
+        tau: float | None = None,
+        radius: float | None = None,
+        negatives: int = 10,
+        every: int | None = None,
+        normalize: bool = True,
     ) -> None:
         super().__init__()
-        given = {"tau": tau, "radius": radius, "negatives": negatives, "every": every}
-        if wrong := [f"{name}={value}" for name, value in given.items() if not value > 0]:
+        numbers = {"tau": tau, "radius": radius, "negatives": negatives, "every": every}
+        self._given = {name: value for name, value in numbers.items() if value is not None}
+        if wrong := [f"{name}={value}" for name, value in self._given.items() if not value > 0]:
             raise ValueError(f"Contrastive: expected numbers above 0, found {', '.join(wrong)}")
-        self.tau = number("tau", tau)
-        self.radius = number("radius", radius)
         self.negatives = negatives
-        self.every = every
         self.normalize = normalize
+        self._apply_defaults({})
+
+    def with_defaults(self, defaults: Mapping[str, float]) -> Contrastive:
+        """Returns a copy with these values for `tau`, `radius` and `every`, unless the constructor got others."""
+        other = copy.copy(self)
+        other._apply_defaults(defaults)
+        return other
+
+    def _apply_defaults(self, defaults: Mapping[str, float]) -> None:
+        values: dict[str, Any] = {"tau": 1.0, "radius": 0.001, "every": 1, **defaults, **self._given}
+        self.tau = number("tau", values["tau"])
+        self.radius = number("radius", values["radius"])
+        self.every: int = values["every"]
 
     def forward(self, features_of: Callable[..., Tensor], latents: Tensor, *conditions: Tensor) -> Tensor:
         """Returns the loss of each query, [queries]. It's ln(negatives + 1) if the images ignore their latents.
@@ -135,6 +158,10 @@ def _distance(first: Tensor, second: Tensor) -> Tensor:
     return (first - second).abs().flatten(1).mean(1)
 
 
+def _list_hidden_layers(scales: Sequence[Sequence[Tensor]]) -> list[Tensor]:
+    return [layer for scale in scales for layer in scale[:-1]]
+
+
 class FeatureMatching(nn.Module):
     """The L1 distances between the discriminator's features of generated and of real images, added up (Wang et al.,
     CVPR 2018).
@@ -143,37 +170,34 @@ class FeatureMatching(nn.Module):
     The default is for a list of scales, each a list of layers that ends with the logits.
     """
 
-    def __init__(
-        self,
-        features: Callable[[Any], Sequence[Tensor]] = lambda scales: [
-            layer for scale in scales for layer in scale[:-1]
-        ],
-    ) -> None:
+    def __init__(self, features: Callable[[Any], Sequence[Tensor]] = _list_hidden_layers) -> None:
         super().__init__()
         self.features = features
 
     def forward(self, generated_outputs: Any, real_outputs: Any) -> Tensor:
         """Returns the loss of each row, [rows], for two results of the discriminator."""
-        return sum(map(_distance, self.features(generated_outputs), self.features(real_outputs)))
+        return cast(Tensor, sum(map(_distance, self.features(generated_outputs), self.features(real_outputs))))
 
 
-class Perceptual(nn.Module):
+class Perceptual(Frozen):
     """The L1 distances between another network's features of generated and of real images, added up (Johnson et al.,
     ECCV 2016).
 
-    `network` takes images in [-1, 1], and returns a list of feature maps. It's frozen here.
+    `network` takes images in [-1, 1], and returns a list of feature maps. Its weights get no gradients, and it
+    always runs as after `eval()`.
     `weights` has a factor for each map.
     Without arguments, it uses three stages of the ResNet18 that comes with divco, for grey or colour images.
     """
 
+    network: nn.Module
+
     def __init__(self, network: nn.Module | None = None, weights: Sequence[float] | None = None) -> None:
-        super().__init__()
-        self.network = (ResNet18() if network is None else network).requires_grad_(False)
+        super().__init__(network=ResNet18() if network is None else network)
+        self.requires_grad_(False)
         self.weights = weights
 
     def forward(self, generated: Tensor, real: Tensor) -> Tensor:
         """Returns the loss of each row, [rows], for images [rows, C, H, W]."""
         distances = list(map(_distance, self.network(generated), self.network(real)))
-        return sum(
-            weight * distance for weight, distance in zip(self.weights or [1] * len(distances), distances, strict=True)
-        )
+        weights = self.weights or [1] * len(distances)
+        return cast(Tensor, sum(weight * distance for weight, distance in zip(weights, distances, strict=True)))

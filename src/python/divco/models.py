@@ -9,6 +9,8 @@ An `image_size` has at least 8 pixels. The networks of StyleGAN2 and R3GAN need 
 """
 
 import math
+from collections.abc import Sequence
+from typing import cast
 
 import torch
 from torch import Tensor, nn
@@ -50,7 +52,7 @@ class ResidualGenerator(nn.Module):
 
     def __init__(
         self, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32, latent_dim: int = 100
-    ):
+    ) -> None:
         super().__init__()
         sizes = _sizes(image_size)
         maps = [_maps(width, level) for level in range(len(sizes))]
@@ -78,10 +80,10 @@ class ProjectionDiscriminator(nn.Module):
     The logit includes the inner product of the features and the class's vector (Miyato and Koyama, ICLR 2018).
 
     The first block has `width` feature maps. Each later one has twice as many, up to 8 `width`.
-    Train it with `adversarial: hinge`.
+    Train it with `adversarial="hinge"`.
     """
 
-    def __init__(self, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32):
+    def __init__(self, classes: int, image_size: ImageSize = 32, channels: int = 3, width: int = 32) -> None:
         super().__init__()
         maps = [_maps(width, level) for level in range(len(_sizes(image_size)) - 1)]
         self.blocks = nn.ModuleList(_DownBlock(inputs, outputs) for inputs, outputs in zip([channels, *maps], maps))
@@ -114,7 +116,7 @@ class ModulatedUNet(nn.Module):
         input_channels: int = 3,
         width: int = 32,
         latent_dim: int = 8,
-    ):
+    ) -> None:
         super().__init__()
         maps = [_maps(width, level) for level in range(len(_sizes(image_size)) - 1)]
         self.down = nn.ModuleList(
@@ -138,7 +140,7 @@ class ModulatedUNet(nn.Module):
         for layer, style in zip(self.up, self.styles):
             skip = skips.pop()
             x = layer(x, output_size=skip.shape[2:])
-            x = style(F.group_norm(x, layer.out_channels), latents).relu()
+            x = style(F.group_norm(x, cast(int, layer.out_channels)), latents).relu()
             if skips:
                 x = torch.cat([x, skip], 1)
         return self.to_image(x).tanh()
@@ -152,7 +154,7 @@ class PatchDiscriminator(nn.Module):
     With `input_channels=0`, it takes images alone.
     """
 
-    def __init__(self, channels: int = 3, input_channels: int = 3, width: int = 32):
+    def __init__(self, channels: int = 3, input_channels: int = 3, width: int = 32) -> None:
         super().__init__()
         maps = [_maps(width, level) for level in range(3)]
         self.layers = nn.ModuleList(
@@ -173,8 +175,8 @@ class PatchDiscriminator(nn.Module):
 class Translator(nn.Sequential):
     """A residual generator like CycleGAN's, without latents. Height and width must be multiples of 4."""
 
-    def __init__(self, channels=3, width=32, blocks=4):
-        def normed(inputs, side=3, stride=1):
+    def __init__(self, channels: int = 3, width: int = 32, blocks: int = 4) -> None:
+        def normed(inputs: int, side: int = 3, stride: int = 1) -> nn.Module:
             layer = nn.Conv2d(inputs, width, side, stride, side // 2, bias=False)
             return nn.Sequential(layer, nn.InstanceNorm2d(width))
 
@@ -190,16 +192,16 @@ class Translator(nn.Sequential):
 class Upscaler(nn.Module):
     """Residual blocks without norms (Lim et al., 2017). They add detail to a bicubic enlargement by `scale`."""
 
-    def __init__(self, scale=2, channels=3, width=32, blocks=4):
+    def __init__(self, scale: int = 2, channels: int = 3, width: int = 32, blocks: int = 4) -> None:
         super().__init__()
         self.scale = scale
         self.body = nn.Sequential(_convolution(channels, width), *(_plain_block(width) for _ in range(blocks)))
         self.body.apply(_keep_variance)
         self.detail = _convolution(width, channels * scale**2)
         nn.init.zeros_(self.detail.weight)
-        nn.init.zeros_(self.detail.bias)
+        nn.init.zeros_(cast(Tensor, self.detail.bias))
 
-    def forward(self, images):
+    def forward(self, images: Tensor) -> Tensor:
         detail = F.pixel_shuffle(self.detail(self.body(images)), self.scale)
         return F.interpolate(images, scale_factor=self.scale, mode="bicubic") + 0.1 * detail
 
@@ -207,7 +209,7 @@ class Upscaler(nn.Module):
 class Encoder(nn.Sequential):
     """A tokenizer's encoder. It returns `code_dim` maps, with height and width halved `halvings` times."""
 
-    def __init__(self, channels=3, width=32, code_dim=8, halvings=2):
+    def __init__(self, channels: int = 3, width: int = 32, code_dim: int = 8, halvings: int = 2) -> None:
         super().__init__(_convolution(channels, width))
         for _ in range(halvings):
             self.extend([nn.Conv2d(width, width, 4, 2, 1), _plain_block(width)])
@@ -218,7 +220,7 @@ class Encoder(nn.Sequential):
 class Decoder(nn.Sequential):
     """The decoder for an `Encoder` with the same arguments."""
 
-    def __init__(self, channels=3, width=32, code_dim=8, halvings=2):
+    def __init__(self, channels: int = 3, width: int = 32, code_dim: int = 8, halvings: int = 2) -> None:
         super().__init__(_convolution(code_dim, width))
         for _ in range(halvings):
             self.extend([_plain_block(width), nn.ConvTranspose2d(width, width, 4, 2, 1), nn.LeakyReLU(0.2)])
@@ -229,7 +231,9 @@ class Decoder(nn.Sequential):
 class StyleGenerator(nn.Module):
     """StyleGAN2's generator with skip connections, two mapping layers, and one convolution for each size."""
 
-    def __init__(self, classes=0, image_size=32, channels=3, width=32, latent_dim=64):
+    def __init__(
+        self, classes: int = 0, image_size: int = 32, channels: int = 3, width: int = 32, latent_dim: int = 64
+    ) -> None:
         super().__init__()
         sizes = _count_doublings(image_size) + 1
         self.to_hidden = _Equalised(latent_dim + classes, latent_dim, rate=0.01)
@@ -237,14 +241,14 @@ class StyleGenerator(nn.Module):
         self.constant = nn.Parameter(torch.randn(1, width, 4, 4))
         self.blocks = nn.ModuleList(_StyleBlock(latent_dim, width, channels) for _ in range(sizes))
 
-    def mapping(self, latents, labels=None):
+    def mapping(self, latents: Tensor, labels: Tensor | None = None) -> Tensor:
         """Returns a style for each block, [rows, blocks, latent_dim], for latents [rows, latent_dim]."""
         parts = [latents] if labels is None else [latents, labels]
         x = torch.cat([F.normalize(part) for part in parts], 1) * math.sqrt(latents.shape[1])
         style = _activate(self.to_style(_activate(self.to_hidden(x))))
         return style[:, None].repeat(1, len(self.blocks), 1)
 
-    def synthesis(self, styles):
+    def synthesis(self, styles: Tensor) -> Tensor:
         """Returns the images of styles. They aren't clamped to [-1, 1]."""
         x, images = self.blocks[0](self.constant, styles[:, 0])
         for level in range(1, len(self.blocks)):
@@ -252,14 +256,14 @@ class StyleGenerator(nn.Module):
             images = _enlarge(images) + detail
         return images
 
-    def forward(self, latents, labels=None):
+    def forward(self, latents: Tensor, labels: Tensor | None = None) -> Tensor:
         return self.synthesis(self.mapping(latents, labels))
 
 
 class StyleDiscriminator(nn.Module):
     """StyleGAN2's residual discriminator, with minibatch deviation in groups of up to 4. It returns logits [rows]."""
 
-    def __init__(self, classes=0, image_size=32, channels=3, width=32):
+    def __init__(self, classes: int = 0, image_size: int = 32, channels: int = 3, width: int = 32) -> None:
         super().__init__()
         halvings = range(_count_doublings(image_size))
         self.first = _Equalised(channels, width, 1, 1)
@@ -268,7 +272,7 @@ class StyleDiscriminator(nn.Module):
         self.last = _Equalised(width + 1, width, 3, 3)
         self.logits = _Equalised(width * 4 * 4, 1 + classes)
 
-    def forward(self, images, labels=None):
+    def forward(self, images: Tensor, labels: Tensor | None = None) -> Tensor:
         x = _activate(self.first(images))
         for before, after in zip(self.before, self.after):
             y = F.avg_pool2d(_activate(before(x)), 2)
@@ -283,14 +287,16 @@ class StyleDiscriminator(nn.Module):
 class R3Generator(nn.Module):
     """R3GAN's generator, with one block for each size. It has no norms, and its images aren't clamped to [-1, 1]."""
 
-    def __init__(self, classes=0, image_size=32, channels=3, width=32, latent_dim=64):
+    def __init__(
+        self, classes: int = 0, image_size: int = 32, channels: int = 3, width: int = 32, latent_dim: int = 64
+    ) -> None:
         super().__init__()
         self.basis = nn.Parameter(torch.randn(width, 4, 4))
         self.gains = nn.Linear(latent_dim + classes, width, bias=False)
         self.blocks = nn.ModuleList(_inverted_block(width) for _ in range(_count_doublings(image_size) + 1))
         self.to_image = nn.Conv2d(width, channels, 1)
 
-    def forward(self, latents, labels=None):
+    def forward(self, latents: Tensor, labels: Tensor | None = None) -> Tensor:
         inputs = latents if labels is None else torch.cat([latents, labels * math.sqrt(latents.shape[1])], 1)
         first, *others = self.blocks
         x = first(self.basis * self.gains(inputs)[:, :, None, None])
@@ -302,7 +308,7 @@ class R3Generator(nn.Module):
 class R3Discriminator(nn.Module):
     """The mirror image of `R3Generator`. It returns logits [rows]."""
 
-    def __init__(self, classes=0, image_size=32, channels=3, width=32):
+    def __init__(self, classes: int = 0, image_size: int = 32, channels: int = 3, width: int = 32) -> None:
         super().__init__()
         self.body = nn.Sequential(nn.Conv2d(channels, width, 1), _inverted_block(width))
         for _ in range(_count_doublings(image_size)):
@@ -310,7 +316,7 @@ class R3Discriminator(nn.Module):
         self.basis = nn.Conv2d(width, width, 4, groups=width, bias=False)
         self.logits = nn.Linear(width, 1 + classes, bias=False)
 
-    def forward(self, images, labels=None):
+    def forward(self, images: Tensor, labels: Tensor | None = None) -> Tensor:
         return _project(self.logits(self.basis(self.body(images)).flatten(1)), labels)
 
 
@@ -321,7 +327,9 @@ class FlowUNet(nn.Module):
     The first of its `levels` has `width` feature maps. Each deeper one has twice as many, up to 8 `width`.
     """
 
-    def __init__(self, classes=0, channels=3, width=32, levels=3):
+    frequencies: Tensor
+
+    def __init__(self, classes: int = 0, channels: int = 3, width: int = 32, levels: int = 3) -> None:
         super().__init__()
         maps = [_maps(width, level) for level in range(levels)]
         length = 4 * width
@@ -335,7 +343,7 @@ class FlowUNet(nn.Module):
         self.last = _convolution(width, 4 * channels)
         nn.init.zeros_(self.last.weight)
 
-    def forward(self, points, times, labels=None):
+    def forward(self, points: Tensor, times: Tensor, labels: Tensor | None = None) -> Tensor:
         """Returns velocities [rows, channels, H, W], for points of that shape and times [rows] from 0 to 1."""
         angles = times[:, None] * self.frequencies
         parts = [angles.sin(), angles.cos()]
@@ -359,7 +367,7 @@ class WaveGenerator(nn.Sequential):
     The hop is the product of the even `factors`. It starts with `width` feature maps, and each factor halves them.
     """
 
-    def __init__(self, bands=80, width=128, factors=(8, 8, 4)):
+    def __init__(self, bands: int = 80, width: int = 128, factors: Sequence[int] = (8, 8, 4)) -> None:
         super().__init__(nn.Conv1d(bands, width, 7, padding=3))
         for level, factor in enumerate(factors):
             maps = width >> level + 1
@@ -372,7 +380,7 @@ class WaveGenerator(nn.Sequential):
 class PeriodDiscriminator(nn.Module):
     """HiFi-GAN's multi-period discriminator. Each part rates the samples that are its period apart."""
 
-    def __init__(self, width=16, periods=(1, 2, 3, 5, 7)):
+    def __init__(self, width: int = 16, periods: Sequence[int] = (1, 2, 3, 5, 7)) -> None:
         super().__init__()
         self.periods = periods
         maps = [1, *(_maps(width, level) for level in range(4)), 1]
@@ -381,10 +389,11 @@ class PeriodDiscriminator(nn.Module):
             for _ in periods
         )
 
-    def forward(self, waves):
+    def forward(self, waves: Tensor) -> list[list[Tensor]]:
         """Returns the results of all layers for each period, with the logits last, for waves [rows, 1, samples]."""
         results = []
-        for period, (*layers, last) in zip(self.periods, self.parts):
+        for period, part in zip(self.periods, self.parts):
+            *layers, last = part.children()
             x = F.pad(waves, (0, -waves.shape[-1] % period)).unflatten(-1, (-1, period))
             features = []
             for layer in layers:
@@ -395,7 +404,7 @@ class PeriodDiscriminator(nn.Module):
 
 
 class _ConditionalBlock(nn.Module):
-    def __init__(self, maps, length):
+    def __init__(self, maps: int, length: int) -> None:
         super().__init__()
         self.groups = math.gcd(maps, 8)
         self.conv1 = _convolution(maps, maps)
@@ -403,7 +412,7 @@ class _ConditionalBlock(nn.Module):
         self.conv2 = _convolution(maps, maps)
         nn.init.zeros_(self.conv2.weight)
 
-    def forward(self, x, condition):
+    def forward(self, x: Tensor, condition: Tensor) -> Tensor:
         y = self.conv1(F.silu(F.group_norm(x, self.groups)))
         y = self.modulation(F.group_norm(y, self.groups), condition)
         return x + self.conv2(F.silu(y))
@@ -412,7 +421,7 @@ class _ConditionalBlock(nn.Module):
 class _Modulation(nn.Module):
     """Scales and shifts each feature map by numbers that are computed from a vector. They start near 1 and 0."""
 
-    def __init__(self, length: int, maps: int):
+    def __init__(self, length: int, maps: int) -> None:
         super().__init__()
         self.linear = nn.Linear(length, 2 * maps)
 
@@ -422,7 +431,7 @@ class _Modulation(nn.Module):
 
 
 class _UpBlock(nn.Module):
-    def __init__(self, inputs: int, outputs: int, size: tuple[int, int], classes: int):
+    def __init__(self, inputs: int, outputs: int, size: tuple[int, int], classes: int) -> None:
         super().__init__()
         self.size = size
         self.norm1 = nn.BatchNorm2d(inputs, affine=False)
@@ -440,7 +449,7 @@ class _UpBlock(nn.Module):
 
 
 class _DownBlock(nn.Module):
-    def __init__(self, inputs: int, outputs: int):
+    def __init__(self, inputs: int, outputs: int) -> None:
         super().__init__()
         self.conv1 = spectral_norm(nn.Conv2d(inputs, outputs, 3, padding=1))
         self.conv2 = spectral_norm(nn.Conv2d(outputs, outputs, 3, padding=1))
@@ -464,21 +473,21 @@ def _sizes(image_size: ImageSize) -> list[tuple[int, int]]:
 
 
 class _Residual(nn.Sequential):
-    def forward(self, x):
-        return x + super().forward(x)
+    def forward(self, x: Tensor) -> Tensor:
+        return x + super().forward(x)  # type: ignore[no-untyped-call]
 
 
 class _Equalised(nn.Module):
     """A linear layer or a convolution whose weights are scaled in each call. `rate` scales its learning rate."""
 
-    def __init__(self, inputs, outputs, *kernel, rate=1.0):
+    def __init__(self, inputs: int, outputs: int, *kernel: int, rate: float = 1.0) -> None:
         super().__init__()
         self.weight = nn.Parameter(torch.randn(outputs, inputs, *kernel) / rate)
         self.bias = nn.Parameter(torch.zeros(outputs))
         self.rate = rate
         self.gain = rate / math.sqrt(inputs * math.prod(kernel))
 
-    def forward(self, x):
+    def forward(self, x: Tensor) -> Tensor:
         weight = self.weight * self.gain
         bias = self.bias * self.rate
         if weight.dim() == 2:
@@ -489,7 +498,7 @@ class _Equalised(nn.Module):
 class _StyleBlock(nn.Module):
     """A modulated convolution with noise, and its part of the image. It scales the maps instead of the weights."""
 
-    def __init__(self, latent_dim, width, channels):
+    def __init__(self, latent_dim: int, width: int, channels: int) -> None:
         super().__init__()
         self.to_scales = _Equalised(latent_dim, 2 * width)
         self.weight = nn.Parameter(torch.randn(width, width, 3, 3))
@@ -497,7 +506,7 @@ class _StyleBlock(nn.Module):
         self.noise_strength = nn.Parameter(torch.zeros(()))
         self.to_image = _Equalised(width, channels, 1, 1)
 
-    def forward(self, x, style):
+    def forward(self, x: Tensor, style: Tensor) -> tuple[Tensor, Tensor]:
         scales, image_scales = (1 + self.to_scales(style))[:, :, None, None].chunk(2, 1)
         variance = F.conv2d(scales.square(), self.weight.square().sum((2, 3), keepdim=True))
         x = F.conv2d(x * scales, self.weight, padding=1) * (variance + 1e-8).rsqrt()
@@ -505,7 +514,7 @@ class _StyleBlock(nn.Module):
         return x, self.to_image(x * image_scales)
 
 
-def _keep_variance(layer):
+def _keep_variance(layer: nn.Module) -> None:
     """Draws a convolution's weights anew. Without norms, PyTorch's default lets the biases drown the signal."""
     if isinstance(layer, (nn.Conv2d, nn.ConvTranspose2d)):
         nn.init.kaiming_normal_(layer.weight, nonlinearity="linear")
@@ -513,15 +522,15 @@ def _keep_variance(layer):
             nn.init.zeros_(layer.bias)
 
 
-def _convolution(inputs, outputs):
+def _convolution(inputs: int, outputs: int) -> nn.Conv2d:
     return nn.Conv2d(inputs, outputs, 3, padding=1)
 
 
-def _plain_block(width):
+def _plain_block(width: int) -> nn.Module:
     return _Residual(_convolution(width, width), nn.ReLU(), _convolution(width, width))
 
 
-def _inverted_block(width):
+def _inverted_block(width: int) -> nn.Module:
     """Returns an inverted bottleneck with a grouped convolution. It starts as the identity."""
     inner = 2 * width
     grouped = nn.Conv2d(inner, inner, 3, padding=1, groups=inner // math.gcd(inner, 16))
@@ -532,20 +541,20 @@ def _inverted_block(width):
     return block
 
 
-def _project(logits, labels):
+def _project(logits: Tensor, labels: Tensor | None) -> Tensor:
     """Adds the logit of each row's class to the first one, which all classes share."""
     return logits[:, 0] if labels is None else logits[:, 0] + (logits[:, 1:] * labels).sum(1)
 
 
-def _activate(x):
+def _activate(x: Tensor) -> Tensor:
     return F.leaky_relu(x, 0.2) * math.sqrt(2)
 
 
-def _enlarge(x):
+def _enlarge(x: Tensor) -> Tensor:
     return F.interpolate(x, scale_factor=2, mode="bilinear")
 
 
-def _count_doublings(image_size):
+def _count_doublings(image_size: int) -> int:
     if image_size < 8 or image_size.bit_count() != 1:
         raise ValueError(f"image_size: expected 8, 16, 32 or a higher power of two, found {image_size}")
     return image_size.bit_length() - 3

@@ -161,7 +161,12 @@ def read_version(library: str) -> str | None:
         return None
     if library == "divco":
         package = pathlib.Path(__file__).parents[1]
-        files = [package / "losses.py", package / "models.py", *sorted(package.glob("recipes/*.py"))]
+        files = [
+            package / "losses.py",
+            package / "models.py",
+            package / "_core/frozen.py",
+            *sorted(package.glob("recipes/*.py")),
+        ]
         return hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
     with contextlib.suppress(importlib.metadata.PackageNotFoundError):
         return importlib.metadata.version(library)

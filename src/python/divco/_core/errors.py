@@ -83,6 +83,11 @@ def suggest_fix(error: BaseException) -> str | None:
     return None
 
 
+def add_note(error: BaseException, note: str) -> None:
+    """Adds a text to the end of an exception's traceback, like the method of Python 3.11."""
+    vars(error).setdefault("__notes__", []).append(note)
+
+
 def summarize(error: BaseException) -> str:
     """Returns the type of an exception, and the first line of its message."""
     return f"{type(error).__name__}: {error}".splitlines()[0]
@@ -93,7 +98,10 @@ def format_traceback(error: BaseException) -> str:
     first = error.__traceback__
     while first is not None and first.tb_frame.f_code.co_filename.startswith(PRIVATE_FILES):
         first = first.tb_next
-    return "".join(traceback.format_exception(type(error), error, first or error.__traceback__)).rstrip()
+    lines = traceback.format_exception(type(error), error, first or error.__traceback__)
+    if sys.version_info < (3, 11):
+        lines += [f"{note}\n" for note in getattr(error, "__notes__", ())]
+    return "".join(lines).rstrip()
 
 
 def format_names(names: Iterable[str]) -> str:

@@ -13,6 +13,7 @@ from divco.recipes.flow_matching import FlowMatching
 from divco.recipes.gan import Gan
 from divco.recipes.pairs import Pairs
 from divco.recipes.r3gan import R3GAN
+from divco.recipes.recipe import Recipe
 from divco.recipes.stylegan2 import StyleGAN2
 from divco.recipes.super_resolution import SuperResolution
 from divco.recipes.tokenizer import Tokenizer
@@ -25,6 +26,7 @@ __all__ = [
     "Gan",
     "Pairs",
     "R3GAN",
+    "Recipe",
     "StyleGAN2",
     "SuperResolution",
     "Tokenizer",

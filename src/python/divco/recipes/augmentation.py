@@ -6,7 +6,7 @@ They use no matrix products, which bf16 would round. Unlike the paper, they don'
 import math
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 from torch.nn import functional as F
 
 import divco
@@ -20,8 +20,11 @@ class AdaptiveAugmentation(nn.Module):
     """
 
     summed = ("signs", "rows")
+    probability: Tensor
+    signs: Tensor
+    rows: Tensor
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
         self.target = divco.number("ada_target", 0.6)
         self.images = divco.number("ada_images", 500_000.0)
@@ -29,15 +32,15 @@ class AdaptiveAugmentation(nn.Module):
         self.register_buffer("signs", torch.zeros(()))
         self.register_buffer("rows", torch.zeros(()))
 
-    def forward(self, images):
+    def forward(self, images: Tensor) -> Tensor:
         return augment(images, self.probability)
 
-    def observe(self, logits):
+    def observe(self, logits: Tensor) -> None:
         """Counts the logits of real images, [rows, ...]. Call it in an update."""
         self.signs.add_(logits.detach().sign().to(self.signs.dtype).mean() * len(logits))
         self.rows.add_(len(logits))
 
-    def adapt(self, step):
+    def adapt(self, step: Tensor) -> None:
         """Changes the probability in every fourth step. Call it in a method with `divco.after`."""
         is_due = step % 4 == 3
         change = (self.signs - self.target * self.rows).sign() * self.rows / self.images
@@ -46,20 +49,20 @@ class AdaptiveAugmentation(nn.Module):
         self.rows.mul_(~is_due)
 
 
-def augment(images, probability):
+def augment(images: Tensor, probability: Tensor) -> Tensor:
     """Applies each transformation to each image [rows, C, H, W] with a probability, a tensor without dimensions."""
     draw = _RowNumbers(images, probability)
     return _recolour(_move(images, draw), draw)
 
 
-def warp(images, x, y):
+def warp(images: Tensor, x: Tensor, y: Tensor) -> Tensor:
     """Reads images [rows, C, H, W] at the pixel positions x and y, [rows, 1, H, W], with bilinear weights.
 
     Positions outside are reflected. Unlike grid_sample, this has deterministic gradients of any order on GPUs.
     """
     _, channels, height, width = images.shape
 
-    def read(column, row):
+    def read(column: Tensor, row: Tensor) -> Tensor:
         index = _reflect(row.long(), height) * width + _reflect(column.long(), width)
         return images.flatten(2).gather(2, index.flatten(2).expand(-1, channels, -1)).view_as(images)
 
@@ -75,24 +78,24 @@ def warp(images, x, y):
 class _RowNumbers:
     """A source of one random number for each row, [rows, 1, 1, 1]."""
 
-    def __init__(self, images, probability):
+    def __init__(self, images: Tensor, probability: Tensor) -> None:
         self.like = probability.new_zeros(len(images), 1, 1, 1)
         self.probability = probability
 
-    def chosen(self):
+    def chosen(self) -> Tensor:
         return torch.rand_like(self.like) < self.probability
 
-    def normal(self, deviation):
+    def normal(self, deviation: float) -> Tensor:
         return deviation * torch.randn_like(self.like)
 
-    def uniform(self, limit):
+    def uniform(self, limit: float) -> Tensor:
         return limit * (2 * torch.rand_like(self.like) - 1)
 
-    def below(self, count):
+    def below(self, count: int) -> Tensor:
         return (count * torch.rand_like(self.like)).floor()
 
 
-def _move(images, draw):
+def _move(images: Tensor, draw: _RowNumbers) -> Tensor:
     """Finds the source of each pixel by undoing the transformations, the last one first."""
     height, width = images.shape[2:]
     x = torch.arange(width, device=images.device) - (width - 1) / 2
@@ -117,7 +120,7 @@ def _move(images, draw):
     return warp(images, mirror * x + (width - 1) / 2, y + (height - 1) / 2)
 
 
-def _recolour(images, draw):
+def _recolour(images: Tensor, draw: _RowNumbers) -> Tensor:
     brightness = draw.chosen() * draw.normal(0.2)
     contrast = (draw.chosen() * draw.normal(0.5)).exp2()
     images = (images + brightness) * contrast
@@ -132,18 +135,18 @@ def _recolour(images, draw):
     return flip * luma + saturation * chroma
 
 
-def _rotate(x, y, angle):
+def _rotate(x: Tensor, y: Tensor, angle: Tensor) -> tuple[Tensor, Tensor]:
     cos = angle.cos()
     sin = angle.sin()
     return cos * x - sin * y, sin * x + cos * y
 
 
-def _reflect(index, size):
+def _reflect(index: Tensor, size: int) -> Tensor:
     last = size - 1
     return last - (index % (2 * last) - last).abs()
 
 
-def diff_augment(images, *conditions):
+def diff_augment(images: Tensor, *conditions: Tensor) -> tuple[Tensor, ...]:
     """Returns recoloured, shifted and partly masked images, and their conditions (Zhao et al., NeurIPS 2020).
 
     A condition [rows, channels, H, W] is shifted and masked like its image. Labels stay as they are.
@@ -158,7 +161,7 @@ def diff_augment(images, *conditions):
     right, is_cut_column = _draw_shift_and_cut(rows, width, images.device)
     is_kept = ~(is_cut_row[:, None, :, None] & is_cut_column[:, None, None, :])
 
-    def move(maps):
+    def move(maps: Tensor) -> Tensor:
         padded = F.pad(maps, (width // 8, width // 8, height // 8, height // 8))
         shifted = padded.take_along_dim(down[:, None, :, None], 2).take_along_dim(right[:, None, None, :], 3)
         return shifted * is_kept
@@ -166,7 +169,7 @@ def diff_augment(images, *conditions):
     return move(x), *(move(one) if one.shape[2:] == (height, width) else one for one in conditions)
 
 
-def _draw_shift_and_cut(rows, side, device):
+def _draw_shift_and_cut(rows: int, side: int, device: torch.device) -> tuple[Tensor, Tensor]:
     """Returns where each pixel of an axis comes from in the padded image, and whether it's cut out; [rows, side]."""
     pixels = torch.arange(side, device=device)
     start = torch.randint(side + 1, (rows, 1), device=device) - side // 4

@@ -1,12 +1,18 @@
 """A GAN for images of classes (Mirza and Osindero, 2014)."""
 
 import functools
+from typing import Any
 
 import torch
+from torch import Tensor, nn
 
 import divco
-from divco.recipes.arguments import draw_latents, read_labels
+from divco.recipes.arguments import (
+    draw_latents,
+    read_labels,
+)
 from divco.recipes.gan import Gan
+from divco.recipes.recipe import Batch, Tensors
 
 
 class Classes(Gan):
@@ -19,10 +25,24 @@ class Classes(Gan):
         options: Those of `Gan`. Your `losses` get generated images, and real ones of the same classes.
     """
 
+    network_inputs = {"G": ("latents", "labels"), "D": ("images", "labels"), "encoder": ("images",)}
     ranges = {"image": (-1, 1)}
-    optimizers = {"G": {"average": 0.999}}
 
-    def __init__(self, generator, discriminator, classes, *, latent_dim=100, adversarial="hinge", **options):
+    # The defaults are those of the built-in task for classes. test_recipe_defaults.py lists the differences.
+    optimizers = {"G": {"weight_decay": 1e-4, "average": 0.999}, "D": {"weight_decay": 1e-4}}
+    contrastive_defaults = {"tau": 1, "radius": 0.001, "every": 8}
+    option_weights = {"contra": 1, "ms": 1, "latent": 0.5}
+
+    def __init__(
+        self,
+        generator: nn.Module,
+        discriminator: nn.Module,
+        classes: int,
+        *,
+        latent_dim: int = 100,
+        adversarial: str = "bce",
+        **options: Any,
+    ) -> None:
         super().__init__(latent_dim, adversarial, **options)
         if classes < 1:
             raise ValueError(f"classes: expected 1 or more, found {classes}; images without labels are one class")
@@ -30,18 +50,18 @@ class Classes(Gan):
         self.D = discriminator
         self.classes = classes
 
-    def generate(self, latents, labels):
-        return self.call("G", latents, labels)
+    def generate(self, latents: Tensor, labels: Tensor, like: Tensor | None = None) -> Tensor:
+        return self.call_for_tensor("G", latents, labels, like=like)
 
     @divco.update("D")
-    def d(self, batch):
+    def d(self, batch: Batch) -> Tensors:
         labels = read_labels(batch, self.classes)
         with torch.no_grad():
-            fake = self.generate(draw_latents(labels, self.latent_dim), labels)
+            fake = self.generate(draw_latents(labels, self.latent_dim), labels, like=batch["image"])
         return self.compute_discriminator_terms("D", batch["image"], fake, labels)
 
     @divco.update("G")
-    def g(self, batch):
+    def g(self, batch: Batch) -> Tensors:
         labels = read_labels(batch, self.classes)
         latents = draw_latents(labels, self.latent_dim)
         fake = self.generate(latents, labels)
@@ -51,6 +71,6 @@ class Classes(Gan):
         terms |= self.compute_regression_terms("D", fake, latents, labels)
         return terms | self.losses(fake, batch["image"])
 
-    def sample(self, batch):
+    def sample(self, batch: Batch) -> Tensors:
         labels = read_labels(batch, self.classes)
         return {"image": self.generate(draw_latents(labels, self.latent_dim), labels)}

@@ -1,18 +1,27 @@
 """The terms and options that `Classes`, `Pairs` and `Cycle` share."""
 
 import functools
+from collections.abc import Callable, Mapping, Sequence
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 from torch.nn import functional as F
 
 import divco
-from divco.losses import Adversarial, mode_seeking, squared_gradient
-from divco.recipes.arguments import Frozen, OwnLosses, draw_latents, features_of, logits_of, watch_input
+from divco._core.frozen import Frozen
+from divco.losses import Adversarial, Contrastive, mode_seeking, squared_gradient
+from divco.recipes.arguments import (
+    Losses,
+    OwnLosses,
+    draw_latents,
+    list_last_layers,
+    watch_input,
+)
 from divco.recipes.augmentation import diff_augment
+from divco.recipes.recipe import Calls, Recipe, Tensors, has_features
 
 
-class Gan(nn.Module):
+class Gan(Recipe):
     """The base of a recipe whose subclass has the networks `G` and `D`, and the updates `d` and `g`.
 
     Args:
@@ -31,38 +40,48 @@ class Gan(nn.Module):
             replaces the arguments of `divco.update` that a subclass gives to `g`.
         r1: The gamma of the R1 penalty (Mescheder et al., ICML 2018). The term `r1` gets half of it as its weight.
         augment: True to show the discriminator only shifted, recoloured and partly masked images.
-        calls: For networks that take other inputs, a function by the network's name in the step. Unlike a wrapper, it
-            keeps the names of the weights: {"G": lambda G, latents, labels: G(latents, labels.argmax(1))}.
+        calls: Functions for networks that take or return something else. See `Recipe`.
+
+    Attributes:
+        contrastive_defaults: The values for the arguments that `contrastive` leaves out.
+        option_weights: The weights of `contra`, `ms` and `latent`, if the options add these terms.
 
     Raises:
         ValueError: The options don't fit together.
     """
 
+    network_inputs = {"G": (), "D": ("images",), "encoder": ("images",)}
     weights = {}
-    own_terms = ()
-    network_names = ("G", "D")
+    optimizers = {}
+    own_terms: Sequence[str] = ()
+    contrastive_defaults: Mapping[str, float] = {}
+    option_weights: Mapping[str, float] = {}
+    g: Callable[..., Tensors]
 
     def __init__(
         self,
-        latent_dim,
-        adversarial,
+        latent_dim: int,
+        adversarial: str,
         *,
-        losses=None,
-        contrastive=None,
-        features=None,
-        encoder=None,
-        projection=None,
-        mode_seeking=False,
-        latent_head=None,
-        discriminator_updates=1,
-        r1=0.0,
-        augment=False,
-        calls=None,
-    ):
-        super().__init__()
+        losses: Losses | None = None,
+        contrastive: Contrastive | None = None,
+        features: str | None = None,
+        encoder: nn.Module | None = None,
+        projection: nn.Module | None = None,
+        mode_seeking: bool = False,
+        latent_head: nn.Module | None = None,
+        discriminator_updates: int = 1,
+        r1: float = 0.0,
+        augment: bool = False,
+        calls: Calls | None = None,
+    ) -> None:
+        super().__init__(calls, absent=["encoder"] if encoder is None else [])
         needs_features = contrastive is not None or latent_head is not None
         if latent_dim == 0 and (needs_features or mode_seeking):
-            raise ValueError("latent_dim: contrastive, mode_seeking and latent_head need 1 or more, found 0")
+            raise ValueError(
+                "latent_dim: contrastive, mode_seeking and latent_head need 1 or more, found 0; "
+                "give the number of latents that your generator takes, as in latent_dim=8"
+            )
         if not needs_features and (features is not None or encoder is not None):
             raise ValueError("features and encoder would do nothing; add contrastive=Contrastive() or latent_head=")
         if features is not None and encoder is not None:
@@ -71,44 +90,49 @@ class Gan(nn.Module):
             raise ValueError("projection is for the contrastive term; add contrastive=Contrastive()")
         if discriminator_updates < 1:
             raise ValueError(f"discriminator_updates: expected 1 or more, found {discriminator_updates}")
-        if unknown := sorted((calls or {}).keys() - set(self.network_names)):
-            raise ValueError(f"calls: expected names among {', '.join(self.network_names)}; found {unknown[0]!r}")
         self.latent_dim = latent_dim
         self.adversarial = Adversarial(adversarial)
         self.losses = OwnLosses(losses, taken=["contra", "ms", "latent", "r1", *self.own_terms])
-        self.contrastive = contrastive
+        self.contrastive = None if contrastive is None else contrastive.with_defaults(self.contrastive_defaults)
         self.features = features
-        self.encoder = None if encoder is None else Frozen(encoder)
-        self.projection = None if projection is None else Frozen(projection)
+        self.encoder = None if encoder is None else Frozen(network=encoder)
+        self.projection = None if projection is None else Frozen(network=projection)
         self.seeks_modes = mode_seeking
         self.E = latent_head
         self.has_r1 = r1 > 0
         self.augments = augment
-        self.calls = dict(calls or {})
+
+        has_term = {"contra": contrastive is not None, "ms": mode_seeking, "latent": latent_head is not None}
+        self.weights = {term: weight for term, weight in self.option_weights.items() if has_term[term]} | self.weights
         if self.has_r1:
             self.weights = self.weights | {"r1": r1 / 2}
+        if latent_head is not None:
+            like_generator = {key: value for key, value in self.optimizers.get("G", {}).items() if key != "average"}
+            self.optimizers = {"E": like_generator} | self.optimizers
         if latent_head is not None or discriminator_updates > 1:
             trained = ["G"] if latent_head is None else ["G", "E"]
             mark = divco.update(*trained, every=discriminator_updates, start=discriminator_updates - 1)
             self.g = mark(functools.partial(type(self).g, self))  # a mark on the method would change all instances
 
-    def call(self, name, *inputs):
-        """Calls a network by its name in the step."""
-        network = self.get_submodule(name)
-        return self.calls[name](network, *inputs) if name in self.calls else network(*inputs)
+    def find_network(self, name: str) -> tuple[nn.Module, str]:
+        return super().find_network("encoder.network" if name == "encoder" else name)
 
-    def judge(self, name, images, *conditions):
+    def judge(self, name: str, images: Tensor, *conditions: Tensor) -> Tensor:
         """Returns a discriminator's logits."""
-        if self.augments:
-            images, *conditions = diff_augment(images, *conditions)
-        return logits_of(self.call(name, images, *conditions))
+        inputs = diff_augment(images, *conditions) if self.augments else (images, *conditions)
+        return self.call_for_logits(name, *inputs, allows_probabilities=self.adversarial.form == "lsgan")
 
-    def encode(self, name, images, *conditions):
+    def encode(self, name: str, images: Tensor, *conditions: Tensor) -> Tensor:
         """Returns the features of images. `name` is the discriminator's.
 
         Raises ValueError if the images have a gradient and the features don't, because their terms would train nothing.
         """
         features = self._compute_features(name, images, *conditions)
+        if features.dim() < 2 or len(features) != len(images):
+            raise ValueError(
+                f"features: expected [{len(images)}, ...], with several numbers for each image, "
+                f"found {list(features.shape)}; use the activations of another layer"
+            )
         if torch.is_grad_enabled() and images.requires_grad and not features.requires_grad:
             source = "these" if self.features is None else f"the inputs of the layer {self.features!r}"
             raise ValueError(
@@ -117,20 +141,29 @@ class Gan(nn.Module):
             )
         return features
 
-    def _compute_features(self, name, images, *conditions):
+    def _compute_features(self, name: str, images: Tensor, *conditions: Tensor) -> Tensor:
         if self.encoder is not None:
-            return self.encoder(images)
-        if self.features is None:
-            return features_of(self.call(name, images, *conditions))
-        with watch_input(self.get_submodule(name), self.features) as inputs:
-            self.call(name, images, *conditions)
-        return inputs[-1]
+            return self.call_for_tensor("encoder", images)
+        network = self.get_submodule(name)
+        if self.features is not None:
+            with watch_input(network, self.features) as inputs:
+                self.call(name, images, *conditions)
+            return inputs[-1]
 
-    def get_latent_head(self, name):
+        result = self.call(name, images, *conditions)
+        if not has_features(result):
+            raise ValueError(
+                f"features: contrastive and latent_head need the features of images, but {name} returns only logits. "
+                f'Name the layer whose input they are: features="NAME". The last layers of {type(network).__name__} '
+                f"are {list_last_layers(network)}. Or return (logits, features), or give encoder="
+            )
+        return result[1]
+
+    def get_latent_head(self, name: str) -> nn.Module:
         """Returns the head for a discriminator's features: E for D, and E.a for D.a."""
         return self.get_submodule("E" + name.removeprefix("D"))
 
-    def compute_discriminator_terms(self, name, real, fake, *conditions):
+    def compute_discriminator_terms(self, name: str, real: Tensor, fake: Tensor, *conditions: Tensor) -> Tensors:
         """Returns `real`, `fake`, and perhaps `r1`."""
         real = real.detach().requires_grad_(self.has_r1)
         on_real = self.judge(name, real, *conditions)
@@ -142,7 +175,14 @@ class Gan(nn.Module):
             terms["r1"] = squared_gradient(on_real, real)
         return terms
 
-    def compute_diversity_terms(self, generate, encode, fake, latents, conditions):
+    def compute_diversity_terms(
+        self,
+        generate: Callable[[Tensor, Tensor], Tensor],
+        encode: Callable[[Tensor, Tensor], Tensor],
+        fake: Tensor,
+        latents: Tensor,
+        conditions: Tensor,
+    ) -> Tensors:
         """Returns `contra` and `ms`, if the recipe has them.
 
         Args:
@@ -150,9 +190,11 @@ class Gan(nn.Module):
             encode: Takes images and their conditions, and returns features.
         """
 
-        def describe(z, y):
+        def describe(z: Tensor, y: Tensor) -> Tensor:
             features = encode(generate(z, y), y)
-            return features if self.projection is None else self.projection(features.flatten(1))
+            return (
+                features if self.projection is None else self.get_submodule("projection.network")(features.flatten(1))
+            )
 
         terms = {}
         if self.contrastive is not None:
@@ -162,7 +204,7 @@ class Gan(nn.Module):
             terms["ms"] = mode_seeking(fake, generate(others, conditions), latents, others)
         return terms
 
-    def compute_regression_terms(self, name, fake, latents, *conditions):
+    def compute_regression_terms(self, name: str, fake: Tensor, latents: Tensor, *conditions: Tensor) -> Tensors:
         """Returns `latent`, if the recipe has it. `name` is the discriminator's."""
         if self.E is None:
             return {}

@@ -1,15 +1,19 @@
 """An image tokenizer: VQ-VAE (van den Oord et al., NeurIPS 2017), optionally with a discriminator as in VQGAN."""
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 from torch.nn import functional as F
 
 import divco
 from divco.metrics import PSNR
-from divco.recipes.arguments import OwnLosses, logits_of
+from divco.recipes.arguments import (
+    Losses,
+    OwnLosses,
+)
+from divco.recipes.recipe import Batch, Calls, Recipe, Tensors
 
 
-class Tokenizer(nn.Module):
+class Tokenizer(Recipe):
     """A step for batches with `image`.
 
     Args:
@@ -18,13 +22,25 @@ class Tokenizer(nn.Module):
         discriminator: Takes images. None to train without the adversarial loss.
         codes: The number of different tokens.
         losses: More terms of encoder and decoder, by name. Each takes reconstructions and their originals.
+        calls: Functions for networks that take or return something else. See `Recipe`.
     """
 
+    network_inputs = {"encoder": ("images",), "decoder": ("codes",), "D": ("images",)}
     ranges = {"image": (-1, 1)}
     goal = {"psnr": "maximize"}
 
-    def __init__(self, encoder, decoder, discriminator=None, *, codes=512, code_dim=8, losses=None):
-        super().__init__()
+    def __init__(
+        self,
+        encoder: nn.Module,
+        decoder: nn.Module,
+        discriminator: nn.Module | None = None,
+        *,
+        codes: int = 512,
+        code_dim: int = 8,
+        losses: Losses | None = None,
+        calls: Calls | None = None,
+    ) -> None:
+        super().__init__(calls, absent=["D"] if discriminator is None else [])
         self.encoder = encoder
         self.decoder = decoder
         self.D = discriminator
@@ -33,44 +49,57 @@ class Tokenizer(nn.Module):
         self.psnr = PSNR()
         self.weights = {"commitment": 0.25}
         if discriminator is None:
-            self.d = None
+            self.d = None  # type: ignore[assignment]
         else:
             self.weights["adv"] = 0.1
 
-    def encode(self, images):
-        """Returns the tokens of images: integers [rows, h, w]."""
-        return self.codebook.find_nearest(self.encoder(images))
+    def compute_maps(self, images: Tensor) -> Tensor:
+        """Returns the encoder's result. Raises ValueError unless it has `code_dim` maps."""
+        maps = self.call_for_tensor("encoder", images)
+        code_dim = self.codebook.sums.shape[1]
+        if maps.shape[1:2] != (code_dim,):
+            expected = f"[rows, code_dim, ...] with code_dim={code_dim}"
+            raise ValueError(self.describe_misfit("encoder", [images]).explain_result(maps, expected))
+        return maps
 
-    def decode(self, tokens):
+    def encode(self, images: Tensor) -> Tensor:
+        """Returns the tokens of images: integers [rows, h, w]."""
+        return self.codebook.find_nearest(self.compute_maps(images))
+
+    def decode(self, tokens: Tensor) -> Tensor:
         """Returns the images of tokens [rows, h, w]."""
-        return self.decoder(self.codebook(tokens))
+        return self.call_for_tensor("decoder", self.codebook(tokens))
 
     @divco.update("encoder", "decoder")
-    def g(self, batch):
-        encoded = F.normalize(self.encoder(batch["image"]))
+    def g(self, batch: Batch) -> Tensors:
+        encoded = F.normalize(self.compute_maps(batch["image"]))
         tokens = self.codebook.find_nearest(encoded)
         self.codebook.observe(encoded, tokens)
         codes = self.codebook(tokens)
-        fake = self.decoder(encoded + (codes - encoded).detach())  # the gradient skips the rounding
+        rounded = encoded + (codes - encoded).detach()  # the gradient skips the rounding
+        fake = self.call_for_tensor("decoder", rounded, like=batch["image"])
         terms = {"l1": F.l1_loss(fake, batch["image"]), "commitment": (encoded - codes).square()}
         if self.D is not None:
-            terms["adv"] = -logits_of(self.D(fake))
+            terms["adv"] = -self.call_for_logits("D", fake)
         return terms | self.losses(fake, batch["image"])
 
     @divco.after("g")
-    def refresh(self, step):
+    def refresh(self, step: Tensor) -> None:
         self.codebook.refresh()
 
     @divco.update("D")
-    def d(self, batch):
+    def d(self, batch: Batch) -> Tensors:
         with torch.no_grad():
             fake = self.decode(self.encode(batch["image"]))
-        return {"real": F.relu(1 - logits_of(self.D(batch["image"]))), "fake": F.relu(1 + logits_of(self.D(fake)))}
+        return {
+            "real": F.relu(1 - self.call_for_logits("D", batch["image"])),
+            "fake": F.relu(1 + self.call_for_logits("D", fake)),
+        }
 
-    def sample(self, batch):
+    def sample(self, batch: Batch) -> Tensors:
         return {"image": self.decode(self.encode(batch["image"])).clamp(-1, 1)}
 
-    def measure(self, batch, sample):
+    def measure(self, batch: Batch, sample: Batch) -> Tensors:
         return {"psnr": self.psnr(sample["image"], batch["image"])} | self.codebook.measure_use()
 
 
@@ -81,8 +110,14 @@ class Codebook(nn.Module):
     """
 
     summed = ("counts", "sums", "candidates")
+    mean_sums: Tensor
+    mean_counts: Tensor
+    idle_steps: Tensor
+    counts: Tensor
+    sums: Tensor
+    candidates: Tensor
 
-    def __init__(self, codes, code_dim, patience=50):
+    def __init__(self, codes: int, code_dim: int, patience: int = 50) -> None:
         super().__init__()
         self.patience = patience
         self.decay = divco.number("codebook_decay", 0.99)
@@ -93,15 +128,15 @@ class Codebook(nn.Module):
         self.register_buffer("sums", torch.zeros(codes, code_dim))
         self.register_buffer("candidates", torch.zeros(codes, code_dim))
 
-    def forward(self, tokens):
+    def forward(self, tokens: Tensor) -> Tensor:
         """Returns the codes [rows, code_dim, ...] of tokens [rows, ...]."""
         return F.embedding(tokens, F.normalize(self.mean_sums)).movedim(-1, 1)
 
-    def find_nearest(self, encoded):
+    def find_nearest(self, encoded: Tensor) -> Tensor:
         """Returns the tokens [rows, ...] of maps [rows, code_dim, ...]."""
         return F.linear(encoded.detach().movedim(1, -1), F.normalize(self.mean_sums)).argmax(-1)
 
-    def observe(self, encoded, tokens):
+    def observe(self, encoded: Tensor, tokens: Tensor) -> None:
         """Adds a shard's vectors to the sums of their tokens. Call it in an update."""
         vectors = encoded.detach().movedim(1, -1).flatten(0, -2)
         is_chosen = torch.arange(len(self.counts), device=tokens.device)[:, None] == tokens.flatten()
@@ -110,7 +145,7 @@ class Codebook(nn.Module):
         drawn = torch.randint(len(vectors), self.counts.shape, device=tokens.device)
         self.candidates.add_(vectors.index_select(0, drawn))
 
-    def refresh(self):
+    def refresh(self) -> None:
         """Moves the codes by the sums of all shards. Call it in a method with `divco.after`."""
         self.mean_counts.lerp_(self.counts, 1 - self.decay)
         self.mean_sums.lerp_(self.sums, 1 - self.decay)
@@ -121,7 +156,7 @@ class Codebook(nn.Module):
         for name in self.summed:
             getattr(self, name).zero_()
 
-    def measure_use(self):
+    def measure_use(self) -> Tensors:
         """Returns the share of the codes that the last `patience` steps chose, and the perplexity of recent tokens."""
         shares = F.normalize(self.mean_counts, p=1, dim=0)
         return {
