@@ -54,7 +54,9 @@ def create_step():
     """Returns the same networks in divco's recipe."""
     from divco.recipes import Classes
 
-    return Classes(*create_networks(), CLASSES, latent_dim=LATENT_DIM, adversarial="bce")
+    step = Classes(*create_networks(), CLASSES, latent_dim=LATENT_DIM, adversarial="bce")
+    step.optimizers = {"G": {"average": 0.999}}  # the peer has no weight decay
+    return step
 
 
 def create_residual_networks():
@@ -153,10 +155,10 @@ def run_script(photos):
 
 def run_divco(photos):
     import divco
+    from divco.recipes import Classes
 
-    generator, discriminator = create_residual_networks()
-    plain = {"objective": "none", "batch_size": BATCH}
-    divco.run(photos, generator=generator, discriminator=discriminator, steps=2, report_every=1, **plain)
+    step = Classes(*create_residual_networks(), CLASSES)
+    divco.run(photos, step=step, steps=2, report_every=1, batch_size=BATCH, optimizer={"weight_decay": 0})
 
 
 if __name__ == "__main__":

@@ -43,7 +43,10 @@ def create_own():
 
 def create_residual():
     """The residual GAN on 32 pixels, at width 64."""
-    return Classes(models.ResidualGenerator(10, 32, 3, 64), models.ProjectionDiscriminator(10, 32, 3, 64), 10)
+    networks = models.ResidualGenerator(10, 32, 3, 64), models.ProjectionDiscriminator(10, 32, 3, 64)
+    step = Classes(*networks, 10, adversarial="hinge")
+    step.optimizers = {"G": {"average": 0.999}}  # the peer has no weight decay
+    return step
 
 
 def create_unet():

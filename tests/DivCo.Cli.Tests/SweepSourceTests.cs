@@ -250,7 +250,7 @@ public sealed class SweepSourceTests : IDisposable
     {
         Assert.Mentions((await Divco.RunAsync("validate", "{task: tensors}")).Error, "trial.step", "tensors");
 
-        var refused = await Divco.RunAsync("shapes", "--missing", "step", "{task: tensors}", "--set", change);
+        var refused = await Divco.RunAsync("first-trial", "{task: tensors}", "--set", change);
         Assert.Mentions(refused.Error, change.Split('=')[0], advice);
     }
 

@@ -30,9 +30,18 @@ divco() {
 MY_NETWORKS = """
 from functools import partial
 from divco import models
+from torch import nn
 
 Generator = partial(models.ResidualGenerator, 2, width=2)
-Discriminator = partial(models.ProjectionDiscriminator, 2, width=2)
+
+class Discriminator(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.body = nn.Sequential(nn.Conv2d(3, 4, 8, 8), nn.LeakyReLU(0.2), nn.Flatten())
+        self.last = nn.Linear(64, 2)
+
+    def forward(self, images, labels):
+        return (self.last(self.body(images)) * labels).sum(1)
 """
 
 

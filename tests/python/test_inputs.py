@@ -26,7 +26,7 @@ import numpy as np
 import PIL.Image
 import pytest
 import torch
-from divco import _program
+from divco import _program, models, recipes
 from torch import nn
 
 TRIES_ALL = bool(os.environ.get("DIVCO_TEST_ALL_INPUTS"))
@@ -499,19 +499,20 @@ class TestPython(Inputs):
 
     def test_modules(self):
         def train(**modules):
-            return self.call({"trial": nest(TRIAL | {"dataset.name": "modes"})}, model={"width": 2}, **modules)
+            return self.call({"trial": nest(TRIAL | {"dataset.name": "modes"})}, **modules)
 
         torch.manual_seed(0)
         generator = Generator()
+        step = recipes.Classes(generator, models.ProjectionDiscriminator(4, SIDE, 1, 2), 4, latent_dim=4)
         metric = Distance()
-        first = train(generator=generator, metrics={"mine": metric})
-        assert train(generator=generator, metrics={"mine": metric}) == first
+        first = train(step=step, metrics={"mine": metric})
+        assert train(step=step, metrics={"mine": metric}) == first
         metric.target += 1
-        second = train(generator=generator, metrics={"mine": metric})
+        second = train(step=step, metrics={"mine": metric})
         assert self.read_results(second) != self.read_results(first)
 
         nn.init.zeros_(generator.linear.bias)
-        third = train(generator=generator, metrics={"mine": metric})
+        third = train(step=step, metrics={"mine": metric})
         assert self.read_results(third)[0][0] != self.read_results(second)[0][0]
 
 

@@ -78,6 +78,15 @@ class TestLosses:
         perceptual = losses.Perceptual(nn.Identity(), [0.25, 1])
         assert_close(perceptual([x, 2 * x], [-x, x]), torch.full([2], 1.5))
 
+    def test_frozen_networks_stay_in_evaluation_mode(self):
+        norms = [nn.BatchNorm2d(1) for _ in range(4)]
+        options = {"encoder": norms[0], "projection": norms[1], "losses": {"own": norms[2]}}
+        step = recipes.Classes(nn.Identity(), nn.Identity(), 1, contrastive=losses.Contrastive(), **options)
+        step.perceptual = losses.Perceptual(norms[3])
+        assert not any(norm.training for norm in norms)
+        step.train()
+        assert not any(norm.training for norm in norms)
+
     @pytest.mark.slow  # the build extracts the network's weights
     def test_the_default_perceptual_network_computes_what_onnx_runtime_computes_with_the_original_file(self):
         perceptual = losses.Perceptual()
@@ -177,7 +186,7 @@ class TestTerms:
             assert (torch.cat([one.flatten() for one in found]) - expected).norm() / expected.norm() < 1e-5
 
     def test_pairs_compare_the_input_of_a_named_layer(self):
-        contrastive = losses.Contrastive(tau=0.1, radius=0.3, negatives=3)
+        contrastive = losses.Contrastive(tau=0.1, radius=0.3, negatives=3, every=1)
         step = recipes.Pairs(Translator(), Critic(2), latent_dim=2, contrastive=contrastive, features="last")
         drawn = self.spy(step)
         found = step.g(self.pair)["contra"]
@@ -193,14 +202,14 @@ class TestTerms:
                 condition = next(image for image in images if not image.requires_grad)
                 return self.embed(condition) * sum(images)
 
-        options = {"latent_dim": 2, "contrastive": losses.Contrastive(negatives=3)}
+        options = {"latent_dim": 2, "contrastive": losses.Contrastive(negatives=3, every=1)}
         step = recipes.Pairs(Translator(), Conditioned(), features="embed", **options)
         with pytest.raises(ValueError, match="features: .*'embed' have no gradient"):
             step.g(self.pair)
 
     def test_pairs_compare_the_results_of_an_encoder_in_evaluation(self):
         encoder = nn.Sequential(nn.Conv2d(1, 3, 3), nn.Dropout())
-        contrastive = losses.Contrastive(tau=0.1, negatives=3)
+        contrastive = losses.Contrastive(tau=0.1, negatives=3, every=1)
         step = recipes.Pairs(Translator(), Critic(2), latent_dim=2, contrastive=contrastive, encoder=encoder).train()
         drawn = self.spy(step)
         found = step.g(self.pair)["contra"]
@@ -209,7 +218,11 @@ class TestTerms:
 
     def test_two_domains_add_the_terms_of_both_directions(self):
         there, back, for_a, for_b = Translator(), Translator(), Critic(1), Critic(1)
-        options = {"latent_dim": 2, "contrastive": losses.Contrastive(tau=0.1, negatives=3), "features": "last"}
+        options = {
+            "latent_dim": 2,
+            "contrastive": losses.Contrastive(tau=0.1, negatives=3, every=1),
+            "features": "last",
+        }
         step = recipes.Cycle(there, back, for_a, for_b, (1, 4, 4), **options)
         drawn = self.spy(step)
         found = step.g({"a": self.inputs, "b": self.targets})["contra"]
@@ -219,7 +232,11 @@ class TestTerms:
 
     def test_a_projection_comes_before_the_comparison(self):
         projection = nn.Linear(3 * 2 * 2, 5)
-        options = {"latent_dim": 2, "contrastive": losses.Contrastive(tau=0.1, negatives=3), "features": "last"}
+        options = {
+            "latent_dim": 2,
+            "contrastive": losses.Contrastive(tau=0.1, negatives=3, every=1),
+            "features": "last",
+        }
         step = recipes.Pairs(Translator(), Critic(2), projection=projection, **options)
         drawn = self.spy(step)
         found = step.g(self.pair)["contra"]
@@ -259,6 +276,12 @@ class TestTerms:
         assert torch.equal(images != 0, (moved != 0).expand_as(images))
         shifts = {int(shift) for shift in (moved - inputs)[moved != 0].unique()}
         assert shifts == {16 * down + right for down in range(-1, 2) for right in range(-2, 3)}
+
+
+class Formula(nn.Module):
+    def __init__(self, function):
+        super().__init__()
+        self.forward = function
 
 
 class TestRecipeParts:
@@ -354,7 +377,7 @@ class TestRecipeParts:
 
     def test_the_flow_to_one_image_has_no_loss_and_ends_there(self):
         image = torch.rand(1, 1, 4, 4)
-        step = recipes.FlowMatching(lambda points, times: (image - points) / (1 - times[:, None, None, None]))
+        step = recipes.FlowMatching(Formula(lambda points, times: (image - points) / (1 - times[:, None, None, None])))
         batch = {"image": image.repeat(64, 1, 1, 1)}
         assert step.g(batch)["flow"] < 1e-8
         assert_close(step.sample(batch), batch)
@@ -367,7 +390,7 @@ class TestRecipeParts:
             ends = 0.1 + labels @ torch.tensor([0.2, -0.3])
             return (ends[:, None, None, None] - points) / (1 - times[:, None, None, None])
 
-        step = recipes.FlowMatching(network, classes=2, guidance=3, label_dropout=0.25)
+        step = recipes.FlowMatching(Formula(network), classes=2, guidance=3, label_dropout=0.25)
         batch = {"image": torch.zeros(2000, 1, 1, 1), "label": torch.arange(2000) % 2}
         step.g(batch)
         assert float(seen[0].sum(1).mean()) == pytest.approx(0.75, abs=0.04)
@@ -385,7 +408,7 @@ class TestRecipeParts:
         assert mel(click)[0].sum(0).argmax() == 5
 
     def test_a_vocoder_takes_the_spectrogram_of_the_data_and_checks_its_hop(self):
-        step = recipes.Vocoder(lambda mel: mel.repeat_interleave(4, 2), sample_rate=8000, window=16, hop=4)
+        step = recipes.Vocoder(Formula(lambda mel: mel.repeat_interleave(4, 2)), sample_rate=8000, window=16, hop=4)
         batch = {"wave": torch.zeros(1, 7), "mel": torch.tensor([[[0.5, -0.5]]])}
         assert_close(step.sample(batch)["wave"], torch.tensor([[0.5] * 4 + [-0.5] * 3]))
         with pytest.raises(ValueError, match="8 samples.*16.*hop"):
@@ -403,6 +426,6 @@ class TestRecipeParts:
         with pytest.raises(ValueError, match="tau=0, negatives=0"):
             losses.Contrastive(tau=0, negatives=0)
         images = torch.zeros(2, 1, 4, 4)
-        two_scales = recipes.SuperResolution(nn.Identity(), lambda x: [x, F.avg_pool2d(x, 2)])
+        two_scales = recipes.SuperResolution(nn.Identity(), Formula(lambda x: [x, F.avg_pool2d(x, 2)]))
         with pytest.raises(ValueError, match="scales"):
             two_scales.d({"input": images, "target": images})

@@ -19,12 +19,12 @@ import PIL.Image
 import pytest
 import torch
 from assertions import assert_trained
-from divco import _program, metrics
+from divco import _program, losses, metrics, recipes
 from torch import nn
 
 PNG = b"\x89PNG"
 SMALL = {"steps": 4, "batch_size": 4, "checkpoint": {"every": 2}, "report_every": 2}
-BUILT_IN = {"model": {"width": 4}, **SMALL}
+SIZED = {"model": {"image_size": 16}, **SMALL}
 
 
 class Network(nn.Module):
@@ -63,6 +63,24 @@ class Brightness(nn.Module):
         return generated.mean((1, 2, 3))
 
 
+def create_step(generator=None, **options):
+    """Returns a recipe for three classes of 16 x 16 pixels."""
+    return recipes.Classes(
+        generator or Generator(),
+        Discriminator(),
+        3,
+        latent_dim=7,
+        contrastive=losses.Contrastive(),
+        features="last",
+        calls={"G": lambda G, latents, labels: G(latents, labels.argmax(1))},
+        **options,
+    )
+
+
+def join_pair(discriminator, images, inputs):
+    return discriminator(torch.cat([inputs, images], 1))
+
+
 def translator():
     return nn.Sequential(nn.Conv2d(3, 3, 3, padding=1), nn.Tanh())
 
@@ -83,17 +101,17 @@ class TestBudgets:
         torch.manual_seed(0)
         with tempfile.TemporaryDirectory() as logs:
             with mock.patch.dict(os.environ, LD_DEBUG="libs", LD_DEBUG_OUTPUT=f"{logs}/process"):
-                divco.run("photos", generator=Generator(), discriminator=Discriminator(), progress=False, **settings)
+                divco.run("photos", step=create_step, progress=False, **settings)
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
-    def test_the_program_starts_three_times(self):
+    def test_the_program_starts_three_times_for_a_function(self):
         write_images("photos", "cats", "dogs", "owls")
-        assert self.count_processes(**SMALL) == len(["shapes", "run", "the server"])
+        assert self.count_processes(**SIZED) == len(["first-trial", "run", "the server"])
 
     def test_too_few_devices_are_refused_before_the_networks_are_packed(self):
         write_images("photos", "cats", "dogs", "owls")
         with pytest.raises(divco.InputError, match="resources.workers.*2.*cpu:1"):
-            divco.run("photos", generator=Generator(), devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
+            divco.run("photos", step=create_step, devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
         assert not os.path.exists("results")
 
 
@@ -101,22 +119,29 @@ class TestBudgets:
 class TestFirstRun:
     """The call that users make first. These tests are short enough for CI."""
 
-    def test_own_networks_train_on_a_folder_with_two_starts_of_the_program(self):
+    def test_own_networks_train_on_a_folder_with_one_start_of_the_program(self):
         generator = Generator()
         with mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
             sweep = divco.run(
                 write_images("photos", "cats", "dogs", "owls"),
-                generator=generator,
-                discriminator=Discriminator(),
+                step=create_step(generator),
+                optimizer={"weight_decay": 0},
                 devices="cpu:1",
-                **SMALL,
+                **SIZED,
             )
         commands = [call.args[0] for call in start.call_args_list if _program.__file__ in call.args[0]]
-        assert [words[words.index(_program.__file__) + 1] for words in commands] == ["shapes", "run"]
+        assert [words[words.index(_program.__file__) + 1] for words in commands] == ["run"]
         trained = Generator()
         sweep.best.load_into(trained)
         assert_trained(generator, trained)
         assert (trained.linear.weight - generator.linear.weight).abs().max() < 0.01
+
+    def test_a_network_that_does_not_fit_is_refused_before_the_training(self):
+        step = recipes.Classes(Generator(), Discriminator(), 3, latent_dim=7)
+        expected = r"(?s)indices.*labels: float32 \[4, 3\].*Generator.forward\(z, y\).*calls=.*labels.argmax"
+        with pytest.raises(divco.InputError, match=expected):
+            divco.run(write_images("photos", "cats", "dogs", "owls"), step=step, devices="cpu:1", **SIZED)
+        assert not list(pathlib.Path().glob("results/photos-*"))
 
     def test_a_trial_that_a_limit_cut_short_is_marked(self):
         status = {"id": "s/0", "state": "STATE_STOPPED", "reason": "", "step": 1, "parameters": {}, "metrics": {}}
@@ -181,18 +206,17 @@ class TestTasks:
         def run():
             return divco.run(
                 "photos",
-                generator=generator,
-                discriminator=discriminator,
+                step=step,
                 metrics={"dark": Brightness()},
                 devices="cpu:1",
                 parameters={"lambda_contra": divco.uniform(0, 1), "tau": np.array([0.1, 1])},
                 trials=1,
-                **SMALL,
+                **SIZED,
             )
 
         write_images("photos", "cats", "dogs", "owls")
         generator = Generator()
-        discriminator = Discriminator()
+        step = create_step(generator)
         first = run()
         sweep = divco.Sweep(f"results/{first.id}", devices="cpu:1").extend(1)
         assert list(sweep.trials()["state"]) == ["succeeded"] * 2
@@ -213,14 +237,13 @@ class TestTasks:
         generator = nn.Sequential(nn.ConvTranspose2d(20, 3, 16), nn.Tanh())
         discriminator = nn.Sequential(nn.Conv2d(3, 1, 16), nn.Sigmoid())
         generator.spare = nn.Parameter(torch.ones(1))
+        calls = {"G": lambda G, latents, _: G(latents[:, :, None, None]), "D": lambda D, images, _: D(images)}
         with contextlib.redirect_stderr(io.StringIO()) as lines:
             sweep = divco.run(
                 write_images("flat", "."),
-                generator=generator,
-                discriminator=discriminator,
-                objective="none",
+                step=recipes.Classes(generator, discriminator, 1, latent_dim=20, adversarial="lsgan", calls=calls),
                 devices="cpu:1",
-                **SMALL,
+                **SIZED,
             )
         assert re.search("G.spare get no gradient", lines.getvalue())
 
@@ -230,20 +253,10 @@ class TestTasks:
         assert sweep.generate("generated", count=1).png[:4] == PNG
 
     def test_pairs_with_an_own_metric_as_the_goal(self):
-        generator = translator()
-        discriminator = nn.Sequential(nn.Conv2d(6, 1, 8, 8))
-        with contextlib.redirect_stderr(io.StringIO()) as lines:
-            sweep = divco.run(
-                write_images("pairs", "A", "B"),
-                generator=generator,
-                discriminator=discriminator,
-                metrics={"psnr": metrics.PSNR()},
-                goal="psnr",
-                devices="cpu:1",
-                **SMALL,
-            )
-        assert "input images and images" in lines.getvalue()
-        assert sweep.best.value == sweep.best.metrics["psnr"]
+        step = recipes.Pairs(translator(), nn.Conv2d(6, 1, 8, 8), calls={"D": join_pair})
+        pairs = write_images("pairs", "A", "B")
+        sweep = divco.run(pairs, step=step, metrics={"ssim": metrics.SSIM()}, goal="ssim", devices="cpu:1", **SMALL)
+        assert sweep.best.value == sweep.best.metrics["ssim"]
 
     def test_a_frozen_norm_and_the_condition_first(self):
         class Judge(Network):
@@ -256,10 +269,8 @@ class TestTasks:
         with contextlib.redirect_stderr(io.StringIO()) as lines:
             sweep = divco.run(
                 write_images("pairs", "A", "B"),
-                generator=generator,
-                discriminator=discriminator,
-                lambda_l1=0,
-                optimizer={"weight_decay": 0},
+                step=recipes.Pairs(generator, discriminator, calls={"D": lambda D, images, inputs: D(inputs, images)}),
+                weights={"l1": 0},
                 devices="cpu:1",
                 **SMALL,
             )
@@ -270,7 +281,6 @@ class TestTasks:
 
         # The generator learns only if the discriminator gets its images as `image`.
         assert (trained[0].weight - generator[0].weight).abs().max() > 1e-6
-        assert "forward" not in vars(discriminator)
         [chosen] = [line for line in lines.getvalue().splitlines() if "chosen by divco" in line]
         assert "task=paired" in chosen
         assert "shards" not in chosen
@@ -289,16 +299,20 @@ class TestTasks:
         )
         sweep = divco.run("project/sweep.yaml", model={"width": 2}, devices="cpu:1", **SMALL)
         assert (sweep.id[:3], sweep.best.step) == ("no-", 4)
-        with pytest.raises(ValueError, match="a_to_b, b_to_a"):
-            divco.run("project/sweep.yaml", generator=translator())
-        with pytest.raises(TypeError, match="docs/steps.md"):
-            divco.run("project/sweep.yaml", losses={"dark": Brightness()})
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("generator", nn.Tanh()), ("discriminator", (nn.Tanh(),) * 2), ("losses", {"own": torch.dist})]
+)
+def test_a_module_as_a_setting_points_to_the_recipes(name, value):
+    with pytest.raises(TypeError, match=f"{name}: .*step=divco.recipes.*docs/steps.md"):
+        divco.run({}, **{name: value})
 
 
 @pytest.mark.long
 class TestInterruptions:
     CALL = (
-        """divco.run("photos", generator=Generator(), discriminator=Discriminator(), """
+        """divco.run("photos", step=create_step(), model=SIZED["model"], """
         """devices="cpu:1", steps=1000, batch_size=4, results={!r})"""
     )
 
@@ -353,16 +367,17 @@ class TestCluster:
         def run(**options):
             return divco.run(
                 "photos",
-                generator=generator,
+                step=step,
                 parameters={"tau": divco.uniform(0.1, 1)},
                 trials=1,
                 server=remote_server,
-                **BUILT_IN,
+                **SIZED,
                 **options,
             )
 
         write_images("photos", "cats", "dogs", "owls")
         generator = Generator()
+        step = create_step(generator)
         sweep = run(wait=False)
         assert (run().id, sweep.state) == (sweep.id, "succeeded")
         assert len(sweep.extend(1).trials()) == 2
