@@ -14,15 +14,18 @@ public sealed class FolderOrderTests
         ["DivCo.Collectives"] = ["", "Exchange", "Shards"],
         ["DivCo.Training"] =
         [
-            "",
+            "Offline",
+            "Gan Python",
+            "Torch",
+            "Loop",
             "Evaluation",
-            "Steps Export",
-            "PythonSteps",
-            "Tasks Checkpoints",
-            "Data Explanations",
-            "Torch History",
-            "Config",
-            "Rules",
+            "Pictures",
+            "Sampling",
+            "Children",
+            "Checkpoints",
+            "Data Diagnosis",
+            "Hardware RandomNumbers",
+            "Settings",
         ],
         ["DivCo.Cluster"] =
         [

@@ -12,7 +12,7 @@ public sealed class VocabularyTests
     private const string Web = @"^Microsoft\.AspNetCore(\..+)?$";
     private const string Calls = @"^Grpc(\..+)?$";
     private const string TensorMaths = @"^System\.Numerics\.Tensors$";
-    private const string Servers = @"^DivCo\.(?!Training\.Rules$)(Collectives|Training|Cluster)(\..+)?$";
+    private const string Servers = @"^DivCo\.(?!Training\.Settings$)(Collectives|Training|Cluster)(\..+)?$";
 
     [Theory]
     [InlineData("DivCo.Protocol", Grains)]

@@ -171,7 +171,7 @@ public sealed class OptionLimitTests : IDisposable
         var modes = Training.Data.Modes.Create(32, 1, Training.Data.Split.Test);
         var test = new Comparison(Training.Sampling.SampleProbe.ForBuiltIn(modes, isRandom: true, rows: 1), new(modes));
         Assert.Equal(samples, EvaluationPlan.Create(test, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows));
-        Assert.InRange((long)samples * FeatureNet.MostFeatures * sizeof(float), 1, int.MaxValue);
+        Assert.InRange((long)samples * ChildFeatures.MostFeatures * sizeof(float), 1, int.MaxValue);
     }
 
     private (decimal Largest, Func<decimal, Task> Use) CaseOf(string option) =>

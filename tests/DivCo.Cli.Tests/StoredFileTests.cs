@@ -6,6 +6,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
@@ -32,9 +33,7 @@ public sealed class StoredFileTests : IDisposable
         Assert.Throws<StoredFileException>(Open);
 
         void Open() =>
-            FeatureNet
-                .Open(FeatureUse.Distribution, new("a.safetensors", path), new(1, 32, true), null, new(""))
-                .Dispose();
+            new ChildFeatures(FeatureUse.Distribution, new("a.safetensors", path), new(1, 32, true), new("")).Dispose();
     }
 
     /// <summary>A trial reads a file again whenever it starts a child.</summary>

@@ -317,7 +317,7 @@ public sealed class FieldLimitTests
     private static void GatherLargestPart(SweepSpec spec)
     {
         var pixels = SampleBins.Dimensions(3 * 256 * 256, seed: 0).Length;
-        var shape = new EvaluationShape(FeatureNet.MostFeatures, pixels, true, true, true, true);
+        var shape = new EvaluationShape(ChildFeatures.MostFeatures, pixels, true, true, true, true);
         var plan = EvaluationPlan.Create(
             Evaluation.Comparisons.For(TestTrials.Modes),
             spec.Trial.Evaluation.Samples,

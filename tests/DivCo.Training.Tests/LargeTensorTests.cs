@@ -1,4 +1,5 @@
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Torch;

@@ -10,7 +10,6 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
-using DivCo.Training.Torch;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -1,5 +1,6 @@
 using System.Text;
 using DivCo.Protocol;
+using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -170,20 +171,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     /// <exception cref="CheckpointException">The file is missing or damaged. The message names the file and the reason.</exception>
     public static TrainingSnapshot LoadWeights(string folder, CheckpointManifest manifest) =>
         new(manifest.Step, CheckpointReader.ReadTensors(folder, CheckpointReader.WeightsFile, manifest), []);
-
-    /// <summary>Reads a checkpoint into a state's tensors, and verifies every byte. After any exception, the tensors must not be used.</summary>
-    /// <exception cref="CheckpointException">A file is missing or damaged, or has other tensors.</exception>
-    internal void LoadInto(CanonicalState state, string path, CheckpointManifest manifest)
-    {
-        CheckpointReader.ReadInto(state.Weights, PathOf(path), CheckpointReader.WeightsFile, manifest);
-        CheckpointReader.ReadInto(state.Moments, PathOf(path), CheckpointReader.OptimizerFile, manifest);
-        foreach (
-            string name in manifest.Files.Keys.Except([CheckpointReader.WeightsFile, CheckpointReader.OptimizerFile])
-        )
-        {
-            CheckpointReader.VerifyFile(PathOf(path), name, manifest);
-        }
-    }
 
     /// <summary>
     /// Keeps a checkpoint's tensors and manifest under a name in this folder, whatever happens to the checkpoint later. The files are hard links, or
@@ -395,7 +382,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         }
     }
 
-    private string PathOf(string path) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path, Root));
+    internal string PathOf(string path) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path, Root));
 
     /// <summary>Creates a checkpoint under a temporary name, with the manifest as the last file, and then renames it.</summary>
     /// <param name="fill">Puts the other files into a folder, and returns their manifest.</param>

@@ -74,32 +74,6 @@ internal static class CheckpointReader
             return true;
         });
 
-    /// <summary>Reads a file into existing tensors, and verifies its hash in the same pass. After any exception, the tensors must not be used.</summary>
-    /// <param name="averaged">True to fill each tensor with its running average, if the file has one.</param>
-    public static void ReadInto(
-        CanonicalFile tensors,
-        string folder,
-        string name,
-        CheckpointManifest manifest,
-        bool averaged = false
-    )
-    {
-        try
-        {
-            ReadFile(folder, name, manifest, (file, length) =>
-            {
-                tensors.Read(file, length, averaged);
-                return true;
-            });
-        }
-        catch (CheckpointException e) when (e.InnerException is InvalidDataException)
-        {
-            // If the file is intact, it belongs to other networks.
-            VerifyFile(folder, name, manifest);
-            throw new CheckpointException(CheckpointFault.Foreign, e.File, e.Reason, e);
-        }
-    }
-
     /// <summary>Returns the names, types and shapes of a file's tensors. It doesn't verify the file's hash.</summary>
     public static IReadOnlyList<SafetensorsHeader.Entry> ListTensors(string folder, string name)
     {

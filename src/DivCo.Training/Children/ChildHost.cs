@@ -1,6 +1,5 @@
 using DivCo.Protocol.V1;
 using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Children;
 
@@ -34,10 +33,6 @@ public sealed record ChildHost(string HardwareClass)
 
     /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="ChildFault.Crash"/>.</summary>
     public CancellationToken Kill { get; init; }
-
-    /// <summary>Returns the place for the children that compute metrics beside a built-in task.</summary>
-    public static ChildHost Beside(ComputeDevice device) =>
-        new(HardwareClass: "") { Gpu = device.Access?.Id, Occupy = () => device.Access?.Occupy() };
 
     /// <summary>Returns <c>resources.loaders</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
     /// <param name="devices">Number of devices that share this machine's cores.</param>

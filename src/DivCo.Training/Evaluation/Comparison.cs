@@ -62,7 +62,7 @@ internal sealed class Comparison
     /// <summary>The first generated image. All others have its shape.</summary>
     public TensorField Image { get; }
 
-    public ImageForm Form { get; }
+    public FeatureInput Form { get; }
 
     public FitKind Fit { get; }
 

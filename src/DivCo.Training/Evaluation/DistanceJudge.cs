@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Sampling;
@@ -235,7 +236,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         var most = comparison.Fit == FitKind.Target ? SampleCounts.Inputs : SampleCounts.Real / comparison.Names.Count;
         var isByClass = comparison.Fit == FitKind.Label || comparison.Classes is not null;
         var key = $"{name} {comparison.Form} {comparison.Fit} {most} {data == training}";
-        if (sampler.Device is not null)
+        if (sampler.Features.IsSharedByTrials)
         {
             return _shared.GetOrCompute(data.Dataset!, key, Read, abort);
         }
@@ -262,7 +263,11 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         IReadOnlyList<SampleResult> DescribeBatch(float[][] batch)
         {
             abort.ThrowIfCancellationRequested();
-            var described = sampler.Describe(comparison.Image, comparison.Form.ArePhotos, Comparison.Join(batch));
+            var described = sampler.Features.Describe(
+                comparison.Image,
+                comparison.Form.ArePhotos,
+                Comparison.Join(batch)
+            );
             var thumbnails = batch.Select(image => ImageDescription.CreateThumbnail(image, comparison.Form.Size));
             return [.. described.Zip(thumbnails, (one, thumbnail) => Pack(one.Features, one.Layout, thumbnail))];
         }

@@ -12,13 +12,12 @@ internal sealed class EvaluationNets : IDisposable
 {
     private readonly CancellationToken _kill;
 
-    /// <param name="sampler">Names the device of the networks. It isn't kept.</param>
     /// <exception cref="EvaluationException">A network can't be used.</exception>
     /// <exception cref="InsufficientMemoryException">The features of all images don't fit into memory.</exception>
-    public EvaluationNets(EvaluationSettings settings, Comparison training, Sampler sampler)
+    public EvaluationNets(EvaluationSettings settings, Comparison training, FeatureSource source)
     {
-        _kill = sampler.Host.Kill;
-        HardwareClass = sampler.Device?.HardwareClass ?? sampler.Host.HardwareClass;
+        _kill = source.Host.Kill;
+        HardwareClass = source.HardwareClass;
         try
         {
             Features = settings.WantsFeatures ? Open(FeatureUse.Distribution, settings.FeatureNetwork) : null;
@@ -39,7 +38,7 @@ internal sealed class EvaluationNets : IDisposable
         }
 
         IFeatureNet Open(FeatureUse use, ModuleFile? file) =>
-            FeatureNet.Open(use, file, training.Form, sampler.Device, sampler.Host);
+            file is null ? source.Open(use, training.Form) : new ChildFeatures(use, file, training.Form, source.Host);
     }
 
     /// <summary>The class of the device that computes the features.</summary>

@@ -3,7 +3,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -41,7 +40,7 @@ public sealed class Evaluator : IDisposable
         _test = new(sampler.Probe, test);
         _cache = new(cacheFolder);
         var plan = EvaluationPlan.Create(_test, settings.Samples, settings.Seed);
-        _nets = new EvaluationNets(settings, _training, sampler);
+        _nets = new EvaluationNets(settings, _training, sampler.Features);
         Images = new(settings, _nets, _test, plan, isReal: false);
     }
 
@@ -60,7 +59,7 @@ public sealed class Evaluator : IDisposable
         LabelledImages images,
         LabelledImages real,
         string cacheFolder,
-        ComputeDevice device,
+        FeatureSource features,
         BatchRunner runner
     )
     {
@@ -78,7 +77,7 @@ public sealed class Evaluator : IDisposable
             Metrics = [.. settings.Metrics.Except([MetricNames.Perceptual])],
             MostBins = settings.CountBins(chosen.Length),
         };
-        var sampler = new StandInSampler(real, device, (_, number, chw) => images.CopyImage(chosen[number], chw));
+        var sampler = new StandInSampler(real, features, (_, number, chw) => images.CopyImage(chosen[number], chw));
         var rows = new DataRows(real);
         using var evaluator = new Evaluator(settings, sampler, rows, rows, cacheFolder);
         return evaluator.EvaluateStandIns(sampler, EvaluationPlan.Create(chosen.Length), runner);

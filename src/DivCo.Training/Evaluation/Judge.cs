@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Gan;
 using DivCo.Training.Loop;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
@@ -198,10 +197,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             var count = _rows.CountDifferent(comparison.GetSource(name));
             var rows = RealImages.Choose(count, OwnMetrics.Samples / comparison.Names.Count, seed: 0);
             var draws = Array.ConvertAll(rows, row => new Draw(_rows.Get(row), (direction * count) + row, Number: 0));
-            var request = new SampleRequest(Seed: 0, SampleRequest.OwnMetrics)
-            {
-                Names = [name, BuiltInSampler.Latents],
-            };
+            var request = new SampleRequest(Seed: 0, SampleRequest.OwnMetrics) { Names = [name, Sampler.Latents] };
             var batches = draws
                 .Zip(sampler.Sample(draws, request), (draw, sample) => ListInputs(comparison, name, draw, sample))
                 .Chunk(_rows.Dataset is null ? 1 : comparison.CountBatch(MostOwnMetricRows))
@@ -241,7 +237,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         var row = draw.Row.Read();
         var shape = comparison.Image.Shape;
         List<RowTensor> inputs = [RowTensor.FromFloats("generated", shape, comparison.GetImage(sample.Tensors, name))];
-        inputs.AddRange(sample.Tensors.Where(tensor => tensor.Field.Name == BuiltInSampler.Latents));
+        inputs.AddRange(sample.Tensors.Where(tensor => tensor.Field.Name == Sampler.Latents));
         var isTranslation = comparison.Fit == FitKind.Input;
         if (!isTranslation)
         {

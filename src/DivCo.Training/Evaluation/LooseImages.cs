@@ -3,7 +3,7 @@ using System.Text;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Gan;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
@@ -60,7 +60,7 @@ public sealed class LooseImages : LabelledImages
 
     /// <summary>Returns true for the pictures in which <c>divco generate</c> shows many images together.</summary>
     private static bool IsOverview(string file) =>
-        Path.GetFileName(file) is $"{ImageWriter.Grid}.png" or ImageWriter.Animation;
+        Path.GetFileName(file) is $"{ResultNames.Grid}.png" or ResultNames.Animation;
 
     private ImageSize FindUsualSize()
     {

@@ -1,7 +1,7 @@
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Gan;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
@@ -105,8 +105,8 @@ public static class ModuleTest
         }
 
         var use = path == "evaluation.perceptual" ? FeatureUse.Perceptual : FeatureUse.Distribution;
-        var form = new ImageForm(config.Model.Channels, config.Model.ImageSize, ArePhotos: false);
-        FeatureNet.Open(use, module, form, device: null, host).Dispose();
+        var form = new FeatureInput(config.Model.Channels, config.Model.ImageSize, ArePhotos: false);
+        new ChildFeatures(use, module, form, host).Dispose();
     }
 
     /// <summary>Returns one row of zeros for each input that the trial has.</summary>
@@ -119,7 +119,7 @@ public static class ModuleTest
         List<MetricInput> inputs = [Create("generated", image), Create("condition", condition)];
 
         // A Python step draws its own latents.
-        inputs.AddRange(config.Step is null ? [Create(BuiltInSampler.Latents, [model.LatentDim])] : []);
+        inputs.AddRange(config.Step is null ? [Create(Sampler.Latents, [model.LatentDim])] : []);
         return isUnpaired ? inputs : [.. inputs, Create("real", image)];
 
         static MetricInput Create(string name, long[] shape) =>

@@ -1,7 +1,5 @@
-using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Sampling;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation;
 
@@ -15,32 +13,26 @@ internal delegate void StandIn(int condition, int number, Span<float> chw);
 internal sealed class StandInSampler : Sampler
 {
     private readonly StandIn _images;
-    private readonly Sampler? _replaced;
 
     /// <summary>Replaces the images of a sampler. Their features are computed where that sampler's are.</summary>
     public StandInSampler(Sampler replaced, StandIn images)
     {
         _images = images;
-        _replaced = replaced;
         Probe = replaced.Probe with { IsRandom = true, Measure = null };
-        Device = replaced.Device;
-        Host = replaced.Host;
+        Features = replaced.Features;
     }
 
     /// <summary>Takes the place of a built-in task with these data.</summary>
-    public StandInSampler(Dataset data, ComputeDevice device, StandIn images)
+    public StandInSampler(Dataset data, FeatureSource features, StandIn images)
     {
         _images = images;
         Probe = SampleProbe.ForBuiltIn(data, isRandom: true, rows: 1);
-        Device = device;
-        Host = ChildHost.Beside(device);
+        Features = features;
     }
 
     public override SampleProbe Probe { get; }
 
-    internal override ComputeDevice? Device { get; }
-
-    internal override ChildHost Host { get; }
+    internal override FeatureSource Features { get; }
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request)
     {
@@ -55,10 +47,4 @@ internal sealed class StandInSampler : Sampler
 
     internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) =>
         throw new NotSupportedException("stand-ins have only the training's size");
-
-    internal override (float[] Features, float[] Layout)[] Describe(
-        TensorField field,
-        bool arePhotos,
-        float[] images
-    ) => _replaced?.Describe(field, arePhotos, images) ?? ImageDescriber.Describe(field, arePhotos, images);
 }

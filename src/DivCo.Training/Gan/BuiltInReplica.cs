@@ -128,13 +128,7 @@ public sealed class BuiltInReplica : Replica
         {
             weights.AddRange(task.State.Select(tensors => new FlatTensors(tensors.Layout, tensors.Device)));
             var file = new CanonicalFile(weights);
-            CheckpointReader.ReadInto(
-                file,
-                checkpoint.Path,
-                CheckpointReader.WeightsFile,
-                checkpoint.Manifest,
-                averaged: true
-            );
+            file.Load(checkpoint.Path, CheckpointReader.WeightsFile, checkpoint.Manifest, averaged: true);
             return use(new BuiltInSampler(task, weights) { Printed = Printed });
         }
         finally
@@ -165,11 +159,12 @@ public sealed class BuiltInReplica : Replica
         TrainingHistory history
     )
     {
-        Overwrite(state => checkpoints.LoadInto(state, path, manifest));
+        Overwrite(state => state.Load(checkpoints.PathOf(path), manifest));
         _state.SetProgress((long)manifest.Step * UpdatesPerStep, history);
     }
 
-    private protected override string TakeTensors(SourceCheckpoint source) => source.CopyTo(_state);
+    private protected override string TakeTensors(string folder, string origin) =>
+        new BuiltInSource(folder, origin, Config, Dataset).CopyTo(_state);
 
     private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>
         State.Canonical.Weights.Encode().Concat(State.Canonical.Moments.Encode());

@@ -1,4 +1,3 @@
-using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Python;
@@ -12,9 +11,6 @@ namespace DivCo.Training.Gan;
 /// <summary>The sampler of a built-in task. The rows may come from any split of the task's data. Several threads can use it.</summary>
 public sealed class BuiltInSampler : Sampler
 {
-    /// <summary>Name of the latents of a sample. A request must name them.</summary>
-    internal const string Latents = "latents";
-
     private const int MostRows = 16;
 
     /// <summary>The memory for one whole row or tile. It's fixed, so that metrics don't depend on the machine.</summary>
@@ -40,9 +36,7 @@ public sealed class BuiltInSampler : Sampler
     /// <summary>Called on a background thread with each line that a metric or a network for features prints.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 
-    internal override ComputeDevice Device => _task.Device;
-
-    internal override ChildHost Host => ChildHost.Beside(Device) with { Printed = Printed };
+    internal override FeatureSource Features => new DeviceFeatureSource(_task.Device) { Printed = Printed };
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
         draws.Chunk(Probe.Rows).SelectMany(batch => SampleBatch(batch, request));
@@ -52,12 +46,6 @@ public sealed class BuiltInSampler : Sampler
         var pixels = TileBytes / ImageGenerator.EstimateBytesPerPixel(_task.Config);
         return SizeRule.ForBuiltIn(grid, input, Probe.Outputs, _task.InputSides, pixels);
     }
-
-    internal override (float[] Features, float[] Layout)[] Describe(
-        TensorField field,
-        bool arePhotos,
-        float[] images
-    ) => ImageDescriber.Describe(field, arePhotos, images);
 
     private List<SampleResult> SampleBatch(Draw[] draws, SampleRequest request)
     {
@@ -79,12 +67,12 @@ public sealed class BuiltInSampler : Sampler
         var latent = new float[_task.LatentDim];
         if (request.Series == SampleRequest.Shown)
         {
-            FixedSamples.DrawLatents(_task, request.Seed, draw.Condition, draw.Number, latent);
+            _task.DrawFixedLatents(request.Seed, draw.Condition, draw.Number, latent);
         }
         else
         {
             var stream = new PhiloxStream(request.Seed, StreamPurpose.EvaluationLatent);
-            LatentAugmentation.DrawNormals(stream, time: 1, draw.Condition, draw.Number, latent);
+            NormalDistribution.Draw(stream, time: 1, draw.Condition, draw.Number, latent);
         }
 
         return latent;
@@ -100,8 +88,13 @@ public sealed class BuiltInSampler : Sampler
         var latents = new HostTensor<float>(rows.Length, _task.LatentDim);
         Comparison.Join([.. conditions.Select(tensor => tensor.ToCondition(_task.Dataset))]).CopyTo(inputs.Values);
         Comparison.Join(drawn).CopyTo(latents.Values);
-        var images = Device.Evaluate(() =>
-            _task.GenerateEach(_weights, Device.Upload(inputs), latents.Tensor, isFromB: source == DataRow.DomainB)
+        var images = _task.Device.Evaluate(() =>
+            _task.GenerateEach(
+                _weights,
+                _task.Device.Upload(inputs),
+                latents.Tensor,
+                isFromB: source == DataRow.DomainB
+            )
         );
         var values = ComputeDevice.Read<float>(images.contiguous());
         var length = values.Length / rows.Length;

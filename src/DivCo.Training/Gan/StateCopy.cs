@@ -1,4 +1,3 @@
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Loop;
 using DivCo.Training.Torch;
 

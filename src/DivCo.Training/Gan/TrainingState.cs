@@ -1,4 +1,5 @@
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;

@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Hardware;
 
@@ -71,10 +70,5 @@ public sealed record BatchRunner(int Threads, CancellationToken Abort)
         }
     }
 
-    private static Task<T> Start<T>(Func<long, T> compute, long batch) =>
-        Task.Run(() =>
-        {
-            TorchRuntime.EnterThread();
-            return compute(batch);
-        });
+    private static Task<T> Start<T>(Func<long, T> compute, long batch) => Task.Run(() => compute(batch));
 }

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
-using DivCo.Training.Gan;
+using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Loop;
 
@@ -55,7 +55,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Timeline = history.Timeline,
             RecentLoss = history.RecentLoss,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
-            LabelVectors = (run.Replica.Dataset as LabelledImages)?.Vectors?.Take(GanTask.LargestPicture).ToList(),
+            LabelVectors = (run.Replica.Dataset as LabelledImages)?.Vectors?.Take(FixedSamples.LargestPicture).ToList(),
         };
 
     /// <summary>Copies the current state and queues it for writing. The caller has made sure that it has no <see cref="Divergence"/>.</summary>

@@ -79,7 +79,7 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
         List<MetricSet> own = [];
         if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
         {
-            _ownMetrics ??= IsFirst ? new(config.Metrics, sampler.Host) : null;
+            _ownMetrics ??= IsFirst ? new(config.Metrics, sampler.Features.Host) : null;
             own.Add(Judge.MeasureOwn(sampler, _ownMetrics));
         }
 

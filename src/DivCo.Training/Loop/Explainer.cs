@@ -5,7 +5,6 @@ using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Loop;
 

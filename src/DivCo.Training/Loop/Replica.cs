@@ -149,12 +149,13 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     }
 
     /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>
+    /// <param name="origin">The trial's <c>origin</c>, which the checkpoint in <paramref name="folder"/> must match.</param>
     /// <exception cref="CheckpointException">The checkpoint can't be read. The replica must be discarded.</exception>
     /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
-    public string StartFrom(SourceCheckpoint source)
+    public string StartFrom(string folder, string origin)
     {
         Reset();
-        return TakeTensors(source);
+        return TakeTensors(folder, origin);
     }
 
     /// <summary>
@@ -295,7 +296,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Takes the tensors of another trial into the initial state.</summary>
     /// <inheritdoc cref="StartFrom"/>
-    private protected abstract string TakeTensors(SourceCheckpoint source);
+    private protected abstract string TakeTensors(string folder, string origin);
 
     private protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
 

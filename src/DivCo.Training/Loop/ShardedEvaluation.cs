@@ -1,10 +1,10 @@
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
+using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
-using DivCo.Training.Torch;
 using Figures = (
     System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
     System.Collections.Generic.IReadOnlyDictionary<string, string> LeftOut

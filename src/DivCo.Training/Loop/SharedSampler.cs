@@ -1,8 +1,5 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Loop;
 
@@ -14,9 +11,7 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
 {
     public override SampleProbe Probe => own.Probe;
 
-    internal override ComputeDevice? Device => own.Device;
-
-    internal override ChildHost Host => own.Host;
+    internal override FeatureSource Features => own.Features;
 
     internal override Sampler Alone => own;
 
@@ -37,12 +32,6 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
         own.Measure(row, sample, position);
 
     internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => own.Reduce(rows);
-
-    internal override (float[] Features, float[] Layout)[] Describe(
-        TensorField field,
-        bool arePhotos,
-        float[] images
-    ) => own.Describe(field, arePhotos, images);
 
     /// <param name="jobs">The job of each rank. The last ranks may have none.</param>
     private IEnumerable<SampleResult> ComputeRound<T>(T[] jobs, Func<T, IReadOnlyList<SampleResult>> compute)

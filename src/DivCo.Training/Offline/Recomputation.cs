@@ -4,6 +4,7 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 using DivCo.Training.Python;
 
@@ -68,8 +69,7 @@ public sealed class Recomputation(
 
     /// <summary>Starts from the checkpoint from which the trial has started.</summary>
     /// <inheritdoc cref="Load" path="/exception"/>
-    public void StartFrom(string folder, string origin) =>
-        replica.StartFrom(new SourceCheckpoint(folder, origin, replica.Config, replica.Dataset));
+    public void StartFrom(string folder, string origin) => replica.StartFrom(folder, origin);
 
     /// <summary>Computes the state after a step, and saves it as a checkpoint with the epoch 0.</summary>
     /// <param name="choose">Called after all comparisons. Returns the folder, and the <see cref="CheckpointManifest.Approximation"/>.</param>

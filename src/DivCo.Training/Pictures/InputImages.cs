@@ -2,7 +2,6 @@ using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
-using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
@@ -63,7 +62,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         // A result keeps its input's extension if it needs it to be unique: a.jpg and a.png give a.jpg.png and a.png.png.
         var uses = files
             .Select(file => Path.ChangeExtension(file.Name, null))
-            .Append(ImageWriter.Grid)
+            .Append(ResultNames.Grid)
             .CountBy(name => name)
             .ToDictionary();
         List<InputImage> images = [.. runner.Run("listing images", files.Count, number =>
@@ -79,6 +78,28 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
                 $"the results of {one.Path} and {other.Path} would have the same name; translate them separately"
             )
             : new InputImages(images, leftOut);
+    }
+
+    /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>.</summary>
+    /// <param name="isScaled">True to crop or scale the image as in training.</param>
+    /// <exception cref="InvalidDataException">The file isn't a usable image.</exception>
+    public static DataRow CreateRow(
+        InputImage image,
+        IReadOnlyList<TensorField> fields,
+        TrainingConfig config,
+        bool isScaled
+    )
+    {
+        ReadTensor(fields[0]);
+        return new(image.Name, Path.GetFileName(image.Name)) { Read = () => [.. fields.Select(ReadTensor)] };
+
+        RowTensor ReadTensor(TensorField field)
+        {
+            var model = config.Model with { ImageSize = new((int)field.Shape[1], (int)field.Shape[2]) };
+            var format = FindFormat(field, config)!;
+            var pixels = Read(image, format, config with { Model = model }, isScaled);
+            return RowTensor.FromFloats(field.Name, pixels.Size.Shape(format.ModelChannels), pixels.ToValues());
+        }
     }
 
     /// <summary>Returns a data set without images, for a model that only translates given ones. With two domains, its first condition is of A, and its last of B.</summary>

@@ -17,6 +17,14 @@ internal static class ResultFile
             : (".npy", EncodeArray(image));
     }
 
+    /// <summary>Writes a new file, and creates its folder. It never replaces a file.</summary>
+    public static void Create(string path, byte[] bytes)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        using var file = new FileStream(path, FileMode.CreateNew);
+        file.Write(bytes);
+    }
+
     private static byte[] EncodePng(Pixels image)
     {
         var numbers = image.ToNumbers();

@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Training.Gan;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using SkiaSharp;
@@ -40,13 +39,14 @@ internal sealed class SamplePicture
     {
         _config = config;
         _sampleRates = sampleRates;
-        foreach (var row in rows.Take(GanTask.LargestPicture))
+        foreach (var row in rows.Take(FixedSamples.LargestPicture))
         {
             var tensors = row.Read().Where(IsDrawn).ToList();
 
             // Only the data decide, so that all steps and trials show the same part.
             var detail = FindLargestImage(tensors) is { } image ? ImageDetail.Choose(image) : null;
-            _rows.Add(new(row.Caption, row.FindFile(), detail, CreateCells(tensors, detail), Draws: []));
+            var caption = row.Class is { } number ? RowNames.Label(row.Caption, number) : row.Caption;
+            _rows.Add(new(caption, row.FindFile(), detail, CreateCells(tensors, detail), Draws: []));
         }
 
         // The caption has the class.

@@ -187,7 +187,7 @@ public sealed class PythonReplica : Replica
     {
         return Dataset is null ? (Find(areHeldOut: false)!, Find(areHeldOut: true)) : base.OpenRows(heldOut);
 
-        DataRows? Find(bool areHeldOut) => DataRows.Find(() => Python, areHeldOut, Config, _host.Kill);
+        DataRows? Find(bool areHeldOut) => DatasetRows.Find(() => Python, areHeldOut, Config, _host.Kill);
     }
 
     /// <remarks>The training waits for its child during this call.</remarks>
@@ -261,7 +261,8 @@ public sealed class PythonReplica : Replica
         }
     }
 
-    private protected override string TakeTensors(SourceCheckpoint source) => source.CopyTo(_state);
+    private protected override string TakeTensors(string folder, string origin) =>
+        new PythonSource(folder, origin, Config, Dataset).CopyTo(_state);
 
     private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Files.Encode();
 

@@ -1,3 +1,4 @@
+using DivCo.Training.Sampling;
 using MathNet.Numerics;
 
 namespace DivCo.Training.RandomNumbers;
@@ -15,4 +16,14 @@ internal static class NormalDistribution
     /// <summary>Returns the value below which the share <paramref name="p"/> of the distribution lies.</summary>
     /// <param name="p">In (0, 1).</param>
     public static double Quantile(double p) => -Sqrt2 * SpecialFunctions.ErfcInv(2 * p);
+
+    /// <summary>Draws numbers from N(0, 1), rounded to float32, by inverting the distribution function.</summary>
+    public static void Draw(PhiloxStream stream, int time, int sample, int index, Span<float> destination)
+    {
+        using var uniforms = new UniformBuffer(stream, time, sample, index, destination.Length);
+        for (var i = 0; i < destination.Length; i++)
+        {
+            destination[i] = (float)Quantile(uniforms.Values[i]);
+        }
+    }
 }

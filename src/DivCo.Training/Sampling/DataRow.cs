@@ -1,6 +1,4 @@
 using DivCo.Training.Data;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Sampling;
 
@@ -15,6 +13,9 @@ public sealed record DataRow(string Name, string Caption)
     /// <summary>Names of the images of two domains.</summary>
     internal const string DomainA = "a",
         DomainB = "b";
+
+    /// <summary>The number of the class that <see cref="Caption"/> names. Null if it names none.</summary>
+    internal int? Class { get; init; }
 
     /// <summary>Returns the tensors.</summary>
     internal Func<IReadOnlyList<RowTensor>> Read { get; init; } = () => [];
@@ -47,28 +48,6 @@ public sealed record DataRow(string Name, string Caption)
     public static DataRow CreateBlank(IReadOnlyList<TensorField> fields) =>
         new("blank", "") { Read = () => [.. fields.Select(RowTensor.CreateZeros)] };
 
-    /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>.</summary>
-    /// <param name="isScaled">True to crop or scale the image as in training.</param>
-    /// <exception cref="InvalidDataException">The file isn't a usable image.</exception>
-    public static DataRow FromImage(
-        InputImage image,
-        IReadOnlyList<TensorField> fields,
-        TrainingConfig config,
-        bool isScaled
-    )
-    {
-        ReadTensor(fields[0]);
-        return new(image.Name, Path.GetFileName(image.Name)) { Read = () => [.. fields.Select(ReadTensor)] };
-
-        RowTensor ReadTensor(TensorField field)
-        {
-            var model = config.Model with { ImageSize = new((int)field.Shape[1], (int)field.Shape[2]) };
-            var format = InputImages.FindFormat(field, config)!;
-            var pixels = InputImages.Read(image, format, config with { Model = model }, isScaled);
-            return RowTensor.FromFloats(field.Name, pixels.Size.Shape(format.ModelChannels), pixels.ToValues());
-        }
-    }
-
     /// <summary>Returns this row with one of the classes or the vectors of <paramref name="labels"/>.</summary>
     public DataRow WithLabel(LabelledImages labels, int label)
     {
@@ -77,7 +56,8 @@ public sealed record DataRow(string Name, string Caption)
             : RowTensor.FromFloats(Label, [labels.Classes], labels.Vectors[label]);
         return this with
         {
-            Caption = SampleGrid.Label(labels.NameOf(label), label),
+            Caption = labels.NameOf(label),
+            Class = label,
             Read = () => [.. Read().Where(other => other.Field.Name != Label), tensor],
         };
     }

@@ -1,9 +1,5 @@
 using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Pictures;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Sampling;
 
@@ -19,11 +15,6 @@ public sealed class DataRows
     private const int MostSearchedRows = 640;
 
     private const int RowsPerRead = 32;
-
-    /// <summary>The rows of a Dataset whose shapes are compared, in each split.</summary>
-    private const int ComparedRows = 4;
-
-    private const int MaxNameLength = 200;
 
     private readonly Reader _read;
     private readonly bool _isHeldOut;
@@ -45,7 +36,8 @@ public sealed class DataRows
         IEnumerable<TensorField> ListFields(int index) => dataset.ListWhole(index).Select(tensor => tensor.Field);
     }
 
-    private DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName, Func<RowGrid?> inferGrid)
+    /// <summary>Creates rows that another process reads.</summary>
+    internal DataRows(int count, bool isHeldOut, Reader read, Func<int, string> askName, Func<RowGrid?> inferGrid)
     {
         _grid = new(inferGrid, LazyThreadSafetyMode.PublicationOnly);
         _askName = askName;
@@ -54,7 +46,7 @@ public sealed class DataRows
         _read = read;
     }
 
-    private delegate List<IReadOnlyList<RowTensor>> Reader(IReadOnlyList<int> indexes, IReadOnlyList<string>? names);
+    internal delegate List<IReadOnlyList<RowTensor>> Reader(IReadOnlyList<int> indexes, IReadOnlyList<string>? names);
 
     public int Count { get; }
 
@@ -67,77 +59,23 @@ public sealed class DataRows
     /// <summary>True if the source doesn't crop its rows to the training's size itself.</summary>
     private bool NeedsCut => Dataset is null && Grid is not null;
 
-    /// <summary>Returns rows of a Python step's Dataset, which only its child can read. Null if there are none of that kind.</summary>
-    /// <param name="getStep">Returns the step. Its child may change between two calls.</param>
-    /// <param name="config">With <c>held_out_megapixels: 0</c>, the rows stay as the Dataset returns them.</param>
-    /// <param name="cancel">Ends a wait for the child.</param>
-    internal static DataRows? Find(
-        Func<PythonStep> getStep,
-        bool areHeldOut,
-        TrainingConfig config,
-        CancellationToken cancel
-    )
+    public DataRow Get(int index)
     {
-        var rows = getStep().Definition.Rows;
-        var count = areHeldOut ? rows?.HeldOut : rows?.Count;
-        return count > 0 ? new(count.Value, areHeldOut, Read, AskName, InferGrid) : null;
-
-        RowGrid? InferGrid()
-        {
-            if (!areHeldOut || config.HeldOutMegapixels == 0)
-            {
-                return null;
-            }
-
-            var first = ListFields(rowCount: 1, isHeldOut: false);
-            var grid = RowGrid.Infer(first, ListFields(count!.Value, isHeldOut: true));
-
-            // If the training's rows differ too, it has no size to which a row could be cut.
-            return grid is not null && ListFields(rows!.Count, isHeldOut: false).TrueForAll(IsAsFirst) ? grid : null;
-
-            bool IsAsFirst(TensorField field) =>
-                first.Exists(one => one.Name == field.Name && one.Shape.SequenceEqual(field.Shape));
-        }
-
-        List<TensorField> ListFields(int rowCount, bool isHeldOut) =>
-            [
-                .. from index in Enumerable.Range(0, Math.Min(rowCount, ComparedRows))
-                from tensor in ReadSplit([index], isHeldOut, names: null)[0]
-                select tensor.Field,
-            ];
-
-        string AskName(int index)
-        {
-            var step = getStep();
-            using var loan = step.Borrow(cancel);
-            var name = step.Child.Call<string>("name_row", new { Index = index, IsHeldOut = areHeldOut });
-            return name[..Math.Min(name.Length, MaxNameLength)];
-        }
-
-        List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names) =>
-            ReadSplit(indexes, areHeldOut, names);
-
-        List<IReadOnlyList<RowTensor>> ReadSplit(
-            IReadOnlyList<int> indexes,
-            bool isHeldOut,
-            IReadOnlyList<string>? names
-        )
-        {
-            var step = getStep();
-            using var loan = step.Borrow(cancel);
-            using var messages = new SamplingMessages(step.Child);
-            return messages.ReadRows(indexes, isHeldOut, names);
-        }
-    }
-
-    public DataRow Get(int index) =>
-        new($"{index}".PadLeft(Math.Max(4, $"{Count - 1}".Length), '0'), CreateCaption(index))
+        var row = new DataRow($"{index}".PadLeft(Math.Max(4, $"{Count - 1}".Length), '0'), $"row {index}")
         {
             Read = () => Read([index], names: null)[0],
             FindFile = () => FindFile(index),
             Place = Dataset is null ? (index, _isHeldOut) : null,
             IsCut = NeedsCut,
         };
+        if (Dataset is not LabelledImages { Conditions: > 1 } images)
+        {
+            return row;
+        }
+
+        var label = images.Label(index);
+        return row with { Caption = images.NameOf(label), Class = label };
+    }
 
     /// <summary>Returns a name for the results of each of these rows, after its file.</summary>
     public string[] NameResults(IReadOnlyList<int> indexes) => ResultNames.Choose(indexes, Count, FindFile);
@@ -149,7 +87,10 @@ public sealed class DataRows
     public IReadOnlyList<int> ChooseShown()
     {
         var classes = ListClasses().DistinctBy(row => row.Class).Count();
-        return ChooseByClass(Math.Clamp(classes, UsuallyShown, GanTask.LargestPicture), GanTask.LargestPicture);
+        return ChooseByClass(
+            Math.Clamp(classes, UsuallyShown, FixedSamples.LargestPicture),
+            FixedSamples.LargestPicture
+        );
     }
 
     /// <summary>Names a row for a message, such as "cats/7.png in the held-out data".</summary>
@@ -272,9 +213,4 @@ public sealed class DataRows
 
         return name.StartsWith("row ", StringComparison.Ordinal) ? null : name;
     }
-
-    private string CreateCaption(int index) =>
-        Dataset is LabelledImages { Conditions: > 1 } images
-            ? SampleGrid.Label(images.NameOf(images.Label(index)), images.Label(index))
-            : $"row {index}";
 }

@@ -1,14 +1,15 @@
 using DivCo.Protocol;
-using DivCo.Training.Gan;
-using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Sampling;
 
-/// <summary>The latents that are the same at every checkpoint, and the size at which images are compared and shown.</summary>
+/// <summary>The numbers and sizes of the samples that are compared and shown.</summary>
 internal static class FixedSamples
 {
     /// <summary>Number of images of one class that <c>divco generate</c> makes in a call.</summary>
     public const int PerCondition = 16;
+
+    /// <summary>The largest number of rows in a sample picture.</summary>
+    public const int LargestPicture = 10;
 
     /// <summary>Returns the size at which a data set is shown, and the diversity of samples is measured. It has at most 256 pixels on a side, and 2^20 values in all channels.</summary>
     public static ImageSize SizeOf(int channels, ImageSize size)
@@ -17,17 +18,5 @@ internal static class FixedSamples
         return new(Scale(size.Height), Scale(size.Width));
 
         int Scale(int side) => Math.Max(1, (int)Math.Round(side * scale));
-    }
-
-    /// <summary>Fills [count, latent dim] with the latents of a condition, from number <paramref name="first"/> on.</summary>
-    public static void DrawLatents(GanTask task, ulong seed, int condition, int first, Span<float> latents)
-    {
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
-        var dim = task.LatentDim;
-        for (var i = 0; i * dim < latents.Length; i++)
-        {
-            var sample = task.HasAttributes ? 0 : condition;
-            LatentAugmentation.DrawNormals(stream, 0, sample, first + i, latents.Slice(i * dim, dim));
-        }
     }
 }

@@ -1,10 +1,13 @@
-using DivCo.Training.Gan;
-
 namespace DivCo.Training.Sampling;
 
 /// <summary>The names of the results for rows of the data. A pack may come from a stranger, so a name never becomes a path as it is.</summary>
-internal static class ResultNames
+public static class ResultNames
 {
+    /// <summary>Name of the overview picture, without its extension.</summary>
+    public const string Grid = "grid";
+
+    public const string Animation = "walk.webp";
+
     private const int MaxLetters = 60;
 
     /// <summary>Returns each row's file name without its extension. If a row has none, or two are equal, all names begin with their numbers.</summary>
@@ -16,7 +19,7 @@ internal static class ResultNames
     public static string[] Choose(IReadOnlyList<int> rows, int count, Func<int, string?> findFile)
     {
         string[] stems = [.. rows.Select(findFile).Select(FindStem)];
-        var different = stems.Append("").Append(ImageWriter.Grid).Distinct(StringComparer.OrdinalIgnoreCase).Count();
+        var different = stems.Append("").Append(Grid).Distinct(StringComparer.OrdinalIgnoreCase).Count();
         if (different == stems.Length + 2)
         {
             return stems;

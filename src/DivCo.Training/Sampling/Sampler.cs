@@ -1,7 +1,3 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Torch;
-
 namespace DivCo.Training.Sampling;
 
 /// <summary>
@@ -10,14 +6,14 @@ namespace DivCo.Training.Sampling;
 /// </summary>
 public abstract class Sampler
 {
+    /// <summary>Name of the latents of a sample, if the sampler knows them. A request must name them.</summary>
+    internal const string Latents = "latents";
+
     /// <summary>The tensors that the sampler reads and returns.</summary>
     public abstract SampleProbe Probe { get; }
 
-    /// <summary>The device on which libtorch computes the features of images. Null if a child Python must compute them.</summary>
-    internal abstract ComputeDevice? Device { get; }
-
-    /// <summary>The place for children that compute features or metrics.</summary>
-    internal abstract ChildHost Host { get; }
+    /// <summary>The networks that compute the features of its images.</summary>
+    internal abstract FeatureSource Features { get; }
 
     /// <summary>The sampler that computes everything on this worker.</summary>
     internal virtual Sampler Alone => this;
@@ -43,10 +39,4 @@ public abstract class Sampler
 
     /// <summary>Returns the metrics of a Python step's method <c>reduce_measures</c>. Each has one value, or one for each row.</summary>
     internal virtual Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => [];
-
-    /// <summary>Returns the features and the layout of each image, for the default metric. All samplers agree on them within rounding.</summary>
-    /// <param name="field">The shape of one image, [C, H, W].</param>
-    /// <param name="arePhotos">True for ResNet18, and false for the fixed filters.</param>
-    /// <param name="images">[images, C, H, W] in [-1, 1].</param>
-    internal abstract (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images);
 }

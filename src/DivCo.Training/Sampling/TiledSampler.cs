@@ -1,7 +1,3 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Torch;
-
 namespace DivCo.Training.Sampling;
 
 /// <summary>A sampler for rows of any size. It gives another sampler one row at a time, as a whole or in tiles.</summary>
@@ -25,9 +21,7 @@ public sealed class TiledSampler : Sampler
 
     internal Tiler Tiler { get; }
 
-    internal override ComputeDevice? Device => _inner.Device;
-
-    internal override ChildHost Host => _inner.Host;
+    internal override FeatureSource Features => _inner.Features;
 
     /// <summary>Finds the sizes that a sampler takes. Returns null if it reads no tensor on the grid, so that the size of a row doesn't matter.</summary>
     /// <param name="grid">Null if all rows have the training's size.</param>
@@ -51,12 +45,6 @@ public sealed class TiledSampler : Sampler
     }
 
     internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) => Tiler.Rule;
-
-    internal override (float[] Features, float[] Layout)[] Describe(
-        TensorField field,
-        bool arePhotos,
-        float[] images
-    ) => _inner.Describe(field, arePhotos, images);
 
     private IReadOnlyList<RowTensor> Translate(Draw draw, SampleRequest request)
     {

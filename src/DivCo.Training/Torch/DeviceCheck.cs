@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Training.Hardware;
 using static TorchSharp.torch;
 
 #pragma warning disable RS0030 // This class tests libtorch itself, before a ComputeDevice exists.

@@ -23,7 +23,7 @@ internal sealed class BuiltInEvaluator : IDisposable
     {
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        var sampler = new StandInSampler(test, device, (_, _, chw) => chw.Clear());
+        var sampler = new StandInSampler(test, new DeviceFeatureSource(device), (_, _, chw) => chw.Clear());
         _evaluator = new(settings, sampler, new(training), new(test), cacheFolder);
         _runner = runner;
         _evaluator.AnalyseRealImages(runner);

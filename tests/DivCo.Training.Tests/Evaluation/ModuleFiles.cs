@@ -1,7 +1,9 @@
 using System.Runtime.CompilerServices;
 using DivCo.Protocol;
 using DivCo.Training.Children;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Evaluation;
@@ -54,11 +56,10 @@ internal static class ModuleFiles
 
     /// <summary>Opens the weights in a file, for square images.</summary>
     public static IFeatureNet OpenNetwork(string path, int channels, int side) =>
-        FeatureNet.Open(
+        new ChildFeatures(
             FeatureUse.Perceptual,
             ModuleFile.Parse(path, _ => path),
             new(channels, side, ArePhotos: true),
-            device: null,
             Host
         );
 }

@@ -190,7 +190,7 @@ public sealed class PairMetricsTests : IDisposable
         var latents = new HostTensor<float>(50, model.Task.LatentDim);
         for (var i = 0; i < 50; i++)
         {
-            LatentAugmentation.DrawNormals(
+            NormalDistribution.Draw(
                 new PhiloxStream(seed, StreamPurpose.EvaluationLatent),
                 1,
                 condition,

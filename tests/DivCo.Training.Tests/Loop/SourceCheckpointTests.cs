@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Gan;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
@@ -120,16 +121,14 @@ public sealed class SourceCheckpointTests : IDisposable
         );
 
         var wider = _config with { Model = _config.Model with { Width = 8 } };
-        var misfit = new SourceCheckpoint(
+        var misfit = new BuiltInSource(
             source.Path,
             SourceCheckpoint.OriginOf(source.Manifest),
             wider,
             TestTrials.Modes
         );
         Assert.Mentions(Assert.Throws<TrainingConfigException>(misfit.Describe).Message, "start_from", "model.width");
-        Assert.Throws<CheckpointException>(() =>
-            new SourceCheckpoint(source.Path, "1-other", config, TestTrials.Modes)
-        );
+        Assert.Throws<CheckpointException>(() => new BuiltInSource(source.Path, "1-other", config, TestTrials.Modes));
     }
 
     /// <summary>A new Adam moves each element by the rate, whatever its gradient. After 3,000 updates, it would move it 16 times as far.</summary>
@@ -253,9 +252,7 @@ public sealed class SourceCheckpointTests : IDisposable
     private static BuiltInReplica Start(WrittenCheckpoint source, TrainingConfig config, Dataset data, out string taken)
     {
         var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
-        taken = replica.StartFrom(
-            new SourceCheckpoint(source.Path, SourceCheckpoint.OriginOf(source.Manifest), config, data)
-        );
+        taken = replica.StartFrom(source.Path, SourceCheckpoint.OriginOf(source.Manifest));
         return replica;
     }
 

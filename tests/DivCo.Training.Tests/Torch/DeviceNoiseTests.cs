@@ -1,4 +1,3 @@
-using DivCo.Training.Gan;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -21,7 +20,7 @@ public sealed class DeviceNoiseTests
         var expected = new float[indices * samples * length];
         for (var i = 0; i < indices * samples; i++)
         {
-            LatentAugmentation.DrawNormals(
+            NormalDistribution.Draw(
                 new PhiloxStream(seed, StreamPurpose.ContentNoise),
                 step,
                 first + (i % samples),

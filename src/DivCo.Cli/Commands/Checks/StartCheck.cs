@@ -7,6 +7,7 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
+using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 using DivCo.Training.Python;
@@ -82,7 +83,7 @@ internal static class StartCheck
             },
             cancel
         );
-        return replica.StartFrom(new SourceCheckpoint(source, trial.Origin, config, rows));
+        return replica.StartFrom(source, trial.Origin);
     }
 
     private static string Describe(TrialSpec trial, string source)
@@ -90,6 +91,6 @@ internal static class StartCheck
         var config = TrainingConfig.Parse(trial, path => path);
         var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
         var dataset = DatasetCatalog.Open(config, Split.Train, dataRoot);
-        return new SourceCheckpoint(source, trial.Origin, config, dataset).Describe();
+        return new BuiltInSource(source, trial.Origin, config, dataset).Describe();
     }
 }

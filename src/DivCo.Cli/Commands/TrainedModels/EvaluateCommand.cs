@@ -12,6 +12,7 @@ using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
+using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
@@ -181,7 +182,14 @@ internal static class EvaluateCommand
             // A thread has a batch of images, and up to three copies of it.
             var batch = 4L * Evaluator.Rows * images.ImageLength * sizeof(float);
             runner = runner with { Threads = (int)Math.Clamp(HostMemory.Bytes / 2 / batch, 1, runner.Threads) };
-            var result = Evaluator.Compare(settings, images, real, CacheFolder.Features, device, runner);
+            var result = Evaluator.Compare(
+                settings,
+                images,
+                real,
+                CacheFolder.Features,
+                new DeviceFeatureSource(device),
+                runner
+            );
             Write(result, $"{folder} at {images.ImageSize} (height x width)", against, terminal);
             return ExitCode.Ok;
         }

@@ -224,8 +224,8 @@ internal static class GenerateCommand
         List<string> leftOut = [.. unusable, .. inputs?.LeftOut ?? []];
         ReportLeftOut(leftOut, usable: conditions.Count - unusable.Count, terminal);
         var images = (long)(conditions.Count - unusable.Count) * count;
-        var grid = Path.Combine(folder, $"{ImageWriter.Grid}.png");
-        var animation = writer.IsWalk ? Path.Combine(folder, ImageWriter.Animation) : null;
+        var grid = Path.Combine(folder, $"{ResultNames.Grid}.png");
+        var animation = writer.IsWalk ? Path.Combine(folder, ResultNames.Animation) : null;
         var omitted = leftOut.Count > 0 ? $"; left out: {leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
             new

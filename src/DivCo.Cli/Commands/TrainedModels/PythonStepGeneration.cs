@@ -121,7 +121,7 @@ internal sealed class PythonStepGeneration(
             );
         }
 
-        var grid = Path.Combine(folder, $"{ImageWriter.Grid}.png");
+        var grid = Path.Combine(folder, $"{ResultNames.Grid}.png");
         var omitted = _leftOut.Count > 0 ? $"; left out: {_leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
             new
@@ -333,7 +333,7 @@ internal sealed class PythonStepGeneration(
             inference.Abort.ThrowIfCancellationRequested();
             try
             {
-                rows.Add(DataRow.FromImage(image, Images, Config, isScaled));
+                rows.Add(InputImages.CreateRow(image, Images, Config, isScaled));
             }
             catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
             {

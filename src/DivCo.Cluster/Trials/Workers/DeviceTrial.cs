@@ -441,7 +441,7 @@ internal abstract class DeviceTrial<TReplica>(
         {
             var folder = sweep.GetSource(origin);
             sweep.CheckLinks(folder);
-            var taken = replica.StartFrom(new SourceCheckpoint(folder, origin, replica.Config, replica.Dataset));
+            var taken = replica.StartFrom(folder, origin);
             Log.LogInformation("{Trial} {Taken}", Ticket.TrialId, taken);
             Grain.ReportRemark(taken).Ignore();
         }

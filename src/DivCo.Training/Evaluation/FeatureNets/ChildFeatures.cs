@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Hardware;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
 
@@ -14,6 +14,9 @@ namespace DivCo.Training.Evaluation.FeatureNets;
 /// </summary>
 internal sealed class ChildFeatures : IFeatureNet
 {
+    /// <summary>The most features for comparing distributions. The Frechet distance decomposes square matrices of this size.</summary>
+    public const int MostFeatures = 4096;
+
     /// <summary>About twice the memory of a child that runs InceptionV3 on a batch.</summary>
     private const long BytesPerChild = 4L << 30;
 
@@ -22,12 +25,15 @@ internal sealed class ChildFeatures : IFeatureNet
 
     private readonly ConcurrentStack<ModuleProcess> _idle = [];
     private readonly SemaphoreSlim _places;
-    private readonly ImageForm _form;
+    private readonly FeatureInput _form;
     private readonly CancellationToken _kill;
     private readonly Func<ModuleProcess> _create;
 
-    /// <inheritdoc cref="FeatureNet.Open" path="/exception"/>
-    public ChildFeatures(FeatureUse use, ModuleFile? file, ImageForm form, ChildHost host)
+    /// <summary>Opens a network, and tries it on such images at once.</summary>
+    /// <param name="file">Null for the built-in network.</param>
+    /// <exception cref="EvaluationException">The network can't be used. The message names it, the problem and what to do.</exception>
+    /// <exception cref="ChildException">The child has ended, or its device has failed.</exception>
+    public ChildFeatures(FeatureUse use, ModuleFile? file, FeatureInput form, ChildHost host)
     {
         var builtIn = form.ArePhotos ? "ResNet18" : "fixed filters";
         var shown = file?.Name ?? builtIn;
@@ -35,7 +41,7 @@ internal sealed class ChildFeatures : IFeatureNet
         {
             Use = use,
             form.Channels,
-            Resnet = form.ArePhotos ? Path.Combine(AppContext.BaseDirectory, ResNet18.FileName) : null,
+            Resnet = form.ArePhotos ? Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile) : null,
         };
         _form = form;
         _kill = host.Kill;
@@ -43,7 +49,7 @@ internal sealed class ChildFeatures : IFeatureNet
         _places = new(host.Gpu is null ? (int)Math.Max(1, HostMemory.Bytes / BytesPerChild) : 1);
         try
         {
-            Length = MeasureLength(use == FeatureUse.Distribution ? FeatureNet.MostFeatures : MaxLength, shown);
+            Length = MeasureLength(use == FeatureUse.Distribution ? MostFeatures : MaxLength, shown);
             Name = file is null ? builtIn : $"{file.Name} (file {HashFile(file.Path!)[..12]})";
         }
         catch

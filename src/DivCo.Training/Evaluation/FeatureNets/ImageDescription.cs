@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Pictures;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Evaluation.FeatureNets;
 
@@ -14,7 +13,7 @@ internal sealed record ImageDescription(float[] Features, float[] Layout, float[
     public const int ThumbnailSide = 16;
 
     /// <summary>
-    /// Returns true if images of a data set get the <see cref="PhotoFeatures"/>, and false if they get the <see cref="FixedFilters"/>. The synthetic
+    /// Returns true if images of a data set get the <see cref="Torch.PhotoFeatures"/>, and false if they get the <see cref="Torch.FixedFilters"/>. The synthetic
     /// sets have only plain shapes, which the filters describe at a fraction of the cost.
     /// </summary>
     /// <param name="data">Null for a step's own Dataset.</param>

@@ -84,7 +84,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     public float[] RandomLatents(int condition, int count, int first = 0)
     {
         var latents = new float[count * LatentDim];
-        FixedSamples.DrawLatents(model.Task, seed, condition, first, latents);
+        model.Task.DrawFixedLatents(seed, condition, first, latents);
         return latents;
     }
 
@@ -143,6 +143,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         var images = new float[checked(count * length)];
         for (var first = 0; first < count; first += Rows)
         {
+            TorchRuntime.EnterThread();
             using var scope = NewDisposeScope();
             var taken = Math.Min(Rows, count - first);
             var call = new HostTensor<float>(Rows, LatentDim);
@@ -159,6 +160,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <inheritdoc cref="GanTask.EncodeStyle"/>
     internal float[]? EncodeStyle(int condition, Pixels image)
     {
+        TorchRuntime.EnterThread();
         using var scope = NewDisposeScope();
         var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(ToTensor(image))));
         return latent is null ? null : ComputeDevice.Read<float>(latent);
@@ -167,6 +169,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <summary>Returns a condition as an image, [input channels, H, W]. Null if conditions aren't images.</summary>
     public float[]? ConditionImage(int condition)
     {
+        TorchRuntime.EnterThread();
         using var scope = NewDisposeScope();
         return model.Task.ConditionImage(condition) is { } image ? ComputeDevice.Read<float>(image) : null;
     }

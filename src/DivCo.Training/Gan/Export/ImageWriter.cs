@@ -4,6 +4,7 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Hardware;
 using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Gan;
@@ -26,11 +27,6 @@ public sealed class ImageWriter(
     LatentSource latents
 )
 {
-    /// <summary>Name of the overview picture, without its extension.</summary>
-    public const string Grid = "grid";
-
-    public const string Animation = "walk.webp";
-
     private const string LatentTensor = "latents";
     private const int MaxLatentBytes = 1 << 30;
 
@@ -110,24 +106,20 @@ public sealed class ImageWriter(
                     condition.Number
                 )
             );
-        Create(Path.Combine(folder, $"{Grid}.png"), SampleGrid.EncodePng(cells, Rows, Columns, channels, size, labels));
+        ResultFile.Create(
+            Path.Combine(folder, $"{ResultNames.Grid}.png"),
+            SampleGrid.EncodePng(cells, Rows, Columns, channels, size, labels)
+        );
         if (IsWalk)
         {
             var frames = Enumerable.Range(_first, Columns - _first).Select(column => Frame(cells, column));
-            Create(
-                Path.Combine(folder, Animation),
+            ResultFile.Create(
+                Path.Combine(folder, ResultNames.Animation),
                 SampleGrid.EncodeAnimation([.. frames], Rows, _first + 1, channels, size, labels)
             );
         }
 
         return faults;
-    }
-
-    internal static void Create(string path, byte[] bytes)
-    {
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        using var file = new FileStream(path, FileMode.CreateNew);
-        file.Write(bytes);
     }
 
     /// <summary>Writes the latents in the order of the images. All inputs have the same latents, which are written once.</summary>
@@ -183,7 +175,7 @@ public sealed class ImageWriter(
             var suffix = file is not null && count == 1 ? "" : $"-{digits}";
             var result = Pixels.FromValues(image, size, _results);
             var (ending, bytes) = ResultFile.Encode(result);
-            Create(FolderBounds.Resolve(folder, $"{name}{suffix}{ending}"), bytes);
+            ResultFile.Create(FolderBounds.Resolve(folder, $"{name}{suffix}{ending}"), bytes);
             if (index % Stride == 0)
             {
                 Show(_first + (index / Stride), result.ToValues);

@@ -15,7 +15,7 @@ internal sealed class LatentAugmentation(ulong seed, double radius)
     private readonly PhiloxStream _negatives = new(seed, StreamPurpose.Negative);
 
     public void DrawQuery(int step, int sample, Span<float> destination) =>
-        DrawNormals(_queries, step, sample, 0, destination);
+        NormalDistribution.Draw(_queries, step, sample, 0, destination);
 
     public void DrawPositive(int step, int sample, ReadOnlySpan<float> query, Span<float> destination)
     {
@@ -52,16 +52,6 @@ internal sealed class LatentAugmentation(ulong seed, double radius)
         for (var i = 0; i < destination.Length; i++)
         {
             destination[i] = outside[i].Quantile(uniforms.Values[i]);
-        }
-    }
-
-    /// <summary>Draws numbers from N(0, 1), rounded to float32, by inverting the distribution function.</summary>
-    public static void DrawNormals(PhiloxStream stream, int time, int sample, int index, Span<float> destination)
-    {
-        using var uniforms = new UniformBuffer(stream, time, sample, index, destination.Length);
-        for (var i = 0; i < destination.Length; i++)
-        {
-            destination[i] = (float)NormalDistribution.Quantile(uniforms.Values[i]);
         }
     }
 }

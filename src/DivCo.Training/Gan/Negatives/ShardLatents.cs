@@ -1,5 +1,6 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.RandomNumbers;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
@@ -60,7 +61,7 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
 
             if (rows.HasSecondCodes)
             {
-                LatentAugmentation.DrawNormals(_secondCodes, time, sample, 0, Row(rows.Count - Samples + i));
+                NormalDistribution.Draw(_secondCodes, time, sample, 0, Row(rows.Count - Samples + i));
             }
         }
 

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;

@@ -1,6 +1,7 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.Data;
 using DivCo.Training.RandomNumbers;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -13,9 +14,6 @@ namespace DivCo.Training.Gan;
 /// </summary>
 internal abstract class GanTask : IDisposable
 {
-    /// <summary>The largest number of rows in a sample picture.</summary>
-    public const int LargestPicture = 10;
-
     private readonly List<FlatTensors> _state = [];
     private readonly Dictionary<FlatTensors, string> _networks = [];
     private readonly List<IDisposable> _owned = [];
@@ -80,11 +78,12 @@ internal abstract class GanTask : IDisposable
         {
             ImageDomains domains =>
             [
-                .. EvenlySpread(domains.CountA, LargestPicture / 2),
-                .. EvenlySpread(domains.CountB, LargestPicture / 2).Select(image => domains.CountA + image),
+                .. EvenlySpread(domains.CountA, FixedSamples.LargestPicture / 2),
+                .. EvenlySpread(domains.CountB, FixedSamples.LargestPicture / 2)
+                    .Select(image => domains.CountA + image),
             ],
-            _ when HasAttributes => [.. Enumerable.Range(0, Math.Min(Conditions, LargestPicture))],
-            _ => [.. EvenlySpread(Conditions, LargestPicture)],
+            _ when HasAttributes => [.. Enumerable.Range(0, Math.Min(Conditions, FixedSamples.LargestPicture))],
+            _ => [.. EvenlySpread(Conditions, FixedSamples.LargestPicture)],
         };
 
     public int LatentDim => Config.Model.LatentDim;
@@ -168,6 +167,18 @@ internal abstract class GanTask : IDisposable
     /// <summary>Discards the values that are cached for a shard between updates. They are computed again on demand.</summary>
     public void Release(int shard) => Discard(owner => owner == shard);
 
+    /// <summary>Fills [count, latent dim] with the latents of a condition, from number <paramref name="first"/> on. All checkpoints get the same.</summary>
+    public void DrawFixedLatents(ulong seed, int condition, int first, Span<float> latents)
+    {
+        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
+        var dim = LatentDim;
+        for (var i = 0; i * dim < latents.Length; i++)
+        {
+            var sample = HasAttributes ? 0 : condition;
+            NormalDistribution.Draw(stream, 0, sample, first + i, latents.Slice(i * dim, dim));
+        }
+    }
+
     public void Dispose()
     {
         Discard(_ => true);
@@ -193,7 +204,7 @@ internal abstract class GanTask : IDisposable
             for (var i = 0; i < samples; i++)
             {
                 var values = noise.Values.Slice(i * length, length);
-                LatentAugmentation.DrawNormals(stream, step, (slice * samples) + i, index, values);
+                NormalDistribution.Draw(stream, step, (slice * samples) + i, index, values);
             }
 
             return noise.Tensor;

@@ -60,7 +60,7 @@ public sealed class OfflinePythonStep : IDisposable
     public bool HasOtherRows => _step.Definition.Rows is { } rows && rows.Fingerprint != _trainedRows;
 
     /// <summary>Returns rows of the step's own Dataset. Null if it has none of that kind, or isn't open.</summary>
-    public DataRows? FindRows(bool areHeldOut) => DataRows.Find(() => _step, areHeldOut, _config, _host.Kill);
+    public DataRows? FindRows(bool areHeldOut) => DatasetRows.Find(() => _step, areHeldOut, _config, _host.Kill);
 
     /// <summary>Gives the step the checkpoint's weights, and calls <paramref name="use"/>.</summary>
     /// <param name="example">The row with which to probe the step.</param>

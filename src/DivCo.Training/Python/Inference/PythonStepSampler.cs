@@ -4,7 +4,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Python;
 
@@ -23,7 +22,7 @@ public sealed class PythonStepSampler : Sampler
         _messages = messages;
         _abort = options.Abort;
         Config = options.Config;
-        Host = options.Host;
+        Features = new ChildFeatureSource(messages, options.Host);
 
         // The child can't collate the parts of a Dataset's rows.
         var rows = options.Example is { Place: not null, IsCut: true } ? 1 : Config.BatchSize / Config.DataShards;
@@ -34,9 +33,7 @@ public sealed class PythonStepSampler : Sampler
 
     internal TrainingConfig Config { get; }
 
-    internal override ComputeDevice? Device => null;
-
-    internal override ChildHost Host { get; }
+    internal override FeatureSource Features { get; }
 
     /// <summary>The tensors of which <c>sample</c> reads only the shape. A row that lacks them gets zeros.</summary>
     private List<TensorField> Blanks => [.. Probe.Batch.IntersectBy(Probe.Sized, blank => blank.Name)];
@@ -113,12 +110,6 @@ public sealed class PythonStepSampler : Sampler
         _messages.Measure(row, sample, position);
 
     internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => _messages.Reduce(rows);
-
-    internal override (float[] Features, float[] Layout)[] Describe(
-        TensorField field,
-        bool arePhotos,
-        float[] images
-    ) => _messages.Describe(field, arePhotos, images);
 
     /// <summary>Returns each batch with the next few.</summary>
     private static IEnumerable<(DataRow[] Rows, DataRow[][] Later)> LookAhead(IEnumerable<DataRow[]> batches)

@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Gan;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 
@@ -52,7 +51,7 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
             earlierRows += rows.Count;
         }
 
-        ImageWriter.Create(Path.Combine(folder, $"{ImageWriter.Grid}.png"), picture.EncodePng());
+        ResultFile.Create(Path.Combine(folder, $"{ResultNames.Grid}.png"), picture.EncodePng());
         return files;
     }
 
@@ -63,7 +62,7 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
         foreach (var tensor in tensors)
         {
             var (ending, bytes) = Encode(tensor);
-            ImageWriter.Create(FolderBounds.Resolve(folder, $"{tensor.Field.Name}/{name}{ending}"), bytes);
+            ResultFile.Create(FolderBounds.Resolve(folder, $"{tensor.Field.Name}/{name}{ending}"), bytes);
         }
 
         return tensors.Count;

@@ -156,7 +156,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             : throw child.Reject("its answer to reduce_measures doesn't fit the rows");
     }
 
-    /// <inheritdoc cref="Sampler.Describe"/>
+    /// <inheritdoc cref="FeatureSource.Describe"/>
     public (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
     {
         var bytes = MemoryMarshal.AsBytes(images.AsSpan());

@@ -1,10 +1,10 @@
-using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Sampling;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;
 
 /// <summary>The built-in network for some images, on a device of this process.</summary>
-internal sealed class DeviceFeatures(FeatureUse use, ImageForm form, ComputeDevice device) : IFeatureNet
+internal sealed class DeviceFeatures(FeatureUse use, FeatureInput form, ComputeDevice device) : IFeatureNet
 {
     private readonly ITensorNet _net = (form.ArePhotos, use) switch
     {
@@ -19,6 +19,7 @@ internal sealed class DeviceFeatures(FeatureUse use, ImageForm form, ComputeDevi
 
     public float[] ComputeFeatures(float[] images)
     {
+        TorchRuntime.EnterThread();
         using var scope = NewDisposeScope();
         var host = new HostTensor<float>(form.GetShape(images));
         images.CopyTo(host.Values);

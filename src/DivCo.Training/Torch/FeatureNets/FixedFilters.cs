@@ -1,6 +1,6 @@
 using DivCo.Protocol;
-using DivCo.Training.Gan;
 using DivCo.Training.RandomNumbers;
+using DivCo.Training.Sampling;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
@@ -100,7 +100,7 @@ internal sealed class FixedFilters : ILayoutNet
         using var scope = NewDisposeScope();
         using var scale = Math.Sqrt(2.0 / (9 * inputs)).ToScalar();
         var values = new float[outputs * inputs * 9];
-        LatentAugmentation.DrawNormals(new PhiloxStream(seed: 0, StreamPurpose.FixedFilter), 0, layer, 0, values);
+        NormalDistribution.Draw(new PhiloxStream(seed: 0, StreamPurpose.FixedFilter), 0, layer, 0, values);
         var filters = device.From<float>(values, outputs, inputs, 3, 3);
         return (filters - filters.mean([2, 3], keepdim: true)).mul(scale).DetachFromDisposeScope();
     }

@@ -1,4 +1,4 @@
-using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Sampling;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;

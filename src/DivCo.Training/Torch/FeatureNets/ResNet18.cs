@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using DivCo.Training.Evaluation;
+using DivCo.Training.Sampling;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
@@ -13,13 +14,11 @@ namespace DivCo.Training.Torch;
 /// </summary>
 internal sealed class ResNet18 : IDisposable
 {
-    public const string FileName = "resnet18.weights";
-
     private const string Sha256 = "90720d879a1bbe51b17869fd0c3f8a97eda70af9e908bcc6ba68af985dea802b";
 
     private static readonly Scalar _halfRange = 127.5.ToScalar();
     private static readonly Lazy<byte[]> _weights = new(
-        () => ReadWeights(Path.Combine(AppContext.BaseDirectory, FileName)),
+        () => ReadWeights(Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile)),
         LazyThreadSafetyMode.PublicationOnly
     );
 

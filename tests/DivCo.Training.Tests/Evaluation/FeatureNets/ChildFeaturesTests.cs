@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DivCo.Protocol;
+using DivCo.Training.Sampling;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -21,7 +22,7 @@ public sealed class ChildFeaturesTests
             from divco._child.evaluation import image_features
             photos = image_features.PhotoFeatures(pathlib.Path("{Path.Combine(
                 AppContext.BaseDirectory,
-                ResNet18.FileName
+                FeatureSource.ResNetFile
             )}"))
             shapes = (1, 28, 28), (3, 64, 64), (3, 20, 301), (3, 150, 97), (1, 1, 1), (5, 33, 7), (600, 3, 3)
             cases = []

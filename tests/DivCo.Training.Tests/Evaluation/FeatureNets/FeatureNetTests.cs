@@ -1,6 +1,7 @@
 using DivCo.Training.Children;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
@@ -42,10 +43,10 @@ public sealed class FeatureNetTests : IDisposable
     {
         TestPython.Require("torch");
         var use = isPerceptual ? FeatureUse.Perceptual : FeatureUse.Distribution;
-        var form = new ImageForm(channels, new(70, 97), arePhotos);
+        var form = new FeatureInput(channels, new(70, 97), arePhotos);
         float[] images = [.. Enumerable.Range(0, 2 * channels * form.Size.Pixels).Select(i => MathF.Sin(i * i / 9e4f))];
-        using var here = FeatureNet.Open(use, file: null, form, ComputeDevice.Cpu, ModuleFiles.Host);
-        using var child = FeatureNet.Open(use, file: null, form, device: null, ModuleFiles.Host);
+        using var here = new DeviceFeatures(use, form, ComputeDevice.Cpu);
+        using var child = new ChildFeatures(use, file: null, form, ModuleFiles.Host);
 
         var expected = here.ComputeFeatures(images);
         var tolerance = 1e-3f * expected.Max(Math.Abs);
@@ -81,8 +82,8 @@ public sealed class FeatureNetTests : IDisposable
         );
     }
 
-    private static IFeatureNet Open(ModuleFile module) =>
-        FeatureNet.Open(FeatureUse.Distribution, module, new(2, 2, ArePhotos: false), device: null, ModuleFiles.Host);
+    private static ChildFeatures Open(ModuleFile module) =>
+        new ChildFeatures(FeatureUse.Distribution, module, new(2, 2, ArePhotos: false), ModuleFiles.Host);
 
     private static string Refuse(ModuleFile module) => Assert.Throws<EvaluationException>(() => Open(module)).Message;
 }

@@ -1,4 +1,5 @@
 using DivCo.Training.Evaluation;
+using DivCo.Training.Sampling;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -37,9 +38,9 @@ public sealed class ResNet18Tests
     public void Missing_and_damaged_weights_are_refused()
     {
         using var folder = new TemporaryFolder();
-        var path = Path.Combine(folder, ResNet18.FileName);
+        var path = Path.Combine(folder, FeatureSource.ResNetFile);
         Assert.Mentions(Assert.Throws<EvaluationException>(() => ResNet18.ReadWeights(path)).Message, path);
-        var bytes = ResNet18.ReadWeights(Path.Combine(AppContext.BaseDirectory, ResNet18.FileName));
+        var bytes = ResNet18.ReadWeights(Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile));
         bytes[^1] ^= 1;
         File.WriteAllBytes(path, bytes);
         Assert.Throws<EvaluationException>(() => ResNet18.ReadWeights(path));

@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Gan;
 using DivCo.Training.RandomNumbers;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
@@ -62,7 +61,7 @@ internal sealed class PaintedGarments
     private static float[] DrawStyle(int row, int number, float variety)
     {
         var style = new float[5];
-        LatentAugmentation.DrawNormals(new PhiloxStream(1, StreamPurpose.SyntheticData), 0, row, number, style);
+        NormalDistribution.Draw(new PhiloxStream(1, StreamPurpose.SyntheticData), 0, row, number, style);
         return Array.ConvertAll(style, value => variety * value);
     }
 

@@ -1,5 +1,6 @@
 using DivCo.Training.Data;
 using DivCo.Training.Gan;
+using DivCo.Training.Gan.Unpaired;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Settings;
 using TorchSharp;
@@ -181,13 +182,7 @@ internal sealed class ReferenceGan(
         augmentation.DrawQuery(step, sample, query);
         if (HasSecondCode && k == 0 && block == Blocks(0) - 1)
         {
-            LatentAugmentation.DrawNormals(
-                new PhiloxStream(config.Seed, StreamPurpose.SecondCode),
-                step,
-                sample,
-                0,
-                latent
-            );
+            NormalDistribution.Draw(new PhiloxStream(config.Seed, StreamPurpose.SecondCode), step, sample, 0, latent);
             return latent;
         }
 

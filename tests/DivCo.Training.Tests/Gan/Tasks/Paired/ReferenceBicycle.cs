@@ -1,4 +1,5 @@
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Gan;
 using DivCo.Training.Gan.Paired;
 using DivCo.Training.RandomNumbers;
@@ -212,7 +213,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
         {
             blocks.Add(sample =>
                 Filled(code =>
-                    LatentAugmentation.DrawNormals(
+                    NormalDistribution.Draw(
                         new PhiloxStream(config.Seed, StreamPurpose.SecondCode),
                         step,
                         sample,
@@ -242,7 +243,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
                 .Select(sample =>
                 {
                     var noise = new float[config.Model.LatentDim];
-                    LatentAugmentation.DrawNormals(
+                    NormalDistribution.Draw(
                         new PhiloxStream(config.Seed, StreamPurpose.PosteriorNoise),
                         step,
                         sample,

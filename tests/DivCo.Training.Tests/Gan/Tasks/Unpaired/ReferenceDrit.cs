@@ -1,5 +1,7 @@
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Gan;
+using DivCo.Training.Gan.Unpaired;
 using DivCo.Training.Loop;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Settings;
@@ -274,7 +276,7 @@ internal sealed class ReferenceDrit
     private Tensor SecondCode()
     {
         var stream = new PhiloxStream(_config.Seed, StreamPurpose.SecondCode);
-        return Latents((_, sample, latent) => LatentAugmentation.DrawNormals(stream, _step, sample, 0, latent));
+        return Latents((_, sample, latent) => NormalDistribution.Draw(stream, _step, sample, 0, latent));
     }
 
     private IEnumerable<Tensor> RandomCodes() => _config.ExtraCode ? [Query(), SecondCode()] : [Query()];
@@ -327,7 +329,7 @@ internal sealed class ReferenceDrit
             sample =>
             {
                 var noise = new float[shape.Aggregate(1L, (x, y) => x * y)];
-                LatentAugmentation.DrawNormals(
+                NormalDistribution.Draw(
                     new PhiloxStream(_config.Seed, purpose),
                     _step,
                     sample,

@@ -1,14 +1,33 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
+using DivCo.Training.Sampling;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;
 
-/// <summary>The network of the default metric in libtorch. It always runs on the CPU, so it takes none of a GPU's memory.</summary>
-internal static class ImageDescriber
+/// <summary>The built-in networks of the metrics in libtorch.</summary>
+public sealed class DeviceFeatureSource(ComputeDevice device) : FeatureSource
 {
-    /// <inheritdoc cref="Sampling.Sampler.Describe"/>
-    public static (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
+    /// <inheritdoc cref="ChildHost.Printed"/>
+    internal Action<string> Printed { get; init; } = _ => { };
+
+    internal override ChildHost Host =>
+        new(HardwareClass: "")
+        {
+            Gpu = device.Access?.Id,
+            Occupy = () => device.Access?.Occupy(),
+            Printed = Printed,
+        };
+
+    internal override string HardwareClass => device.HardwareClass;
+
+    internal override bool IsSharedByTrials => true;
+
+    internal override IFeatureNet Open(FeatureUse use, FeatureInput form) => new DeviceFeatures(use, form, device);
+
+    /// <remarks>It always runs on the CPU, so it takes none of a GPU's memory.</remarks>
+    internal override (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
     {
         TorchRuntime.EnterThread();
         var channels = (int)field.Shape[0];

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Evaluation.FeatureNets;
+namespace DivCo.Training.Sampling;
 
 /// <summary>The purpose of an <see cref="IFeatureNet"/>.</summary>
 internal enum FeatureUse

@@ -1,4 +1,6 @@
-namespace DivCo.Training.Checkpoints;
+using DivCo.Training.Checkpoints;
+
+namespace DivCo.Training.Gan;
 
 /// <summary>
 /// A training state as the two safetensors files of a checkpoint. Equal states give equal bytes, no matter which workers trained them, or when.
@@ -36,6 +38,20 @@ internal sealed record CanonicalState(CanonicalFile Weights, CanonicalFile Momen
             throw new InvalidDataException(
                 $"The state has SHA-256 {actual}, but {sha256} was announced: it was damaged in transit, or changed while it was sent."
             );
+        }
+    }
+
+    /// <summary>Reads a checkpoint into the tensors, and verifies every byte. After any exception, the tensors must not be used.</summary>
+    /// <exception cref="CheckpointException">A file is missing or damaged, or has other tensors.</exception>
+    public void Load(string folder, CheckpointManifest manifest)
+    {
+        Weights.Load(folder, CheckpointReader.WeightsFile, manifest);
+        Moments.Load(folder, CheckpointReader.OptimizerFile, manifest);
+        foreach (
+            string name in manifest.Files.Keys.Except([CheckpointReader.WeightsFile, CheckpointReader.OptimizerFile])
+        )
+        {
+            CheckpointReader.VerifyFile(folder, name, manifest);
         }
     }
 

@@ -1,9 +1,10 @@
 using System.Runtime.InteropServices;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 using Entry = DivCo.Training.Checkpoints.SafetensorsHeader.Entry;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Training.Gan;
 
 /// <summary>Tensors of any device as a safetensors file. They are converted in pieces, so writing or reading the file needs no second copy.</summary>
 internal sealed class CanonicalFile
@@ -74,6 +75,26 @@ internal sealed class CanonicalFile
                 Safetensors.ReadValues(source, buffer.AsSpan(0, length));
                 tensors.Write(offset + start, buffer.AsSpan(0, length));
             }
+        }
+    }
+
+    /// <summary>Reads a checkpoint's file into the tensors, and verifies its hash in the same pass. After any exception, the tensors must not be used.</summary>
+    /// <param name="averaged">True to fill each tensor with its running average, if the file has one.</param>
+    public void Load(string folder, string name, CheckpointManifest manifest, bool averaged = false)
+    {
+        try
+        {
+            CheckpointReader.ReadFile(folder, name, manifest, (file, length) =>
+            {
+                Read(file, length, averaged);
+                return true;
+            });
+        }
+        catch (CheckpointException e) when (e.InnerException is InvalidDataException)
+        {
+            // If the file is intact, it belongs to other networks.
+            CheckpointReader.VerifyFile(folder, name, manifest);
+            throw new CheckpointException(CheckpointFault.Foreign, e.File, e.Reason, e);
         }
     }
 
