@@ -10,7 +10,7 @@ using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Files that are generated from the declarations of the settings and the commands. <c>tests/generate</c> runs these tests to write them.</summary>
+/// <summary>Files that are generated from the declarations of the settings, the commands and a child's messages. <c>tests/generate</c> runs these tests to write them.</summary>
 public sealed class GeneratedFileTests
 {
     private static readonly Dictionary<Type, string> _protoTypes = new()
@@ -32,6 +32,10 @@ public sealed class GeneratedFileTests
         Compare("examples/sweep.schema.json", (await Divco.RunAsync("schema")).Out);
         Compare("docs/fields.md", Page());
     }
+
+    [Fact]
+    public void The_messages_of_a_child_are_up_to_date() =>
+        Compare("src/python/divco/_core/messages.py", PythonMessages.Generate());
 
     /// <summary>A feature needs a user who asked for it. This list shows each new command or option in the review of its change.</summary>
     [Fact]

@@ -55,7 +55,7 @@ class Struck(FourUpdates):
 
         def swap_and_strike(route, sums, widths):
             parts = swap_parts(route, sums, widths)
-            is_last = route._membership.rank == len(widths) - 1
+            is_last = route._membership["rank"] == len(widths) - 1
             if calls[route] == 0:
                 strike(proof, parts)
             elif calls[route] == STRUCK_EXCHANGE and is_last and claim(f"struck-{exchange}"):

@@ -8,25 +8,45 @@ import json
 import mmap
 import os
 import types
+from collections.abc import Callable, Collection, Iterator
+from typing import Any, ParamSpec, TypeVar
 from unittest import mock
 
 import plain_loop
 import torch
-from divco._child import worker
-from divco._core import tensors
+from divco._child.worker import Worker
+from divco._core import messages, tensors
+from torch import Tensor, nn
 
 ROWS = 4
 """The rows of a shard."""
 
+Create = Callable[[], nn.Module]
+Fields = ParamSpec("Fields")
+Answer = TypeVar("Answer")
 
-def choose_rows(count, shards, step, shard):
+
+def send(method: Callable[Fields, Answer], /, *positional: Fields.args, **fields: Fields.kwargs) -> Answer:
+    """Calls a method of a worker's role. Its fields and its answer pass through JSON."""
+    answer = method(*positional, **json.loads(json.dumps(fields)))
+    return json.loads(json.dumps(answer))
+
+
+def choose_rows(count: int, shards: int, step: int, shard: int) -> tuple[list[int], int]:
     """Returns the indexes of a shard's rows, and their epoch."""
     epoch, batch = divmod(step, count // (ROWS * shards))
     first = (batch * shards + shard) * ROWS
     return list(range(first, first + ROWS)), epoch
 
 
-def run_loop(create, steps, shards, precision="float32", names=None, create_loop=plain_loop.Loop):
+def run_loop(
+    create: Create,
+    steps: int,
+    shards: int,
+    precision: messages.Precision = "float32",
+    names: list[str] | None = None,
+    create_loop: Any = plain_loop.Loop,
+) -> Any:
     """Returns the plain loop that has trained on the rows of a `Trial`."""
     step = plain_loop.construct(create)
     reader = plain_loop.DatasetReader(step, names)
@@ -35,30 +55,44 @@ def run_loop(create, steps, shards, precision="float32", names=None, create_loop
 
 
 class Child:
-    """A worker, whose messages and answers pass through JSON."""
+    """A worker that has opened and configured a step."""
 
-    def __init__(self, create, shards, precision, is_exact, device):
-        self.worker = worker.Worker()
+    def __init__(
+        self, create: Create, shards: int, precision: messages.Precision, is_exact: bool, device: messages.ChildDevice
+    ):
+        self.worker = Worker()
         bundle = types.SimpleNamespace(create=lambda _: create(), data=None, list_warnings=list)
-        settings = {"seed": 0, "shards": shards, "precision": precision, "is_exact": is_exact, "device": device}
-        with mock.patch.object(worker.bundle, "load", lambda file: file.close() or bundle), create_files(1) as files:
-            self.opened = self.send("open", *files, arguments={}, numbers={}, loaders=0, **settings)
+        with mock.patch.object(self.worker, "_load_bundle", return_value=bundle):
+            self.opened = send(
+                self.worker.open,
+                bundle_file=-1,
+                arguments={},
+                numbers={},
+                seed=0,
+                shards=shards,
+                precision=precision,
+                is_exact=is_exact,
+                device=device,
+                loaders=0,
+            )
 
         length = max(update["length"] for update in self.opened["updates"])
         networks = [network for update in self.opened["updates"] for network in update["networks"]]
         self.settings = {name: plain_loop.DEFAULTS | self.read_defaults(f"optimizers.{name}") for name in networks}
         optimizers = {name: describe_optimizer(own) for name, own in self.settings.items()}
-        with create_files(2) as files:
-            os.ftruncate(files[0], 4 * length)
-            self.sum = torch.frombuffer(mmap.mmap(files[0], 0), dtype=torch.float32)
-            weights = self.read_defaults("weights")
-            self.send("configure", *files, slot_length=length, weights=weights, optimizers=optimizers)
+        with create_files(2) as (sums, batches):
+            os.ftruncate(sums, 4 * length)
+            self.sum = torch.frombuffer(mmap.mmap(sums, 0), dtype=torch.float32)
+            send(
+                self.worker.configure,
+                sums_file=sums,
+                batches_file=batches,
+                slot_length=length,
+                weights=self.read_defaults("weights"),
+                optimizers=optimizers,
+            )
 
-    def send(self, kind, *files, **fields):
-        answer = getattr(self.worker, kind)(*files, **json.loads(json.dumps(fields)))
-        return json.loads(json.dumps(answer))
-
-    def read_defaults(self, group):
+    def read_defaults(self, group: str) -> dict[str, Any]:
         defaults = self.opened["defaults"].items()
         return {path.removeprefix(f"{group}."): value for path, value in defaults if path.startswith(f"{group}.")}
 
@@ -67,114 +101,151 @@ class Trial:
     """A training with one or two shards, on one worker or on one for each shard.
 
     Attributes:
+        worker: The first worker.
         probed: The first worker's answer to `probe`.
         records: The last worker's numbers of each update so far.
     """
 
-    def __init__(self, create, shards=2, workers=1, precision="float32", is_exact=True, device="cpu"):
+    def __init__(
+        self,
+        create: Create,
+        shards: int = 2,
+        workers: int = 1,
+        precision: messages.Precision = "float32",
+        is_exact: bool = True,
+        device: messages.ChildDevice = "cpu",
+    ):
         self.shards = shards
         self.step = 0
-        self.records = []
+        self.records: list[messages.ChildRecord] = []
         self.children = [Child(create, shards, precision, is_exact, device) for _ in range(workers)]
+        self.worker = self.children[0].worker
         self.updates = self.children[0].opened["updates"]
         self.settings = self.children[0].settings
         first = [self.plan(update, update["start"]) for update in self.updates]
         self.probed, *_ = (
-            child.send("probe", updates=first, batch=self.find_batch(0), steps=10) for child in self.children
+            send(child.worker.checks.probe, updates=first, batch=self.find_batch(0), steps=10)
+            for child in self.children
         )
 
-    def train(self, until, audits=()):
+    def train(self, until: int, audits: Collection[int] = ()) -> "Trial":
         """Trains up to a step. Audits the state before each step in `audits`."""
         while self.step < until:
             if self.step in audits:
-                self.check("audit")
+                self.prove(audits=True)
             due = self.list_due()
             for update in due:
                 self.run(update, self.list_decays() if update is due[-1] else None)
             self.step += 1
         return self
 
-    def check(self, kind):
-        """Returns the proof that the last worker gives for "audit" or "prove"."""
+    def prove(self, audits: bool = False) -> messages.StateProof:
+        """Returns the last worker's proof."""
         updates = [self.plan(update, self.step) for update in self.list_due()]
-        return self.children[-1].send(kind, updates=updates, decays=self.list_decays(), batch=self.find_batch(0))
+        checks = self.children[-1].worker.checks
+        return send(checks.prove, updates=updates, decays=self.list_decays(), batch=self.find_batch(0), audits=audits)
 
-    def save(self):
+    def save(self) -> list[dict[str, Tensor]]:
         """Returns the tensors of a checkpoint's two files."""
-        child = self.children[-1]
-        listed = child.send("list_state")
-        entries = [place(listed["weights"]), place(listed["optimizer"])]
-        with create_files(2) as files:
-            child.send("write_state", *files, offsets=[{one["name"]: one["offset"] for one in own} for own in entries])
-            return [{one["name"]: tensors.read(file, one) for one in own} for file, own in zip(files, entries)]
+        state = self.children[-1].worker.state
+        listed = send(state.list_state)
+        entries = messages.StateEntries(weights=place(listed["weights"]), optimizer=place(listed["optimizer"]))
+        with create_files(2) as (weights, optimizer):
+            send(state.write_state, weights_file=weights, optimizer_file=optimizer, entries=entries)
+            return [read_file(weights, entries["weights"]), read_file(optimizer, entries["optimizer"])]
 
-    def load(self, step, checkpoint):
-        entries = [place([tensors.describe(*named) for named in content.items()]) for content in checkpoint]
-        with create_files(2) as files:
-            for file, content, own in zip(files, checkpoint, entries):
-                for entry in own:
-                    tensors.write(file, entry["offset"], content[entry["name"]])
+    def load(self, step: int, checkpoint: list[dict[str, Tensor]]) -> "Trial":
+        with create_files(2) as (weights, optimizer):
+            entries = messages.StateEntries(
+                weights=write_file(weights, checkpoint[0]), optimizer=write_file(optimizer, checkpoint[1])
+            )
             for child in self.children:
-                child.send("load", *files, entries=entries, starts={})
+                send(
+                    child.worker.state.load, weights_file=weights, optimizer_file=optimizer, entries=entries, starts={}
+                )
         self.step = step
         return self
 
-    def hash(self):
+    def hash(self) -> str:
         """Returns a checksum of both files of a checkpoint."""
         return tensors.combine(
             f"{name} {tensors.checksum(file[name])}" for file in self.save() for name in sorted(file)
         )
 
-    def run(self, update, decays):
-        shards = list(range(self.shards))
-        nodes = [shards] if len(self.children) < self.shards else shards
-        batches = {shard: self.find_batch(shard) for shard in shards}
-        fields = {"step": self.step, "update": update["name"], "batches": batches, "later": [], "shares": True}
-        answers = [child.send("compute", nodes=[node], **fields) for child, node in zip(self.children, nodes)]
+    def run(self, update: messages.UpdateDefinition, decays: dict[str, float] | None) -> None:
+        shards: list[messages.SumOrder] = list(range(self.shards))
+        nodes: list[messages.SumOrder] = [shards] if len(self.children) < self.shards else shards
+        batches = {str(shard): self.find_batch(shard) for shard in range(self.shards)}
+        trainers = [child.worker.training for child in self.children]
+        name = update["name"]
+        answers = [
+            send(trainer.compute, step=self.step, update=name, nodes=[node], batches=batches, later=[], shares=True)
+            for trainer, node in zip(trainers, nodes)
+        ]
         if len(self.children) > 1:
             left, right = (child.sum for child in self.children)
             right.copy_(left.add_(right))
 
         unreached = set.intersection(*(set(answer["unreached"]) for answer in answers))
         rates = self.plan(update, self.step)["rates"]
-        for child in self.children:
-            applied = child.send("apply", unreached=sorted(unreached), rates=rates, decays=decays, shares=True)
-            records = [applied["record"]] if applied["record"] else child.send("read_records")
+        for trainer in trainers:
+            applied = send(trainer.apply, unreached=sorted(unreached), rates=rates, decays=decays, shares=True)
+            records = [applied["record"]] if applied["record"] else send(trainer.read_records)
         self.records += records
-        self.losses = [losses for answer in answers for losses in answer["losses"]]
 
-    def plan(self, update, step):
+    def plan(self, update: messages.UpdateDefinition, step: int) -> messages.RehearsedUpdate:
         rates = {network: self.settings[network]["lr"] for network in update["networks"]}
         return {"name": update["name"], "step": step, "rates": rates}
 
-    def list_due(self):
+    def list_due(self) -> list[messages.UpdateDefinition]:
         return [one for one in self.updates if self.step in range(one["start"], self.step + 1, one["every"])]
 
-    def list_decays(self):
+    def list_decays(self) -> dict[str, float]:
         limit = (2 + self.step) / (11 + self.step)
         return {name: min(own["average"], limit) for name, own in self.settings.items() if own.get("average")}
 
-    def find_batch(self, shard):
-        indexes, epoch = choose_rows(self.children[0].opened["rows"]["count"], self.shards, self.step, shard)
-        return {"rows": [[index, epoch] for index in indexes]}
+    def find_batch(self, shard: int) -> messages.TrainingBatch:
+        rows = self.children[0].opened["rows"]
+        assert rows is not None
+        indexes, epoch = choose_rows(rows["count"], self.shards, self.step, shard)
+        return {"indexes": indexes, "draws": [epoch] * ROWS}
 
 
-def describe_optimizer(settings):
-    decouples_decay = settings["type"] == "adamw"
-    return {"clip": None, "has_average": bool(settings.get("average")), "decouples_decay": decouples_decay} | settings
+def describe_optimizer(settings: dict[str, Any]) -> messages.OptimizerSettings:
+    return {
+        "decouples_decay": settings["type"] == "adamw",
+        "beta1": settings["beta1"],
+        "beta2": settings["beta2"],
+        "epsilon": settings["epsilon"],
+        "weight_decay": settings["weight_decay"],
+        "clip": settings.get("clip"),
+        "has_average": bool(settings.get("average")),
+    }
 
 
-def place(entries):
+def place(forms: list[messages.TensorForm]) -> list[messages.TensorEntry]:
     """Gives each tensor an offset in a file."""
+    entries = []
     offset = 0
-    for entry in entries:
-        entry["offset"] = offset
-        offset += torch.Size(entry["shape"]).numel() * tensors.TYPES[entry["dtype"]].itemsize
+    for form in forms:
+        entries.append(tensors.place(form, offset))
+        offset += torch.Size(form["shape"]).numel() * tensors.TYPES[form["dtype"]].itemsize
     return entries
 
 
+def write_file(file: int, content: dict[str, Tensor]) -> list[messages.TensorEntry]:
+    entries = place([tensors.describe(name, tensor) for name, tensor in content.items()])
+    for entry in entries:
+        tensors.write(file, entry["offset"], content[entry["name"]])
+    return entries
+
+
+def read_file(file: int, entries: list[messages.TensorEntry]) -> dict[str, Tensor]:
+    return {entry["name"]: tensors.read(file, entry) for entry in entries}
+
+
 @contextlib.contextmanager
-def create_files(count):
+def create_files(count: int) -> Iterator[list[int]]:
     files = [tensors.create_memory_file() for _ in range(count)]
     try:
         yield files

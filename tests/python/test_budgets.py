@@ -12,7 +12,7 @@ import pytest
 import torch
 from divco._child.training import optimizers
 from ordinary_steps import Base
-from stand_in import Trial
+from stand_in import Trial, send
 from test_child import assert_as_in_pytorch
 from torch import nn, optim
 from torch.nn import functional as F
@@ -87,12 +87,12 @@ class ClippedTwice(Base):
 def compute(trial, update, shares=False):
     batches = {shard: trial.find_batch(shard) for shard in (0, 1)}
     fields = {"step": trial.step, "nodes": [[0, 1]], "batches": batches, "later": [], "shares": shares}
-    trial.children[0].send("compute", update=update, **fields)
+    send(trial.worker.training.compute, update=update, **fields)
 
 
 def apply(trial, shares=False):
     rates = {"G": 1e-3, "D": 1e-3}
-    trial.children[0].send("apply", unreached=[], rates=rates, decays=trial.list_decays(), shares=shares)
+    send(trial.worker.training.apply, unreached=[], rates=rates, decays=trial.list_decays(), shares=shares)
     trial.step += 1
 
 
@@ -123,13 +123,13 @@ class TestOnCpu:
 
     def test_the_checksum_of_a_state_survives_loading_and_shows_one_flipped_bit(self):
         trial = Trial(Wide).train(2)
-        expected = trial.children[0].send("inspect_state")
+        expected = send(trial.worker.state.inspect_state)
         other = Trial(Wide).load(2, trial.save())
-        assert other.children[0].send("inspect_state") == expected
+        assert send(other.worker.state.inspect_state) == expected
         for file, name in [(0, "G.2.weight"), (0, "G.2.weight.average"), (1, "G.2.weight.exp_avg")]:
             checkpoint = trial.save()
             checkpoint[file][name].view(torch.int32)[7, 9] ^= 1
-            assert other.load(2, checkpoint).children[0].send("inspect_state") != expected
+            assert send(other.load(2, checkpoint).worker.state.inspect_state) != expected
 
 
 def read_counters():
@@ -165,7 +165,7 @@ class TestOnGpu:
 
     def start(self, create):
         trial = Trial(create, device="cuda")
-        self.workers.append(trial.children[0].worker)
+        self.workers.append(trial.worker)
         return trial.train(1)
 
     def assert_ordinary_steps(self, create, waits):
@@ -179,7 +179,7 @@ class TestOnGpu:
             assert waits == both["waits"]
             assert both["up"] + both["down"] < 1024
             assert applied["extra"] < MATRIX_BYTES / 10
-        records = trial.children[0].send("read_records")
+        records = send(trial.worker.training.read_records)
         assert [record["has_bad_gradient"] for record in records] == [False, True]
 
     def test_clipping_averages_and_skips_need_no_wait_and_no_copy(self):
@@ -203,7 +203,7 @@ class TestOnGpu:
     def test_an_audit_copies_no_frozen_weights(self):
         trial = self.start(WithAfter)
         with counting() as counts:
-            trial.check("audit")
+            trial.prove(audits=True)
 
         # Two matrices have two moments and an average each, and both rehearsals are undone.
         assert counts["up"] / MATRIX_BYTES < 2 * 8 + 2
@@ -212,7 +212,7 @@ class TestOnGpu:
     def test_the_checksum_of_a_state_needs_no_copy_and_few_waits(self):
         trial = self.start(Wide)
         with counting() as counts:
-            trial.children[0].send("inspect_state")
+            send(trial.worker.state.inspect_state)
         assert counts["down"] < MATRIX_BYTES / 2
         assert counts["waits"] <= 3
 

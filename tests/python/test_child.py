@@ -34,7 +34,7 @@ def assert_one_hash(create, steps=4, **settings):
     """Compares one worker with two new ones that continue its checkpoint. Returns the first trial."""
     alone = Trial(create, **settings).train(steps // 2)
     continued = Trial(create, workers=2, **settings).load(alone.step, alone.save())
-    assert alone.check("audit") == continued.check("prove")
+    assert alone.prove(audits=True) == continued.prove()
     assert alone.train(steps).hash() == continued.train(steps).hash()
     return alone
 

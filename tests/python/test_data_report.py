@@ -114,7 +114,7 @@ class TestSurvey:
 
         found = self.read(range(10**9), most_rows=20, collate_fn=halve)["training"]
         [tensor] = found["tensors"]
-        assert (found["read"], tensor["type"], tensor["shape"], tensor["min"]) == (20, "float32", (), 0)
+        assert (found["read"], tensor["type"], tensor["shape"], tensor["min"]) == (20, "float32", [], 0)
         assert 0.45e9 < tensor["max"] < 0.5e9
 
     def test_repeats_are_found_by_content_whatever_their_names(self):

@@ -8,6 +8,7 @@ import pytest
 import stand_in
 import torch
 from divco._core.row_names import find_listed_name
+from stand_in import send
 from torch.utils.data import ConcatDataset, Subset
 
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
@@ -17,8 +18,8 @@ BAD_STEP, BAD_SHARD = divmod(cases.BAD_ROW // stand_in.ROWS, 2)
 
 def examine(trial, step, shard, seconds=60):
     rows, epoch = stand_in.choose_rows(48, trial.shards, step, shard)
-    batch = {"rows": [[row, epoch] for row in rows]}
-    return trial.children[0].send("examine", step=step, update="g", shard=shard, batch=batch, seconds=seconds)
+    batch = {"indexes": rows, "draws": [epoch] * len(rows)}
+    return send(trial.worker.checks.examine, step=step, update="g", shard=shard, batch=batch, seconds=seconds)
 
 
 class TestExamination:
@@ -63,6 +64,10 @@ class TestExamination:
         fault = examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0)["fault"]
         self.assert_origin(fault, cases.RootInLastStep, "undefined", "division by 0", is_backward=True)
 
+    def test_a_gradient_differs_from_a_buffer(self):
+        assert examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0)["fault"]["is_gradient"]
+        assert not examine(stand_in.Trial(cases.BufferOnly), BAD_STEP, BAD_SHARD)["fault"]["is_gradient"]
+
     def test_huge_weights_overflow_in_their_layer(self):
         fault = examine(stand_in.Trial(cases.HighRate).train(2), 1, 0)["fault"]
         self.assert_origin(fault, cases.HighRate, "overflow", "float32")
@@ -81,11 +86,11 @@ class TestExamination:
     def test_a_watch_finds_the_update_that_spoils_the_state(self, case, steps, is_after):
         trial = stand_in.Trial(case)
         [child] = trial.children
-        child.send("watch_state")
+        send(child.worker.checks.watch_state)
         trial.train(steps - 1)
-        assert child.send("read_watched_state")["fault"] is None
+        assert send(child.worker.checks.read_watched_state)["fault"] is None
         trial.train(steps + 1)
-        found = child.send("read_watched_state")
+        found = send(child.worker.checks.read_watched_state)
         assert ("g", is_after) == (found["update"], found["is_after"])
         if is_after:
             self.assert_origin(found["fault"], case, "undefined", "division by 0")
@@ -94,9 +99,12 @@ class TestExamination:
 
     def test_rows_are_named_by_a_text_that_they_have(self):
         [child] = stand_in.Trial(cases.Base).children
-        batches = [{"rows": [[5, 0], [2, 0]]}]
-        assert child.send("name_rows", batches=batches, seconds=-1) == ["row 5", "row 2"]
-        assert child.send("name_rows", batches=batches, seconds=60) == ["row 5 (clip5.wav)", "row 2 (clip2.wav)"]
+        batches = [{"indexes": [5, 2], "draws": [0, 0]}]
+        assert send(child.worker.dataset.name_rows, batches=batches, seconds=-1) == ["row 5", "row 2"]
+        assert send(child.worker.dataset.name_rows, batches=batches, seconds=60) == [
+            "row 5 (clip5.wav)",
+            "row 2 (clip2.wav)",
+        ]
 
     def test_rows_are_named_by_a_list_of_their_dataset(self):
         class Folder(types.SimpleNamespace, torch.utils.data.Dataset):

@@ -55,8 +55,8 @@ class TestForks:
         own, other = map(self.cleanup.enter_context, socket.socketpair())
         socket.send_fds(connection, [b"{}"], [lifeline[0], sys.stderr.fileno(), other.fileno()])
         own.settimeout(PATIENCE_SECONDS)
-        own.sendall(b'["read_records", {}]\n')
-        assert json.loads(own.recv(4096)) == {"result": []}
+        own.sendall(b'{"name": "read_records", "fields": {}, "files": []}\n')
+        assert "configure" in json.loads(own.recv(4096))["error"]["message"]  # only a worker knows the order
         return connection, int(connection.recv(64))
 
     def test_strangers_learn_nothing_and_block_nobody(self):

@@ -8,7 +8,7 @@ import divco
 import pytest
 
 PACKAGE = pathlib.Path(divco.__path__[0])
-CHILD_PARTS = ["checks", "evaluation", "data", "training", "process"]
+CHILD_PARTS = ["roles", "checks", "evaluation", "data", "training", "process"]
 """Each part may import only itself and those after it."""
 
 
@@ -61,6 +61,6 @@ def test_the_core_and_the_program_import_nothing_above_them():
 
 @pytest.mark.parametrize("part", CHILD_PARTS)
 def test_the_parts_of_the_child_import_only_downwards(part):
-    below = [*CHILD_PARTS[CHILD_PARTS.index(part) :], "messages"]
+    below = CHILD_PARTS[CHILD_PARTS.index(part) :]
     allowed = [f"divco._child.{name}" for name in below]
     assert find_uses(f"_child/{part}/**/*.py", "divco._child", allowed) == {}

@@ -6,7 +6,8 @@ import socket
 
 import torch
 from divco._child.process.device import Device
-from divco._child.training.direct_route import Membership, Route
+from divco._child.training.direct_route import Route
+from divco._core.messages import RouteMembership
 
 PATIENCE_SECONDS = 120
 
@@ -25,17 +26,20 @@ def list_listening_hosts():
 class TestRoutes:
     def connect(self, counts, pairs):
         hosts = ["127.0.0.1"] * len(counts)
-        places = [Membership(rank, hosts, True, counts, pairs, PATIENCE_SECONDS) for rank in range(len(counts))]
+        places = [
+            RouteMembership(rank=rank, hosts=hosts, is_local=True, counts=counts, order=pairs, seconds=PATIENCE_SECONDS)
+            for rank in range(len(counts))
+        ]
         routes = [Route(Device("cpu"), place) for place in places]
         port = self.finish(routes)["port"]
         for route in routes:
-            route.connect(port)
+            route.connect_route(port=port)
         self.finish(routes)
         return routes
 
     def finish(self, routes):
-        tasks = [route.poll(PATIENCE_SECONDS) for route in routes]
-        assert [(task["is_done"], task.get("fault")) for task in tasks] == [(True, None)] * len(routes)
+        tasks = [route.poll_route(seconds=PATIENCE_SECONDS) for route in routes]
+        assert [(task["is_done"], task["fault"]) for task in tasks] == [(True, None)] * len(routes)
         return tasks[0]
 
     def test_all_ranks_get_the_bits_of_the_given_order_for_any_length(self, monkeypatch):
@@ -56,11 +60,11 @@ class TestRoutes:
         early, late = self.connect([1, 1], [0, 1])
         own = torch.ones(1000)
         early.add_up([own])
-        assert not early.poll(0)["is_done"]
+        assert not early.poll_route(seconds=0)["is_done"]
         early.close()
         late.add_up([torch.ones(1000)])
-        assert early.poll(PATIENCE_SECONDS)["is_done"]
-        assert late.poll(PATIENCE_SECONDS)["is_done"]
+        assert early.poll_route(seconds=PATIENCE_SECONDS)["is_done"]
+        assert late.poll_route(seconds=PATIENCE_SECONDS)["is_done"]
         assert own.unique().tolist() == [1]
 
     def test_the_group_is_private_and_listens_only_on_loopback(self, request):

@@ -10,6 +10,7 @@ import stand_in
 import torch
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
+from stand_in import send
 from torch import nn
 
 
@@ -57,13 +58,11 @@ def sampling(trial, checkpoint):
     """Lends the trial's first child to a session with the result of `save`. Yields a function that sends a message."""
     child = trial.children[0]
     weights, frozen = checkpoint
-    entries = stand_in.place([tensors.describe(*named) for named in weights.items()])
     with stand_in.create_files(3) as (file, rows, results):
-        for entry in entries:
-            tensors.write(file, entry["offset"], weights[entry["name"]])
-        child.send("begin_sampling", file, entries=entries, frozen=frozen, step=0)
+        entries = stand_in.write_file(file, weights)
+        send(child.worker.begin_sampling, weights_file=file, weights=entries, frozen=frozen, step=0)
         yield Messages(child, rows, results)
-        child.send("end_sampling")
+        send(child.worker.end_sampling)
 
 
 class Messages:
@@ -72,20 +71,31 @@ class Messages:
         self.files = (rows, results)
 
     def probe(self):
-        batch = {"rows": [0], "is_held_out": True}
-        return self.child.send("probe_sample", self.files[0], batch=batch, count=3, measures=True)
+        batch = {"indexes": [0], "is_held_out": True, "later": [], "parts": []}
+        return send(
+            self.child.worker.sampling.probe_sample, rows_file=self.files[0], batch=batch, count=3, measures=True
+        )
 
     def sample(self, first=0, measured=3, names=None):
         """Returns the first tensor of each held-out row's sample, and the results of measure."""
-        batch = {"rows": [0, 1, 2], "is_held_out": True, "later": []}
+        batch = {"indexes": [0, 1, 2], "is_held_out": True, "later": [], "parts": []}
         address = {"seed": 1, "series": 0, "first": first}
-        rows = self.child.send("sample", *self.files, batch=batch, count=3, measured=measured, names=names, **address)
+        rows = send(
+            self.child.worker.sampling.sample,
+            rows_file=self.files[0],
+            results_file=self.files[1],
+            batch=batch,
+            count=3,
+            measured=measured,
+            names=names,
+            **address,
+        )
         samples = [tensors.read(self.files[1], row["tensors"][0]) for row in rows]
         return samples, [row["measures"]["numbers"] for row in rows]
 
 
 def save(trial):
-    return trial.save()[0], trial.children[0].worker.state.list_frozen()
+    return trial.save()[0], trial.worker.state.live.list_frozen()
 
 
 def probe(sample, **attributes):
@@ -134,7 +144,7 @@ class TestSessions:
         averages = {name.removesuffix(".average"): one for name, one in weights.items() if name.endswith(".average")}
         assert len(averages) == 4
         plain.load_state_dict(weights | averages, strict=False)
-        images = torch.stack([row["image"] for row in trial.children[0].worker.rows._data.held_out])
+        images = torch.stack([row["image"] for row in trial.worker.dataset.rows._data.held_out])
         torch.testing.assert_close(torch.stack(samples), plain.sample({"image": images})["image"])
 
     def test_random_numbers_depend_only_on_the_batch(self):
@@ -213,12 +223,24 @@ def measure_rows(measure, reduce=None):
     trial = stand_in.Trial(type("Step", (Remembering,), methods), shards=1)
     with sampling(trial, save(trial)) as messages:
         messages.probe()
-        send = messages.child.send
-        batch = {"rows": list(range(12)), "is_held_out": True, "later": []}
-        rows = send("sample", *messages.files, batch=batch, count=12, measured=12, names=[], seed=0, series=0, first=0)
+        session = trial.worker.sampling
+        rows_file, results_file = messages.files
+        batch = {"indexes": list(range(12)), "is_held_out": True, "later": [], "parts": []}
+        rows = send(
+            session.sample,
+            rows_file=rows_file,
+            results_file=results_file,
+            batch=batch,
+            count=12,
+            measured=12,
+            names=[],
+            seed=0,
+            series=0,
+            first=0,
+        )
         lengths = [row["measures"]["bytes"] for row in rows]
-        metrics = send("reduce_measures", messages.files[1], lengths=lengths) if reduce else None
-        send("check_measures", is_thorough=True)
+        metrics = send(session.reduce_measures, file=results_file, lengths=lengths) if reduce else None
+        send(session.check_measures, is_thorough=True)
     return metrics
 
 

@@ -11,6 +11,7 @@ import stand_in
 import torch
 from divco._child.process import deterministic_operators
 from ordinary_steps import Base
+from stand_in import send
 from torch import nn, optim
 
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
@@ -156,7 +157,7 @@ class TestOnCpu:
         before = trial.hash()
         assert before == trial.train(4).hash()
         assert list_skips(trial.train(6, audits=[4])) == BAD_STEPS
-        assert trial.children[0].send("list_state")["non_finite"] == []
+        assert send(trial.worker.state.list_state)["non_finite"] == []
         loop = stand_in.run_loop(case, 6, shards, create_loop=LoopWithoutBadSteps)
         errors = plain_loop.measure_errors(loop, *trial.save())
         assert all(error < 1e-4 for error in errors), errors
@@ -167,18 +168,18 @@ class TestOnCpu:
     def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
         alone = self.start(case, precision=precision).train(2)
         continued = self.start(case, workers=2, precision=precision).load(2, alone.save())
-        assert alone.check("audit") == continued.check("prove")
+        assert alone.prove(audits=True) == continued.prove()
         assert alone.train(9).hash() == continued.train(9).hash()
 
     def test_infinities_that_a_buffer_starts_with_are_harmless(self):
         trial = self.start(Masked).train(3)
         assert list_skips(trial) == ()
-        assert trial.children[0].send("list_state")["non_finite"] == []
+        assert send(trial.worker.state.list_state)["non_finite"] == []
 
     def test_a_state_that_is_not_finite_is_named(self):
         trial = self.start(SpoilsItsTeacher).train(2)
-        for message in ("list_state", "inspect_state"):
-            assert trial.children[0].send(message)["non_finite"] == ["teacher.weight"]
+        for message in (trial.worker.state.list_state, trial.worker.state.inspect_state):
+            assert send(message)["non_finite"] == ["teacher.weight"]
 
     @pytest.mark.parametrize(("case", "rate"), [(BadGradient, 3e-3), (OwnOptimizer, 0.05)])
     def test_a_record_has_the_norm_before_clipping_and_the_rate(self, case, rate):

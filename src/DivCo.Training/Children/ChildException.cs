@@ -42,22 +42,3 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     internal static string Shorten(string message) =>
         message.Length <= MaxLength ? message : $"{message[..(MaxLength / 2)]}\n...\n{message[^(MaxLength / 2)..]}";
 }
-
-/// <summary>The cause of a <see cref="ChildException"/>.</summary>
-public enum ChildFault
-{
-    /// <summary>The step has raised an exception or broken a rule. A new child would do the same.</summary>
-    Refused,
-
-    /// <summary>A checkpoint belongs to other tensors than the step has now.</summary>
-    Changed,
-
-    /// <summary>The device has run out of memory.</summary>
-    Shortage,
-
-    /// <summary>The GPU has failed.</summary>
-    Device,
-
-    /// <summary>The child has ended, or has answered with nonsense.</summary>
-    Crash,
-}

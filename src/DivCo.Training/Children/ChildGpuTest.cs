@@ -11,7 +11,7 @@ public static class ChildGpuTest
         try
         {
             using var child = PythonChild.Start(new ChildHost(HardwareClass: "") { Gpu = gpu, Kill = cancel }, cancel);
-            child.Call("test_gpu", new { });
+            child.Call(new SetupRole.TestGpu());
             return null;
         }
         catch (ChildException e)

@@ -1,27 +1,17 @@
 using System.Net.Sockets;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Hardware;
-using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
 
 /// <summary>
-/// A child Python that computes for one worker. Each message calls a method of <c>divco/_child/worker.py</c>. One thread at a time may send them.
+/// A child Python that computes for one worker. One thread at a time may send it a <see cref="ChildRequest"/>.
 /// The child runs the user's code, so its answers are untrusted input.
 /// </summary>
 internal sealed class PythonChild : IDisposable
 {
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(10);
-
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-        NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
-        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
-        TypeInfoResolver = UntrustedJson.WithoutNulls,
-    };
 
     private readonly string _title;
     private readonly StepRecording? _recording;
@@ -30,7 +20,7 @@ internal sealed class PythonChild : IDisposable
     private readonly CancellationTokenRegistration _onKill;
     private readonly IDisposable? _occupation;
     private ChildException? _failure;
-    private string? _lastKind;
+    private ChildRequest? _lastRequest;
     private bool _isDisposed;
 
     private PythonChild(ChildHost host, ForkedProcess process)
@@ -54,18 +44,14 @@ internal sealed class PythonChild : IDisposable
         new(host, ForkServer.Fork(host, cancel));
 
     /// <summary>Sends a message, and waits for its result. Only <see cref="Kill"/> ends the wait, because the state is unknown afterwards.</summary>
-    /// <param name="kind">Name of the child's method.</param>
-    /// <param name="fields">An object whose properties are the method's arguments by name.</param>
-    /// <param name="files">The method's first arguments.</param>
     /// <exception cref="ChildException">This message or an earlier one has failed.</exception>
-    public T Call<T>(string kind, object fields, params ReadOnlySpan<SafeFileHandle> files)
+    public T Call<T>(ChildRequest<T> request)
         where T : class =>
-        SendAndReceive<T>(kind, fields, files) ?? throw Reject($"its answer to {kind} has no result");
+        SendAndReceive<T>(request) ?? throw Reject($"its answer to {request.MessageName} has no result");
 
     /// <summary>Sends a message without a result, and waits until it's done.</summary>
     /// <inheritdoc cref="Call{T}"/>
-    public void Call(string kind, object fields, params ReadOnlySpan<SafeFileHandle> files) =>
-        SendAndReceive<object>(kind, fields, files);
+    public void Call(ChildRequest request) => SendAndReceive<object>(request);
 
     /// <summary>
     /// Allows further messages if the last one ran out of memory or met a bad row, and has left the state intact. Only use them to save that state, because a GPU
@@ -74,8 +60,7 @@ internal sealed class PythonChild : IDisposable
     public bool TryForgetFailure()
     {
         var isIntact =
-            _failure is { Fault: ChildFault.Shortage } or { IsBadRow: true }
-            && _lastKind is "compute" or "audit" or "prove" or "examine";
+            _failure is { Fault: ChildFault.Shortage } or { IsBadRow: true } && _lastRequest is IKeepsStateOnFailure;
         _failure = isIntact ? null : _failure;
         return isIntact;
     }
@@ -107,7 +92,7 @@ internal sealed class PythonChild : IDisposable
         _process.Dispose();
     }
 
-    private T? SendAndReceive<T>(string kind, object fields, ReadOnlySpan<SafeFileHandle> files)
+    private T? SendAndReceive<T>(ChildRequest request)
         where T : class
     {
         if (_failure is not null)
@@ -115,18 +100,20 @@ internal sealed class PythonChild : IDisposable
             throw _failure;
         }
 
-        _lastKind = kind;
-        _recording?.Add(kind, JsonSerializer.SerializeToElement(fields, _json), [.. files]);
-        Answer<T> answer;
+        _lastRequest = request;
+        _recording?.Add(request);
+        var files = request.ListFiles();
+        var envelope = new Envelope(request.MessageName, request, [.. files.Keys]);
+        var line = JsonSerializer.SerializeToUtf8Bytes(envelope, ChildRequest.Json);
+        Reply<T> answer;
         try
         {
-            object[] request = [kind, fields];
-            _process.Channel.Send([.. JsonSerializer.SerializeToUtf8Bytes(request, _json), (byte)'\n'], files);
-            answer = UntrustedJson.Parse<Answer<T>>(_process.Channel.Receive(), _json);
+            _process.Channel.Send([.. line, (byte)'\n'], [.. files.Values]);
+            answer = UntrustedJson.Parse<Reply<T>>(_process.Channel.Receive(), ChildRequest.Json);
         }
         catch (InvalidDataException e)
         {
-            throw Reject($"its answer to {kind} can't be read: {e.Message}", e);
+            throw Reject($"its answer to {request.MessageName} can't be read: {e.Message}", e);
         }
         catch (Exception e) when (e is IOException or SocketException)
         {
@@ -152,14 +139,4 @@ internal sealed class PythonChild : IDisposable
         Kill();
         return ChildException.Ended(_title, _process.ExitCode, _output.Finish(), inner);
     }
-
-    private sealed record Answer<T>
-        where T : class
-    {
-        public T? Result { get; init; }
-
-        public Error? Error { get; init; }
-    }
-
-    private sealed record Error(ChildFault Kind, string Message, bool IsMissing = false, bool IsBadRow = false);
 }

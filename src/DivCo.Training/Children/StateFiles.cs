@@ -12,6 +12,8 @@ internal sealed record StateFiles(TensorFile Weights, TensorFile Optimizer) : ID
     /// <summary>Number of bytes that <see cref="Encode"/> returns.</summary>
     public long Bytes => (2 * sizeof(long)) + Weights.Bytes + Optimizer.Bytes;
 
+    public StateEntries Entries => new(Weights.Entries, Optimizer.Entries);
+
     /// <summary>Copies the files of a checkpoint, and verifies every byte.</summary>
     /// <exception cref="CheckpointException">A file is missing or damaged.</exception>
     public static StateFiles Read(string folder, CheckpointManifest manifest) =>

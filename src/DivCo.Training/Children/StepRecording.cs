@@ -15,6 +15,7 @@ public sealed class StepRecording(string folder)
 
     private readonly List<RecordedMessage> _messages = [];
     private SafeFileHandle? _batches;
+    private bool _hasComputed;
     private bool _hasEnded;
     private int _files;
 
@@ -30,33 +31,46 @@ public sealed class StepRecording(string folder)
             .ToDictionary();
 
     /// <summary>True if the step's first update has begun, and the step hasn't ended.</summary>
-    internal bool IsInStep => !_hasEnded && _messages.Exists(message => message.Kind == "compute");
+    internal bool IsInStep => !_hasEnded && _hasComputed;
 
     private string BatchesPath => Path.Combine(folder, "batches");
 
     /// <summary>Keeps a message that a child is about to get. Leaves out rehearsals, which the child undoes.</summary>
-    internal void Add(string kind, JsonElement fields, SafeFileHandle[] files)
+    internal void Add(ChildRequest request)
     {
-        if (_hasEnded)
+        if (_hasEnded || request is not IReplayed)
         {
             return;
         }
 
-        switch (kind)
+        switch (request)
         {
-            case "open":
+            case SetupRole.Open:
                 _messages.Clear(); // a new child replaces the one before
-                _messages.Add(new(kind, fields, [.. files.Select(Copy)]));
+                _hasComputed = false;
                 break;
-            case "configure":
-                // The child fills the file of the sums itself, and the rows arrive later.
-                _batches = files[1];
-                _messages.Add(new(kind, fields, [CreateEmpty(RandomAccess.GetLength(files[0])), BatchesPath]));
+            case SetupRole.Configure configure:
+                _batches = configure.BatchesFile;
                 break;
-            case "load" or "start_from" or "compute" or "apply":
-                _messages.Add(new(kind, fields, [.. files.Select(Copy)]));
+            case TrainingRole.Compute:
+                _hasComputed = true;
                 break;
         }
+
+        var fields = JsonSerializer.SerializeToElement<object>(request, ChildRequest.Json);
+        var paths = request.ListFiles().ToDictionary(file => file.Key, file => Keep(file.Value));
+        _messages.Add(new(request.MessageName, fields, paths));
+
+        // The child fills the file of the sums itself, and the rows arrive later.
+        string Keep(SafeFileHandle file) =>
+            request switch
+            {
+                SetupRole.Configure configure when file == configure.SumsFile => CreateEmpty(
+                    RandomAccess.GetLength(file)
+                ),
+                SetupRole.Configure configure when file == configure.BatchesFile => BatchesPath,
+                _ => Copy(file),
+            };
     }
 
     /// <summary>Ends the recording, before the next step's rows replace those of this one.</summary>

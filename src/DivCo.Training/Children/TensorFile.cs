@@ -13,7 +13,7 @@ internal sealed class TensorFile : IDisposable
         List<TensorEntry> placed = [];
         foreach (var entry in entries)
         {
-            placed.Add(new(entry.Name, entry.Dtype, entry.Shape) { Offset = Bytes });
+            placed.Add(new(entry.Name, entry.Dtype, entry.Shape, Offset: Bytes));
             Bytes += entry.Bytes;
         }
 
@@ -38,7 +38,7 @@ internal sealed class TensorFile : IDisposable
 
     /// <summary>Creates a file that has room for these tensors.</summary>
     /// <exception cref="InvalidDataException">A file can't have them. The message says why.</exception>
-    public static TensorFile Create(IEnumerable<TensorEntry> tensors)
+    public static TensorFile Create(IEnumerable<TensorForm> tensors)
     {
         var entries = SafetensorsHeader.Arrange(
             tensors.Select(one => new SafetensorsHeader.Entry(one.Name, one.Shape, one.Dtype))

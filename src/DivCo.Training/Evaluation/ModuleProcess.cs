@@ -11,14 +11,12 @@ namespace DivCo.Training.Evaluation;
 /// </summary>
 /// <param name="subject">The start of error messages.</param>
 /// <param name="module">Null for a built-in network.</param>
-/// <param name="opening">The message that prepares the module after it's loaded.</param>
-/// <param name="openingFields">The arguments of that message.</param>
+/// <param name="createOpening">Returns the first message, for the module's file and whether that is code.</param>
 internal sealed class ModuleProcess(
     string subject,
     ModuleFile? module,
     ChildHost host,
-    string opening,
-    object openingFields
+    Func<SafeFileHandle?, bool, ChildRequest> createOpening
 ) : IDisposable
 {
     private PythonChild? _child;
@@ -27,14 +25,14 @@ internal sealed class ModuleProcess(
     /// <exception cref="EvaluationException">The module can't be loaded, or has failed. A new child would do the same.</exception>
     /// <exception cref="ChildException">The child has ended, or its device has failed.</exception>
     /// <exception cref="StoredFileException">The module's stored file is missing or damaged.</exception>
-    public T Call<T>(string kind, object fields, CancellationToken cancel, params ReadOnlySpan<SafeFileHandle> files)
+    public T Call<T>(ChildRequest<T> request, CancellationToken cancel)
         where T : class
     {
         try
         {
             _child ??= Start(cancel);
             using var onCancel = cancel.Register(_child.Kill);
-            return _child.Call<T>(kind, fields, files);
+            return _child.Call(request);
         }
         catch (ChildException e)
         {
@@ -58,18 +56,12 @@ internal sealed class ModuleProcess(
     private PythonChild Start(CancellationToken cancel)
     {
         using var file = module?.Path is { } path ? Copy(path) : null;
-        var request = new
-        {
-            module?.Name,
-            IsCode = module?.Path is not null && !UploadFields.IsWeights(module.Path),
-            Device = host.Gpu is null ? "cpu" : "cuda",
-        };
+        var isCode = module?.Path is not null && !UploadFields.IsWeights(module.Path);
         var child = PythonChild.Start(host with { Title = "its Python" }, cancel);
         try
         {
             using var onCancel = cancel.Register(child.Kill);
-            child.Call("load_module", request, file is null ? [] : [file.Handle]);
-            child.Call(opening, openingFields);
+            child.Call(createOpening(file?.Handle, isCode));
             return child;
         }
         catch

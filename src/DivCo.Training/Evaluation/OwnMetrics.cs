@@ -23,8 +23,7 @@ internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics
                 Gpu = null,
                 Occupy = () => null,
             },
-            "open_metric",
-            new { }
+            (file, isCode) => new SetupRole.OpenMetric(file, isCode, metric.Value.Name)
         )
     );
 
@@ -38,7 +37,7 @@ internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics
         List<TensorEntry> entries = [];
         foreach (var input in inputs)
         {
-            entries.Add(new(input.Name, "F32", input.Shape) { Offset = file.Length });
+            entries.Add(new(input.Name, "F32", input.Shape, Offset: file.Length));
             file.Write(file.Length, MemoryMarshal.AsBytes(input.Values.AsSpan()));
         }
 
@@ -46,7 +45,7 @@ internal sealed class OwnMetrics(IReadOnlyDictionary<string, ModuleFile> metrics
 
         double[] Ask(string name, ModuleProcess child)
         {
-            var values = child.Call<double[]>("measure_rows", new { Entries = entries }, cancel, file.Handle);
+            var values = child.Call(new MetricRole.MeasureRows(file.Handle, entries), cancel);
             return values.Length == inputs[0].Shape[0]
                 ? values
                 : throw new ChildException(ChildFault.Crash, $"the Python of metrics.{name} has measured other rows");

@@ -62,8 +62,10 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
         }
 
         using var batches = PythonStepBatches.Create(config, dataset: null, python, host.Loaders);
-        var shards = Enumerable.Range(0, config.DataShards).Select(shard => batches.Get(step - 1, shard)).ToList();
-        var names = python.Child.Call<List<string>>("write_batches", new { Batches = shards }, file.SafeFileHandle);
+        var shards = Enumerable.Range(0, config.DataShards).Select(shard => batches.Get(step - 1, shard));
+        var names = python.Child.Call(
+            new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards.Cast<DatasetBatch>()])
+        );
         return new(names, Shards: null);
     }
 

@@ -1,3 +1,4 @@
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
@@ -55,7 +56,7 @@ internal static class DatasetRows
         {
             var step = getStep();
             using var loan = step.Borrow(cancel);
-            var name = step.Child.Call<string>("name_row", new { Index = index, IsHeldOut = areHeldOut });
+            var name = step.Child.Call(new DatasetRole.NameRow(index, areHeldOut));
             return name[..Math.Min(name.Length, MaxNameLength)];
         }
 

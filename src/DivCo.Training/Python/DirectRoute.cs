@@ -6,7 +6,6 @@ using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
 using DivCo.Training.Children;
 using DivCo.Training.Loop;
-using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Python;
 
@@ -37,7 +36,7 @@ internal sealed class DirectRoute(
     /// <summary>Ends the child's group of an earlier quorum. Then forms a new one and proves it, if the ranks choose this route.</summary>
     public void Open()
     {
-        Child.Call("close_route", new { });
+        Child.Call(new TrainingRole.CloseRoute());
         if (communicator.Size == 1)
         {
             return;
@@ -63,7 +62,7 @@ internal sealed class DirectRoute(
     public bool TryAddUp()
     {
         var operation = messages.Next(Operation.GradientNumber);
-        IsOpen = Share("an exchange", Run(operation, "exchange", new { })) is not null;
+        IsOpen = Share("an exchange", Run(operation, new TrainingRole.Exchange())) is not null;
         return IsOpen;
     }
 
@@ -87,23 +86,22 @@ internal sealed class DirectRoute(
     private bool TryConnect(bool isLocal)
     {
         var nodes = Enumerable.Range(0, communicator.Size).Select(ListNodes).ToList();
-        var pairs = new ReductionTree<object>((left, right) => new[] { left, right });
+        var pairs = new ReductionTree<SumOrder>((left, right) => new SumOrder.Pair(left, right));
         foreach (var (number, node) in nodes.SelectMany(own => own).Index())
         {
-            pairs.Put(node, number);
+            pairs.Put(node, new SumOrder.Leaf(number));
         }
 
-        var membership = new
-        {
+        var membership = new RouteMembership(
             communicator.Rank,
-            Hosts = communicator.Quorum.Addresses.Select(one => isLocal ? $"{IPAddress.Loopback}" : one.IdnHost),
-            IsLocal = isLocal,
-            Counts = nodes.Select(own => own.Length),
-            Pairs = pairs.Root(Shards),
-            Seconds = 2 * settings.Deadline.TotalSeconds,
-        };
-        return Share("its start", Run(messages.Next(), "open_route", membership)) is { } first
-            && Share("its start", Run(messages.Next(), "connect_route", new { first.Port })) is not null;
+            Hosts: [.. communicator.Quorum.Addresses.Select(one => isLocal ? $"{IPAddress.Loopback}" : one.IdnHost)],
+            isLocal,
+            Counts: nodes.ConvertAll(own => own.Length),
+            pairs.Root(Shards),
+            Seconds: 2 * settings.Deadline.TotalSeconds
+        );
+        return Share("its start", Run(messages.Next(), new TrainingRole.OpenRoute(membership))) is { } first
+            && Share("its start", Run(messages.Next(), new RouteRole.ConnectRoute(first.Port))) is not null;
     }
 
     /// <summary>Adds up a pattern on both routes, and compares the bits.</summary>
@@ -120,7 +118,7 @@ internal sealed class DirectRoute(
         var expected = new float[ProofLength];
         communicator.AllReduce<float>(messages.Next(), sums, Shards, expected);
 
-        var task = Run(messages.Next(), "prove_route", new { Length = ProofLength }, file.Handle);
+        var task = Run(messages.Next(), new RouteRole.ProveRoute(file.Handle, ProofLength));
         var found = MemoryMarshal.AsBytes(sums[0].Sum.Span);
         if (task.Fault is null && !found.SequenceEqual(MemoryMarshal.AsBytes(expected.AsSpan())))
         {
@@ -131,14 +129,14 @@ internal sealed class DirectRoute(
     }
 
     /// <summary>Starts a task in the child, and waits for its end or the deadline. Closes the child's route unless the task succeeds.</summary>
-    private RouteTask Run(Operation operation, string kind, object fields, params SafeFileHandle[] files)
+    private Outcome Run(Operation operation, ChildRequest request)
     {
         var start = Stopwatch.GetTimestamp();
-        var task = new RouteTask(IsDone: false);
+        var task = new RouteTask(IsDone: false, Fault: null, Port: 0);
         var polls = 0; // unlike the clock, they don't count while the job is suspended
         try
         {
-            communicator.Supervise(operation, () => Guard(() => Child.Call(kind, fields, files)), HasEnded);
+            communicator.Supervise(operation, () => Guard(() => Child.Call(request)), HasEnded);
         }
         catch (Exception e) when (e is PeerLostException or OperationCanceledException)
         {
@@ -150,22 +148,22 @@ internal sealed class DirectRoute(
         var fault = task.IsDone ? task.Fault : $"it didn't end within {settings.Deadline.TotalSeconds:0} s";
         if (fault is null)
         {
-            return task with { Seconds = seconds };
+            return new(Fault: null, task.Port, seconds);
         }
 
         Close();
-        return task with { Seconds = seconds, Fault = ChildFinding.Clean(fault) };
+        return new(ChildFinding.Clean(fault), task.Port, seconds);
 
         bool HasEnded()
         {
-            Guard(() => task = Child.Call<RouteTask>("poll_route", new { Seconds = PollSeconds }));
+            Guard(() => task = Child.Call(new RouteRole.PollRoute(PollSeconds)));
             polls++;
             return task.IsDone || polls * PollSeconds > settings.Deadline.TotalSeconds;
         }
     }
 
     /// <summary>Shares the outcome of a task with all ranks, and returns that of rank 0. Null if any rank had a fault.</summary>
-    private RouteTask? Share(string activity, RouteTask own)
+    private Outcome? Share(string activity, Outcome own)
     {
         var all = messages.Gather(own);
         if (Array.TrueForAll(all, task => task.Fault is null))
@@ -180,7 +178,7 @@ internal sealed class DirectRoute(
         return null;
     }
 
-    private void Close() => Guard(() => Child.Call("close_route", new { }));
+    private void Close() => Guard(() => Child.Call(new TrainingRole.CloseRoute()));
 
     /// <summary>Sends a message that the child should answer at once. If it dies or hangs instead, the route gets the blame, so that can't repeat.</summary>
     private void Guard(Action call)
@@ -219,8 +217,7 @@ internal sealed class DirectRoute(
         }
     }
 
-    /// <param name="Fault">Null unless the task has failed.</param>
-    /// <param name="Port">The port at which the ranks meet. Only the first task of rank 0 has one.</param>
+    /// <summary>The end of a <see cref="RouteTask"/>, as the ranks share it.</summary>
     /// <param name="Seconds">The time until the server saw the task end.</param>
-    private sealed record RouteTask(bool IsDone, string? Fault = null, int? Port = null, double Seconds = 0);
+    private sealed record Outcome(string? Fault, int Port, double Seconds);
 }

@@ -13,7 +13,7 @@ public sealed record PythonCheckpoint(bool HasProof, TrainedNetworks Networks)
     public static PythonCheckpoint Read(WrittenCheckpoint checkpoint)
     {
         var outline = PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest);
-        var defaults = outline.Defaults.ToDictionary(one => one.Key, one => PythonStepDefinition.ToValue(one.Value));
+        var defaults = outline.Defaults.ToDictionary(one => one.Key, one => PythonStepFit.ToValue(one.Value));
         foreach (var (path, value) in defaults)
         {
             if (ParameterPath.Find(path) is null || TrialRules.FindError(path, value) is not null)

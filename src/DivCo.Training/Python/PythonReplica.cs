@@ -133,12 +133,9 @@ public sealed class PythonReplica : Replica
 
         using var loan = Python.Borrow(deadline.Abort);
         int[] steps = [.. Enumerable.Repeat(step - 1, Config.BatchSize / Config.DataShards)];
-        var request = new
-        {
-            Batches = Enumerable.Range(0, Config.DataShards).Select(shard => _state.Batches.Mix(shard, steps)).ToList(),
-            Seconds = deadline.Left.TotalSeconds,
-        };
-        var names = Python.Child.Call<List<string>>("name_rows", request);
+        var batches = Enumerable.Range(0, Config.DataShards).Select(shard => _state.Batches.Mix(shard, steps));
+        var request = new DatasetRole.NameRows([.. batches.Cast<DatasetBatch>()], deadline.Left.TotalSeconds);
+        var names = Python.Child.Call(request);
         return [.. names.Take(Config.BatchSize).Select(ChildFinding.Clean)];
     }
 
@@ -152,9 +149,9 @@ public sealed class PythonReplica : Replica
     internal override Finding? WatchStep(Action runStep)
     {
         using var loan = Python.Borrow(CancellationToken.None);
-        Python.Child.Call("watch_state", new { });
+        Python.Child.Call(new ChecksRole.WatchState());
         runStep();
-        var watched = Python.Child.Call<WatchedState>("read_watched_state", new { });
+        var watched = Python.Child.Call(new ChecksRole.ReadWatchedState());
         var cause = watched.IsAfter ? FaultCause.After : FaultCause.Optimizer;
         return watched.Fault is { } fault
             ? new Finding(Step, ChildFinding.Clean(watched.Update), cause) { Fault = fault.ToFault() }
@@ -296,10 +293,6 @@ public sealed class PythonReplica : Replica
             ? $"each update sees the whole batch of {rows}"
             : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
     }
-
-    /// <param name="Fault">Null while the state is finite.</param>
-    /// <param name="IsAfter">True if a method that follows the update has spoiled the state.</param>
-    private sealed record WatchedState(ChildFinding? Fault, string Update, bool IsAfter);
 
     private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
     {

@@ -1,3 +1,4 @@
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Loop;

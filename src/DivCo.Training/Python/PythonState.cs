@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
@@ -30,7 +31,7 @@ internal sealed class PythonState : IDisposable
     private InspectedState? _inspected;
 
     /// <summary>Null unless the current state has passed an audit.</summary>
-    private IReadOnlyDictionary<string, string>? _proof;
+    private StateProof? _proof;
 
     /// <summary>Creates the step in a new child, and rehearses each update once.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
@@ -47,14 +48,11 @@ internal sealed class PythonState : IDisposable
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Configure();
-            var request = new
-            {
-                Updates = Schedule.PlanProbe(),
-                Batch = Batches.Get(step: 0, shard: 0),
-                Steps = config.Steps - StartFields.GetFirstStep(config.Spec),
-            };
-            Probe = Python.Child.Call<ProbeResult>("probe", request);
-            Definition.CheckWeights(config.Spec, Probe.Terms);
+            var steps = config.Steps - StartFields.GetFirstStep(config.Spec);
+            Probe = Python.Child.Call(
+                new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard: 0), steps)
+            );
+            new PythonStepFit(Definition).CheckWeights(config.Spec, Probe.Terms);
         }
         catch
         {
@@ -179,13 +177,13 @@ internal sealed class PythonState : IDisposable
     {
         if (Config.Step!.IsExact)
         {
-            _proof ??= Rehearse("audit", IsLast, abort);
+            _proof ??= Rehearse(audits: true, IsLast, abort);
         }
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
     /// <param name="isLast">See <see cref="PythonStepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
-    public IReadOnlyDictionary<string, string> Prove(bool isLast) => Rehearse("prove", isLast, CancellationToken.None);
+    public StateProof Prove(bool isLast) => Rehearse(audits: false, isLast, CancellationToken.None);
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
     /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
@@ -198,7 +196,7 @@ internal sealed class PythonState : IDisposable
             _listed.Keys,
             Definition.Versions,
             Definition.Rows?.Fingerprint,
-            proof
+            proof is null ? null : PythonStepOutline.ListParts(proof)
         )
         {
             IsLast = IsLast,
@@ -237,20 +235,21 @@ internal sealed class PythonState : IDisposable
         SetProgress(updates, history);
         _files = files;
         using var loan = Python.Borrow(CancellationToken.None);
-        var request = new
-        {
-            Entries = new[] { files.Weights.Entries, files.Optimizer.Entries },
-            history.Timeline.Starts,
-        };
-        Python.Child.Call("load", request, files.Weights.File.Handle, files.Optimizer.File.Handle);
+        var request = new StateRole.Load(
+            files.Weights.File.Handle,
+            files.Optimizer.File.Handle,
+            files.Entries,
+            history.Timeline.Starts
+        );
+        Python.Child.Call(request);
     }
 
     /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
     public List<TensorShape> ListTensors(StateFiles source)
     {
         using var loan = Python.Borrow(CancellationToken.None);
-        var request = new { source.Optimizer.Entries };
-        var tensors = Python.Child.Call<List<TensorShape>>("list_tensors", request, source.Optimizer.File.Handle);
+        var request = new StateRole.ListTensors(source.Optimizer.File.Handle, source.Optimizer.Entries);
+        var tensors = Python.Child.Call(request);
         var isValid =
             tensors.TrueForAll(one => one.Network is null || Schedule.Optimizers.ContainsKey(one.Network))
             && tensors.DistinctBy(one => one.Name).Count() == tensors.Count;
@@ -264,24 +263,15 @@ internal sealed class PythonState : IDisposable
     {
         SetProgress((long)step * PythonStepFields.MaxUpdates, history);
         using var loan = Python.Borrow(CancellationToken.None);
-        var request = new
-        {
-            Entries = new[] { source.Weights.Entries, source.Optimizer.Entries },
-            Source = new
-            {
-                Step = step,
-                Taken = taken.Rows,
-                taken.New,
-                taken.IsFork,
-            },
-            history.Timeline.Starts,
-        };
-        var restarted = Python.Child.Call<List<string>>(
-            "start_from",
-            request,
+        var request = new StateRole.StartFrom(
             source.Weights.File.Handle,
-            source.Optimizer.File.Handle
+            source.Optimizer.File.Handle,
+            source.Entries,
+            history.Timeline.Starts,
+            step,
+            taken
         );
+        var restarted = Python.Child.Call(request);
         return [.. Definition.OwnOptimizers.Intersect(restarted)];
     }
 
@@ -303,37 +293,28 @@ internal sealed class PythonState : IDisposable
     {
         var optimizers = Schedule.Optimizers.ToDictionary(
             network => network.Key,
-            network => new
-            {
+            network => new OptimizerSettings(
                 network.Value.DecouplesDecay,
                 network.Value.Beta1,
                 network.Value.Beta2,
                 network.Value.Epsilon,
                 network.Value.WeightDecay,
-                Clip = network.Value.ClipNorm,
-                HasAverage = network.Value.Average > 0,
-            }
+                network.Value.ClipNorm,
+                HasAverage: network.Value.Average > 0
+            )
         );
-        var request = new
-        {
-            Sums.SlotLength,
-            Weights = Python.Settings.ListWeights(),
-            Optimizers = optimizers,
-        };
-        Python.Child.Call("configure", request, Sums.File.Handle, Batches.File.Handle);
+        var weights = Python.Settings.ListWeights();
+        Python.Child.Call(
+            new SetupRole.Configure(Sums.File.Handle, Batches.File.Handle, Sums.SlotLength, weights, optimizers)
+        );
     }
 
-    private Dictionary<string, string> Rehearse(string kind, bool isLast, CancellationToken abort)
+    private StateProof Rehearse(bool audits, bool isLast, CancellationToken abort)
     {
         var plan = Schedule.PlanRehearsal(Step, isLast);
-        var request = new
-        {
-            plan.Updates,
-            plan.Decays,
-            Batch = Batches.Get(plan.Step, shard: 0),
-        };
+        var request = new ChecksRole.Prove(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0), audits);
         using var loan = Python.Borrow(abort);
-        return Python.Child.Call<Dictionary<string, string>>(kind, request);
+        return Python.Child.Call(request);
     }
 
     private InspectedState Inspect()
@@ -341,7 +322,7 @@ internal sealed class PythonState : IDisposable
         if (_inspected is null)
         {
             using var loan = Python.Borrow(CancellationToken.None);
-            _inspected = Python.Child.Call<InspectedState>("inspect_state", new { });
+            _inspected = Python.Child.Call(new StateRole.InspectState());
         }
 
         return _inspected;
@@ -351,22 +332,16 @@ internal sealed class PythonState : IDisposable
     {
         using var loan = Python.Borrow(CancellationToken.None);
         ReadPendingRecords();
-        var listed = Python.Child.Call<ListedState>("list_state", new { });
+        var listed = Python.Child.Call(new StateRole.ListState());
         _files?.Dispose();
         _files = StateFiles.Create(() => CreateFile(listed.Weights), () => CreateFile(listed.Optimizer));
-        var offsets = new[] { _files.Weights, _files.Optimizer }.Select(file =>
-            file.Entries.ToDictionary(entry => entry.Name, entry => entry.Offset)
-        );
         Python.Child.Call(
-            "write_state",
-            new { Offsets = offsets },
-            _files.Weights.File.Handle,
-            _files.Optimizer.File.Handle
+            new StateRole.WriteState(_files.Weights.File.Handle, _files.Optimizer.File.Handle, _files.Entries)
         );
         _listed = listed;
         return _files;
 
-        static TensorFile CreateFile(IReadOnlyList<TensorEntry> tensors)
+        static TensorFile CreateFile(IReadOnlyList<TensorForm> tensors)
         {
             try
             {
@@ -383,7 +358,7 @@ internal sealed class PythonState : IDisposable
     {
         if (_pending.Count > 0)
         {
-            AddRecords(Python.Child.Call<List<ChildRecord>>("read_records", new { }));
+            AddRecords(Python.Child.Call(new TrainingRole.ReadRecords()));
         }
     }
 
@@ -394,9 +369,7 @@ internal sealed class PythonState : IDisposable
             throw Python.Child.Reject($"it has the numbers of {records.Count} updates instead of {_pending.Count}");
         }
 
-        var updates = _pending.Zip(records, (pending, record) =>
-            record.ToRecord(pending.Step, pending.Update, pending.Shards)
-        );
+        var updates = _pending.Zip(records, (pending, record) => pending.Complete(record));
         var mainLoss = Probe.Curves.Select(PythonStepLosses.NameMetric).FirstOrDefault();
         var history = _history.Add([.. updates], mainLoss);
         PythonStepLosses.CheckCount(history.Losses.Count);
@@ -423,37 +396,4 @@ internal sealed class PythonState : IDisposable
         _inspected = null;
         _proof = null;
     }
-
-    private sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
-
-    private sealed record ListedState(
-        IReadOnlyList<TensorEntry> Weights,
-        IReadOnlyList<TensorEntry> Optimizer,
-        IReadOnlyDictionary<string, string> Frozen,
-        IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
-        IReadOnlyList<string> NonFinite
-    );
-
-    /// <param name="Step">The update's step, counted from 1.</param>
-    /// <param name="Shards">The losses of all shards. Null if only the child has them.</param>
-    private sealed record PendingUpdate(
-        int Step,
-        UpdateDefinition Update,
-        IReadOnlyList<IReadOnlyDictionary<string, double>>? Shards
-    );
 }
-
-/// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
-/// <param name="Terms">The terms with a gradient, by update.</param>
-/// <param name="Curves">Names of the updates and all terms, without the prefix that they have as metrics.</param>
-/// <param name="Summary">Lines that say how the step is trained.</param>
-/// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
-/// <param name="Proof">Checksums of the rehearsal.</param>
-internal sealed record ProbeResult(
-    IReadOnlyDictionary<string, IReadOnlyList<string>> Terms,
-    IReadOnlyList<string> Curves,
-    IReadOnlyList<string> Summary,
-    IReadOnlyList<string> Warnings,
-    IReadOnlyDictionary<string, string> Proof,
-    IReadOnlyList<TensorEntry> Row
-);

@@ -40,22 +40,23 @@ internal sealed class PythonStep : IDisposable
             using var onCancel = cancel.Register(child.Kill);
             using var stored = StoredFile.OpenRead(config.Step!.File);
             using var bundle = SharedFile.CopyFrom(stored, stored.Length);
-            var request = new
-            {
-                Arguments = config.Step.Arguments.ToDictionary(
-                    argument => argument.Key,
-                    argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
-                ),
-                Numbers = PythonStepSettings.ListNumbers(config.Spec),
+            var arguments = config.Step.Arguments.ToDictionary(
+                argument => argument.Key,
+                argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
+            );
+            var request = new SetupRole.Open(
+                bundle.Handle,
+                arguments,
+                PythonStepSettings.ListNumbers(config.Spec),
                 config.Seed,
-                Shards = config.DataShards,
+                config.DataShards,
                 config.Precision,
                 config.Step.IsExact,
-                Device = host.Gpu is null ? "cpu" : "cuda",
-                Loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : (int?)null,
-            };
-            var definition = child.Call<PythonStepDefinition>("open", request, bundle.Handle);
-            return new(child, definition, definition.ReadSettings(config));
+                host.Device,
+                Loaders: loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : null
+            );
+            var definition = child.Call(request);
+            return new(child, definition, new PythonStepFit(definition).ReadSettings(config));
         }
         catch
         {

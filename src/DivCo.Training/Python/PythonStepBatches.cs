@@ -23,14 +23,14 @@ internal abstract class PythonStepBatches : IDisposable
 
     /// <summary>Returns the batch of a shard. It's valid until that of the same shard in another step is requested.</summary>
     /// <exception cref="DatasetException">A row is damaged.</exception>
-    public abstract object Get(int step, int shard);
+    public abstract TrainingBatch Get(int step, int shard);
 
     /// <summary>Prepares the batches that follow a step. Returns those that the child's loaders should read.</summary>
-    public abstract IReadOnlyList<object> Prefetch(int step, IReadOnlyList<int> shards);
+    public abstract IReadOnlyList<DatasetBatch> Prefetch(int step, IReadOnlyList<int> shards);
 
     /// <summary>Returns a shard's batch in which each row comes from the same position in a step of its own. It's valid until the next call.</summary>
     /// <param name="steps">For each row of the shard, the number of steps that were complete before it was drawn.</param>
-    public abstract object Mix(int shard, IReadOnlyList<int> steps);
+    public abstract TrainingBatch Mix(int shard, IReadOnlyList<int> steps);
 
     public virtual void Dispose() => File.Dispose();
 
@@ -40,7 +40,7 @@ internal abstract class PythonStepBatches : IDisposable
         private readonly TrainingConfig _config;
         private readonly IReadOnlyList<TensorField> _fields;
         private readonly Func<int, int, byte[][]> _read;
-        private readonly Dictionary<int, (int Step, Task<object> Batch)> _places = [];
+        private readonly Dictionary<int, (int Step, Task<ServedBatch> Batch)> _places = [];
         private readonly JobThread _reader;
 
         public Served(TrainingConfig config, BatchSource source)
@@ -51,7 +51,7 @@ internal abstract class PythonStepBatches : IDisposable
             _reader = new("batch reader");
         }
 
-        public override object Get(int step, int shard)
+        public override ServedBatch Get(int step, int shard)
         {
             var start = Stopwatch.GetTimestamp();
             var batch = Request(step, shard).GetAwaiter().GetResult();
@@ -59,7 +59,7 @@ internal abstract class PythonStepBatches : IDisposable
             return batch;
         }
 
-        public override IReadOnlyList<object> Prefetch(int step, IReadOnlyList<int> shards)
+        public override IReadOnlyList<DatasetBatch> Prefetch(int step, IReadOnlyList<int> shards)
         {
             _reader.Wait(unfinished: int.MaxValue, TimeSpan.Zero, CancellationToken.None); // forgets finished jobs
             foreach (var shard in step + 1 < _config.Steps ? shards : [])
@@ -70,10 +70,10 @@ internal abstract class PythonStepBatches : IDisposable
             return [];
         }
 
-        public override object Mix(int shard, IReadOnlyList<int> steps)
+        public override ServedBatch Mix(int shard, IReadOnlyList<int> steps)
         {
             // Only the reader's thread may read. This job must not fail, because a later step would get its exception.
-            var mixing = new Task<object>(() => Write(place: 2 * _config.DataShards, ReadMixed(shard, steps)));
+            var mixing = new Task<ServedBatch>(() => Write(place: 2 * _config.DataShards, ReadMixed(shard, steps)));
             _reader.Enqueue(() => mixing.RunSynchronously(TaskScheduler.Default));
             return mixing.GetAwaiter().GetResult();
         }
@@ -102,7 +102,7 @@ internal abstract class PythonStepBatches : IDisposable
             return mixed;
         }
 
-        private Task<object> Request(int step, int shard)
+        private Task<ServedBatch> Request(int step, int shard)
         {
             var place = (2 * shard) + (step % 2);
             if (!_places.TryGetValue(place, out var held) || held.Step != step)
@@ -113,7 +113,7 @@ internal abstract class PythonStepBatches : IDisposable
             return held.Batch;
         }
 
-        private object Write(int place, byte[][] values)
+        private ServedBatch Write(int place, byte[][] values)
         {
             var rows = _config.BatchSize / _config.DataShards;
             var offset = place * values.Sum(bytes => (long)bytes.Length);
@@ -125,7 +125,7 @@ internal abstract class PythonStepBatches : IDisposable
                 offset += bytes.Length;
             }
 
-            return new { Tensors = tensors };
+            return new(tensors);
         }
     }
 
@@ -157,7 +157,7 @@ internal abstract class PythonStepBatches : IDisposable
             };
         }
 
-        public override object Get(int step, int shard)
+        public override DatasetBatch Get(int step, int shard)
         {
             if (!_chosen.TryGetValue(step, out var indices))
             {
@@ -166,10 +166,13 @@ internal abstract class PythonStepBatches : IDisposable
 
             var rows = _config.BatchSize / _config.DataShards;
             var positions = Enumerable.Range(shard * rows, rows);
-            return new { Rows = positions.Select(at => new[] { indices[at], _sampler.NumberDraw(step, at) }).ToList() };
+            return new(
+                [.. positions.Select(at => indices[at])],
+                [.. positions.Select(at => _sampler.NumberDraw(step, at))]
+            );
         }
 
-        public override IReadOnlyList<object> Prefetch(int step, IReadOnlyList<int> shards)
+        public override IReadOnlyList<DatasetBatch> Prefetch(int step, IReadOnlyList<int> shards)
         {
             _chosen.Remove(step - 1);
 
@@ -179,18 +182,20 @@ internal abstract class PythonStepBatches : IDisposable
             return [.. later.SelectMany(_ => shards, Get)];
         }
 
-        public override object Mix(int shard, IReadOnlyList<int> steps)
+        public override DatasetBatch Mix(int shard, IReadOnlyList<int> steps)
         {
             var indices = steps.Distinct().ToDictionary(step => step, step => _sampler.Batch(step).ToArray());
             var positions = Enumerable.Range(shard * steps.Count, steps.Count);
-            var rows = steps.Zip(positions, (step, at) => new[] { indices[step][at], _sampler.NumberDraw(step, at) });
-            return new { Rows = rows.ToList() };
+            return new(
+                [.. steps.Zip(positions, (step, at) => indices[step][at])],
+                [.. steps.Zip(positions, _sampler.NumberDraw)]
+            );
         }
 
         private static double[] ReadWeights(PythonChild child, int count)
         {
             using var file = new SharedFile((long)count * sizeof(double));
-            child.Call("write_row_weights", new { }, file.Handle);
+            child.Call(new DatasetRole.WriteRowWeights(file.Handle));
             var weights = new double[count];
             file.Read(0, MemoryMarshal.AsBytes(weights.AsSpan()));
             return Array.TrueForAll(weights, weight => weight >= 0) && weights.Sum() is > 0 and < double.MaxValue

@@ -47,7 +47,7 @@ public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Wa
     }
 
     private static DataSurvey Read(PythonStep step, SurveyLimit limit) =>
-        step.Child.Call<DataSurvey>("survey_rows", limit);
+        step.Child.Call(new DatasetRole.SurveyRows(limit.Rows, limit.Seconds));
 
     /// <returns>The warnings.</returns>
     private static List<string> CheckRanges(PythonStep step, Dataset? dataset)

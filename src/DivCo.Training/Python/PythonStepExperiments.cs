@@ -1,3 +1,4 @@
+using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Python;
@@ -49,21 +50,11 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     private ChildFinding? Compute(int step, int shard, int[] sources, bool traces)
     {
         Deadline.Check();
-        var request = new
-        {
-            Step = step - 1,
-            Skip.Update,
-            Shard = shard,
-            Batch = state.Batches.Mix(shard, [.. sources.Select(source => source - 1)]),
-            Seconds = traces ? Deadline.Left.TotalSeconds : (double?)null,
-        };
-        var answer = state.Python.Child.Call<Answer>("examine", request);
+        var batch = state.Batches.Mix(shard, [.. sources.Select(source => source - 1)]);
+        double? seconds = traces ? Deadline.Left.TotalSeconds : null;
+        var answer = state.Python.Child.Call(new ChecksRole.Examine(step - 1, Skip.Update, shard, batch, seconds));
         return answer.Obstacle is { } obstacle
             ? throw new ExaminationException(ChildFinding.Clean(obstacle))
             : answer.Fault;
     }
-
-    /// <param name="Fault">Null if the shard is finite.</param>
-    /// <param name="Obstacle">Null unless the user's code has raised an exception, or the time is up.</param>
-    private sealed record Answer(ChildFinding? Fault, string? Obstacle);
 }

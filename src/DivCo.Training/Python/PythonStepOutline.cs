@@ -23,6 +23,8 @@ internal sealed record PythonStepOutline(
 )
 {
     private const int MaxBytes = 64 << 20;
+    private const string RowsPart = "rows";
+    private const string StatePart = "state";
 
     private static readonly JsonSerializerOptions _json = new()
     {
@@ -36,7 +38,7 @@ internal sealed record PythonStepOutline(
     public bool IsLast { get; init; }
 
     /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
-    public IReadOnlyList<TensorEntry> Row { get; init; } = [];
+    public IReadOnlyList<TensorForm> Row { get; init; } = [];
 
     /// <summary>The step of each network's first update.</summary>
     public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
@@ -61,23 +63,37 @@ internal sealed record PythonStepOutline(
         });
     }
 
+    /// <summary>Returns a child's checksums for <see cref="Proof"/>, in the order in which it has computed them.</summary>
+    public static Dictionary<string, string> ListParts(StateProof proof)
+    {
+        Dictionary<string, string> parts = new() { [RowsPart] = proof.Rows };
+        foreach (var (update, checksum) in proof.Updates)
+        {
+            parts[$"update {update}"] = checksum;
+        }
+
+        parts[StatePart] = proof.State;
+        return parts;
+    }
+
     public byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
     /// <param name="proof">The child's rehearsal from this checkpoint.</param>
-    public string? FindChange(PythonStepDefinition step, IReadOnlyDictionary<string, string> proof)
+    public string? FindChange(PythonStepDefinition step, StateProof proof)
     {
-        var part = Proof!.Keys.Union(proof.Keys).FirstOrDefault(IsDifferent);
+        var parts = ListParts(proof);
+        var part = Proof!.Keys.Union(parts.Keys).FirstOrDefault(IsDifferent);
         return part switch
         {
             _ when step.Rows?.Fingerprint != Rows => "the Dataset has other rows",
             null => null,
-            "rows" => "the next step gets other rows",
-            "state" => "the optimizers, or the methods with @divco.after, compute other values",
+            RowsPart => "the next step gets other rows",
+            StatePart => "the optimizers, or the methods with @divco.after, compute other values",
             _ => $"the {part} computes other gradients",
         };
 
-        bool IsDifferent(string name) => Proof.GetValueOrDefault(name) != proof.GetValueOrDefault(name);
+        bool IsDifferent(string name) => Proof.GetValueOrDefault(name) != parts.GetValueOrDefault(name);
     }
 
     /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>

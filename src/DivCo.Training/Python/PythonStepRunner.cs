@@ -112,23 +112,19 @@ internal sealed class PythonStepRunner : IStepRunner
     }
 
     /// <returns>True if rank 0 wants all ranks to stop after this step.</returns>
-    private bool RunUpdate(Dictionary<int, object> batches, IReadOnlyList<object>? later, Func<bool> stopRequested)
+    private bool RunUpdate(
+        Dictionary<int, TrainingBatch> batches,
+        IReadOnlyList<DatasetBatch>? later,
+        Func<bool> stopRequested
+    )
     {
         var step = _state.Step;
         var number = _state.Updates;
         var update = _state.Definition.Updates[_state.Remaining.First()];
 
         // 1. Compute this rank's shards.
-        var compute = new
-        {
-            Step = step,
-            Update = update.Name,
-            Nodes = _shares ? _nodes.Select(PythonStepSums.ToPairs) : [PythonStepSums.Join(_nodes)],
-            Batches = batches,
-            Later = later,
-            Shares = _shares,
-        };
-        var own = Child.Call<ShardResults>("compute", compute);
+        SumOrder[] nodes = _shares ? [.. _nodes.Select(PythonStepSums.ToPairs)] : [PythonStepSums.Join(_nodes)];
+        var own = Child.Call(new TrainingRole.Compute(step, update.Name, nodes, batches, later, _shares));
         _loaderWait += TimeSpan.FromSeconds(own.DataSeconds is > 0 and < 1e9 ? own.DataSeconds : 0);
 
         // 2. Exchange the results with the other ranks.
@@ -150,14 +146,10 @@ internal sealed class PythonStepRunner : IStepRunner
         }
 
         // 3. Apply the total.
-        var apply = new
-        {
-            Unreached = all.Select(rank => rank.Unreached).Aggregate((one, other) => [.. one.Intersect(other)]),
-            Rates = _state.Schedule.ListRates(update, step),
-            Decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null,
-            Shares = _shares,
-        };
-        var applied = Child.Call<Applied>("apply", apply);
+        var unreached = all.Select(rank => rank.Unreached).Aggregate((one, other) => [.. one.Intersect(other)]);
+        var rates = _state.Schedule.ListRates(update, step);
+        var decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null;
+        var applied = Child.Call(new TrainingRole.Apply(unreached, rates, decays, _shares));
         _state.Commit(_shares ? [.. all.SelectMany(rank => rank.Losses ?? [])] : null, applied.Record);
         _communicator.Kill?.TriggerAt(_communicator.Device, number, KillPhase.AfterCommit);
         return stop;
@@ -182,12 +174,4 @@ internal sealed class PythonStepRunner : IStepRunner
 
     /// <param name="Stop">True if the rank wants all ranks to stop after this step.</param>
     private sealed record RankResults(ShardResults Shards, bool Stop);
-
-    /// <param name="Record">Null if the numbers stay on a GPU.</param>
-    private sealed record Applied(ChildRecord? Record);
-
-    /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
-    /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>
-    /// <param name="DataSeconds">Time that the child has waited for rows.</param>
-    private sealed record ShardResults(int[] Unreached, List<Dictionary<string, double>>? Losses, double DataSeconds);
 }

@@ -1,3 +1,4 @@
+using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Settings;
 
@@ -82,5 +83,3 @@ internal sealed class PythonStepSchedule(
 /// <param name="Step">The step whose rows it gets.</param>
 /// <param name="Decays">Null to leave out the schedulers and the averages.</param>
 internal sealed record Rehearsal(int Step, IReadOnlyList<RehearsedUpdate> Updates, Dictionary<string, double>? Decays);
-
-internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string, double> Rates);

@@ -30,15 +30,17 @@ internal sealed class PythonStepSums : IDisposable
     public int SlotLength { get; }
 
     /// <summary>Returns the order in which a child adds the shards of a node, as nested pairs such as [[0, 1], [2, 3]].</summary>
-    public static object ToPairs(TreeNode node)
+    public static SumOrder ToPairs(TreeNode node)
     {
         var half = node.Size / 2;
-        return half == 0 ? node.Start : new[] { ToPairs(new(node.Start, half)), ToPairs(new(node.Start + half, half)) };
+        return half == 0
+            ? new SumOrder.Leaf(node.Start)
+            : new SumOrder.Pair(ToPairs(new(node.Start, half)), ToPairs(new(node.Start + half, half)));
     }
 
     /// <summary>Returns the order in which a child adds all shards of a trial. Unless their number is a power of two, they fill several nodes.</summary>
-    public static object Join(ReadOnlySpan<TreeNode> nodes) =>
-        nodes is [var only] ? ToPairs(only) : new[] { ToPairs(nodes[0]), Join(nodes[1..]) };
+    public static SumOrder Join(ReadOnlySpan<TreeNode> nodes) =>
+        nodes is [var only] ? ToPairs(only) : new SumOrder.Pair(ToPairs(nodes[0]), Join(nodes[1..]));
 
     /// <summary>Returns the first elements of a slot.</summary>
     public Memory<float> Get(int slot, long length)

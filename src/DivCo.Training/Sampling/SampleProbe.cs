@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Settings;
 

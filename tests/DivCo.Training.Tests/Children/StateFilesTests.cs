@@ -5,7 +5,7 @@ namespace DivCo.Training.Tests.Children;
 
 public sealed class StateFilesTests
 {
-    private static readonly TensorEntry[] _mixed =
+    private static readonly TensorForm[] _mixed =
     [
         new("a", "BOOL", [3]),
         new("b", "BF16", [3]),
@@ -18,11 +18,11 @@ public sealed class StateFilesTests
     {
         using var file = TensorFile.Create(_mixed);
         using var reversed = TensorFile.Create(_mixed.Reverse());
-        var start = file.Entries[0].Offset!.Value;
+        var start = file.Entries[0].Offset;
         Assert.Equal(0, start % 8);
         Assert.Equal(
             [("c", 0), ("d", 0), ("b", 8), ("a", 14)],
-            file.Entries.Select(one => (one.Name, (int)(one.Offset! - start)))
+            file.Entries.Select(one => (one.Name, (int)(one.Offset - start)))
         );
         Assert.Equal(file.Sha256, reversed.Sha256);
     }

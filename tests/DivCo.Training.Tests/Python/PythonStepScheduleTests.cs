@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DivCo.Protocol.V1;
+using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;

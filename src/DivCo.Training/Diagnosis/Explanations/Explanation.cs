@@ -18,7 +18,7 @@ internal static class Explanation
         [
             DescribeDamage(finding),
             .. DescribeOrigin(finding.Fault?.Origin),
-            DescribeLoss(finding, trial),
+            DescribeLoss(finding),
             DescribeCause(finding, badRows),
             finding.Obstacle is null ? null : $"The examination is incomplete: {finding.Obstacle}.",
             ChooseCure(finding, badRows, trial, isFatal),
@@ -58,19 +58,16 @@ internal static class Explanation
         return [$"It began{pass}: {origin.Event}.", .. origin.Places.Select(place => $"  {place}")];
     }
 
-    private static string? DescribeLoss(Finding finding, TrialFacts trial) =>
+    private static string? DescribeLoss(Finding finding) =>
         finding switch
         {
             { Cause: FaultCause.Optimizer or FaultCause.After } or { Fault: null } => null,
             { Fault.Terms: [var term] } => $"The term {term} wasn't finite either.",
             { Fault.Terms: [_, ..] terms } => $"The terms {CountText.List(terms)} weren't finite either.",
-            { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data } when trial.HasOwnCode && IsGradient(finding) =>
+            { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data, Fault.IsGradient: true } =>
                 "The loss was finite. The backward pass also goes through values that torch.where, a mask or nan_to_num discards.",
             _ => "The loss was finite.",
         };
-
-    private static bool IsGradient(Finding finding) =>
-        finding.Fault!.Target.Contains("gradient", StringComparison.Ordinal);
 
     private static string? DescribeCause(Finding finding, IReadOnlyList<string> badRows) =>
         finding.Cause switch

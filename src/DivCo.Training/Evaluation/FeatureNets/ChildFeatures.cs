@@ -37,15 +37,14 @@ internal sealed class ChildFeatures : IFeatureNet
     {
         var builtIn = form.ArePhotos ? "ResNet18" : "fixed filters";
         var shown = file?.Name ?? builtIn;
-        var request = new
-        {
-            Use = use,
-            form.Channels,
-            Resnet = form.ArePhotos ? Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile) : null,
-        };
+        var resnet = form.ArePhotos ? Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile) : null;
+        var isPerceptual = use == FeatureUse.Perceptual;
         _form = form;
         _kill = host.Kill;
-        _create = () => new ModuleProcess($"{shown} cannot compare images", file, host, "open_features", request);
+        _create = () =>
+            new ModuleProcess($"{shown} cannot compare images", file, host, (content, isCode) =>
+                new SetupRole.OpenFeatures(content, isCode, host.Device, isPerceptual, form.Channels, resnet)
+            );
         _places = new(host.Gpu is null ? (int)Math.Max(1, HostMemory.Bytes / BytesPerChild) : 1);
         try
         {
@@ -118,13 +117,13 @@ internal sealed class ChildFeatures : IFeatureNet
     {
         using var inputs = new SharedFile();
         inputs.Write(0, MemoryMarshal.AsBytes(images.AsSpan()));
-        var request = new { Images = new TensorEntry("images", "F32", _form.GetShape(images)) { Offset = 0 } };
+        var entry = new TensorEntry("images", "F32", _form.GetShape(images), Offset: 0);
 
         _places.Wait(_kill);
         var child = _idle.TryPop(out var idle) ? idle : _create();
         try
         {
-            return child.Call<Computed>("compute_features", request, _kill, inputs.Handle, results.Handle).Length;
+            return child.Call(new FeaturesRole.ComputeFeatures(inputs.Handle, results.Handle, entry), _kill).Length;
         }
         finally
         {
@@ -132,6 +131,4 @@ internal sealed class ChildFeatures : IFeatureNet
             _places.Release();
         }
     }
-
-    private sealed record Computed(long Length);
 }

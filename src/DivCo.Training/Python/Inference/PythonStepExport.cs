@@ -94,9 +94,7 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
         );
         using var stream = File.Create(FolderBounds.Resolve(folder, $"{name}.safetensors"));
         stream.Write(Safetensors.EncodeHeader(entries));
-        foreach (
-            var piece in entries.SelectMany(entry => weights.ReadPieces(sources[entry.Name].Offset!.Value, entry.Bytes))
-        )
+        foreach (var piece in entries.SelectMany(entry => weights.ReadPieces(sources[entry.Name].Offset, entry.Bytes)))
         {
             stream.Write(piece.Span);
         }

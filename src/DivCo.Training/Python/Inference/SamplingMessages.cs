@@ -8,7 +8,7 @@ using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Python;
 
-/// <summary>The messages of <c>divco/_child/evaluation/sampling.py</c>, and the files that they carry. The caller has borrowed the child.</summary>
+/// <summary>The messages of the <see cref="SamplingRole"/>, with their files and the checks of their answers. The caller has borrowed the child.</summary>
 /// <remarks>Every method may throw a <see cref="ChildException"/>.</remarks>
 internal sealed class SamplingMessages(PythonChild child) : IDisposable
 {
@@ -25,41 +25,31 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     /// <param name="checkpoint">Null for a check before the training.</param>
     public bool Begin(PythonStepCheckpoint? checkpoint)
     {
-        var request = new
-        {
-            checkpoint?.Weights.Entries,
-            checkpoint?.Frozen,
-            Step = checkpoint?.Step ?? 0,
-        };
-        return child
-            .Call<Begun>("begin_sampling", request, checkpoint is null ? [] : [checkpoint.Weights.File.Handle])
-            .HasExtraState;
+        SetupRole.BeginSampling request = checkpoint is null
+            ? new(WeightsFile: null, Weights: [], Frozen: new Dictionary<string, string>(), Step: 0)
+            : new(checkpoint.Weights.File.Handle, checkpoint.Weights.Entries, checkpoint.Frozen, checkpoint.Step);
+        return child.Call(request).HasExtraState;
     }
 
     /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
     public void LoadExtraState(PythonStepCheckpoint checkpoint)
     {
         using var optimizer = checkpoint.OpenOptimizer();
-        child.Call("load_extra_state", new { optimizer.Entries }, optimizer.File.Handle);
+        child.Call(new SamplingRole.LoadExtraState(optimizer.File.Handle, optimizer.Entries));
     }
 
     /// <summary>Fails if the results of <c>measure</c> since <see cref="Begin"/> have depended on earlier rows.</summary>
     /// <param name="isThorough">True to repeat more than two rows.</param>
-    public void CheckMeasures(bool isThorough) => child.Call("check_measures", new { IsThorough = isThorough });
+    public void CheckMeasures(bool isThorough) => child.Call(new SamplingRole.CheckMeasures(isThorough));
 
-    public void End() => child.Call("end_sampling", new { });
+    public void End() => child.Call(new SetupRole.EndSampling());
 
     /// <param name="rows">The most rows in a batch, unless the child finds that it must be 1.</param>
     /// <param name="measures">True to call <c>measure</c> too.</param>
     public SampleProbe Probe(DataRow row, int rows, bool measures)
     {
-        var request = new
-        {
-            Batch = WriteBatch([row], later: [], blanks: []),
-            Count = rows,
-            Measures = measures,
-        };
-        var found = child.Call<Probed>("probe_sample", request, _rows.Handle);
+        var batch = WriteBatch([row], later: [], blanks: []);
+        var found = child.Call(new SamplingRole.ProbeSample(_rows.Handle, batch, rows, measures));
         if (found.Rows != 1 && found.Rows != rows)
         {
             throw child.Reject($"it asks for batches of {found.Rows} rows");
@@ -93,30 +83,26 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         IReadOnlyList<string>? names
     )
     {
-        var fields = new
-        {
-            Rows = indexes,
-            IsHeldOut = isHeldOut,
-            Names = names,
-        };
-        return Call("read_rows", fields, indexes.Count).ConvertAll(row => row.Tensors);
+        var message = new DatasetRole.ReadRows(_results.Handle, indexes, isHeldOut, names);
+        return Call(message, indexes.Count).ConvertAll(row => row.Tensors);
     }
 
     /// <summary>Returns the samples of a batch's rows.</summary>
     /// <param name="blanks">Tensors of zeros for rows that lack them.</param>
     public List<SampleResult> Sample(SampleBatch batch, SampleRequest request, IReadOnlyList<TensorField> blanks)
     {
-        var fields = new
-        {
-            Batch = WriteBatch(batch.Rows, batch.Later, blanks),
+        var message = new SamplingRole.Sample(
+            _rows.Handle,
+            _results.Handle,
+            WriteBatch(batch.Rows, batch.Later, blanks),
             batch.Count,
             request.Seed,
             request.Series,
             batch.First,
-            Measured = Math.Clamp(request.Measured - batch.First, 0, batch.Count),
-            request.Names,
-        };
-        var samples = Call("sample", fields, batch.Count);
+            Measured: Math.Clamp(request.Measured - batch.First, 0, batch.Count),
+            request.Names
+        );
+        var samples = Call(message, batch.Count);
         foreach (var sample in samples)
         {
             SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], measures: []);
@@ -128,13 +114,11 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
     public Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position)
     {
-        var request = new
-        {
-            Batch = WriteBatch([row], later: [], blanks: []),
-            Sample = WriteTensors(_results, [sample]),
-            Position = position,
-        };
-        var answer = child.Call<AnsweredMeasures>("measure_sample", request, _rows.Handle, _results.Handle);
+        var batch = WriteBatch([row], later: [], blanks: []);
+        var outputs = WriteTensors(_results, [sample]);
+        var answer = child.Call(
+            new SamplingRole.MeasureSample(_rows.Handle, _results.Handle, batch, outputs, position)
+        );
         return ReadMeasures(answer);
     }
 
@@ -149,11 +133,11 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             offset += row.Packed.Length;
         }
 
-        var request = new { Lengths = rows.Select(row => row.Packed.Length) };
-        var metrics = child.Call<Dictionary<string, double[]>>("reduce_measures", request, file.Handle);
+        var request = new SamplingRole.ReduceMeasures(file.Handle, [.. rows.Select(row => row.Packed.Length)]);
+        var metrics = child.Call(request);
         return metrics.Values.All(values => values is not null && (values.Length == 1 || values.Length == rows.Count))
             ? metrics
-            : throw child.Reject("its answer to reduce_measures doesn't fit the rows");
+            : throw child.Reject($"its answer to {request.MessageName} doesn't fit the rows");
     }
 
     /// <inheritdoc cref="FeatureSource.Describe"/>
@@ -162,12 +146,9 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         var bytes = MemoryMarshal.AsBytes(images.AsSpan());
         var count = bytes.Length / field.Bytes;
         _rows.Write(0, bytes);
-        var fields = new
-        {
-            Images = new TensorEntry(field.Name, Floats, [count, .. field.Shape]) { Offset = 0 },
-            WeightsFolder = arePhotos ? AppContext.BaseDirectory : null,
-        };
-        var rows = Call("describe_images", fields, count);
+        var entry = new TensorEntry(field.Name, Floats, [count, .. field.Shape], Offset: 0);
+        var weightsFolder = arePhotos ? AppContext.BaseDirectory : null;
+        var rows = Call(new SamplingRole.DescribeImages(_rows.Handle, _results.Handle, entry, weightsFolder), count);
         if (!rows.TrueForAll(row => row.Tensors is [{ Bytes.Length: > 0 }, { Bytes.Length: > 0 }]))
         {
             throw child.Reject("an image has no features or no layout");
@@ -205,7 +186,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     }
 
     /// <summary>Returns a batch as messages name it. The tensors of the server's rows go into the file.</summary>
-    private object WriteBatch(
+    private SampledRows WriteBatch(
         DataRow[] rows,
         IEnumerable<IReadOnlyList<DataRow>> later,
         IReadOnlyList<TensorField> blanks
@@ -213,35 +194,30 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     {
         if (rows[0].Place is { } place)
         {
-            return new
-            {
-                Rows = ListIndexes(rows),
-                place.IsHeldOut,
-                Later = later.Select(ListIndexes),
-                Parts = rows[0].IsCut ? WriteTensors(_rows, [rows.Single().Read()]) : null,
-            };
+            var parts = rows[0].IsCut ? WriteTensors(_rows, [rows.Single().Read()]) : [];
+            return new LoadedRows(ListIndexes(rows), place.IsHeldOut, [.. later.Select(ListIndexes)], parts);
         }
 
         // A row is often in a batch several times, and reading it may decode an image.
         var read = rows.Distinct().ToDictionary(row => row, ReadRow);
-        return new { Tensors = WriteTensors(_rows, [.. rows.Select(row => read[row])]), Size = rows.Length };
+        return new ServedRows(WriteTensors(_rows, [.. rows.Select(row => read[row])]), rows.Length);
 
         List<RowTensor> ReadRow(DataRow row) =>
             [.. row.Read().UnionBy(blanks.Select(RowTensor.CreateZeros), tensor => tensor.Field.Name)];
     }
 
-    private List<SampleResult> Call(string kind, object fields, int rows)
+    private List<SampleResult> Call(ChildRequest<List<WrittenRow>> request, int rows)
     {
-        var answers = child.Call<List<AnsweredRow>>(kind, fields, _rows.Handle, _results.Handle);
+        var answers = child.Call(request);
         if (answers.Count != rows)
         {
-            throw child.Reject($"its answer to {kind} doesn't fit the rows");
+            throw child.Reject($"its answer to {request.MessageName} doesn't fit the rows");
         }
 
         var bytes = answers.SelectMany(answer => answer.Tensors).Sum(entry => (long)ToField(entry).Bytes);
         if (bytes > _results.Length)
         {
-            throw child.Reject($"its answer to {kind} has more bytes than its file");
+            throw child.Reject($"its answer to {request.MessageName} has more bytes than its file");
         }
 
         return answers.ConvertAll(answer => new SampleResult(
@@ -250,7 +226,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         ));
     }
 
-    private Measures ReadMeasures(AnsweredMeasures answer)
+    private Measures ReadMeasures(WrittenMeasures answer)
     {
         SampleProbe.CheckNames(samples: [], [.. answer.Numbers.Keys]);
         if (answer.Bytes == 0)
@@ -274,16 +250,16 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     private RowTensor ReadTensor(TensorEntry entry)
     {
         var tensor = RowTensor.CreateZeros(ToField(entry));
-        if (entry.Offset is not (>= 0 and var offset) || offset > _results.Length - tensor.Bytes.Length)
+        if (entry.Offset < 0 || entry.Offset > _results.Length - tensor.Bytes.Length)
         {
             throw child.Reject("a tensor lies outside its file");
         }
 
-        _results.Read(offset, tensor.Bytes);
+        _results.Read(entry.Offset, tensor.Bytes);
         return tensor;
     }
 
-    private TensorField ToField(TensorEntry entry)
+    private TensorField ToField(TensorForm entry)
     {
         if (entry.Dtype is not (Floats or Integers) || entry.Shape.Any(side => side < 0))
         {
@@ -300,24 +276,4 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
                 $"one row of {Violation.Shorten(entry.Name)} has {entry.Shape.Count} axes and {bytes:N0} bytes; samples and their data may have {MaxRank} axes and 2 GiB"
             );
     }
-
-    private sealed record Begun(bool HasExtraState);
-
-    private sealed record Probed(
-        IReadOnlyList<TensorEntry> Batch,
-        IReadOnlyList<TensorEntry> Outputs,
-        IReadOnlyList<string> Inputs,
-        IReadOnlyList<string> Sized,
-        bool IsRandom,
-        MeasureProbe? Measure,
-        int Rows,
-        int? Passes,
-        Tiling? Tiling,
-        double? SampleRate,
-        IReadOnlyDictionary<string, double> SampleRates
-    );
-
-    private sealed record AnsweredMeasures(IReadOnlyDictionary<string, double> Numbers, long Offset, long Bytes);
-
-    private sealed record AnsweredRow(IReadOnlyList<TensorEntry> Tensors, AnsweredMeasures Measures);
 }

@@ -1,4 +1,13 @@
 """The child process that runs a user's step for one worker. The server decides, and the child computes.
 
-`worker.py` has a method for each message of the server, so read it first. A training needs only PyTorch.
+Read `worker.py` first. It creates the roles that answer the server's messages, which `divco._core.messages` lists.
+Those in `roles` join several of the five parts. Each part uses only the parts below it:
+
+    checks      the audit of equal bits, the summary of a step, and the search for the origin of a NaN
+    evaluation  the step's methods sample and measure, own metrics, and the networks for features
+    data        the rows of a user's Dataset, their loaders, and the report on them
+    training    updates, losses, optimizers, the sums of shards, the direct route, and the state of a checkpoint
+    process     the fork server, the socket, the device, and PyTorch's flags
+
+A training needs only PyTorch.
 """

@@ -14,6 +14,10 @@ import select
 import signal
 import site
 import sys
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from divco._child.worker import Worker
 
 OLDEST_TORCH = (2, 10)
 
@@ -58,7 +62,7 @@ def run_child(socket: int) -> None:
     name_process("divco-child")
     connection = channel.adopt(socket)
     try:
-        worker = import_worker()
+        create_worker = import_worker()
     except Exception as error:  # a broken PyTorch raises all kinds
         channel.refuse(
             connection,
@@ -66,10 +70,11 @@ def run_child(socket: int) -> None:
             "or name another Python with DIVCO_PYTHON or divco serve --python",
         )
     else:
-        channel.serve(connection, worker())
+        worker = create_worker()
+        channel.serve(connection, worker, worker.explain)
 
 
-def import_worker() -> type:
+def import_worker() -> "type[Worker]":
     import torch
 
     if tuple(map(int, torch.__version__.split(".")[:2])) < OLDEST_TORCH:

@@ -70,11 +70,12 @@ def read_batch(step: int, written: Json) -> Batch:
     """Reads the result of `divco batch`."""
     import torch
 
-    from divco._core import tensors
+    from divco._core import messages, tensors
 
+    entries: list[list[messages.TensorEntry]] | None = written["shards"]
     with open(written["file"], "rb") as file:
-        if written["shards"] is None:
+        if entries is None:
             shards = torch.load(file, weights_only=False)  # the user's own Dataset has made these objects
         else:
-            shards = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in written["shards"]]
+            shards = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in entries]
     return Batch(step, written["names"], shards, written["approximation"])

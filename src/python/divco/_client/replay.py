@@ -17,12 +17,14 @@ from torch import nn
 
 from divco import steps
 from divco._bundle import bundle
-from divco._child.training.object_graph import numpy
+from divco._child.data.rows import Rows
+from divco._child.process import channel
+from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
-from divco._child.worker import Json, Worker
+from divco._child.worker import Worker
 from divco._client.weights import read_file
-from divco._core import tensors
-from divco._core.errors import format_names
+from divco._core import messages, tensors
+from divco._core.errors import format_names, require
 from divco._program import write_remark
 
 _EXAMINATION_SECONDS = 600
@@ -55,57 +57,53 @@ class Replayer(Worker):
     def __init__(self, using: Any):
         super().__init__()
         self._using = using
+        self._cleanup = contextlib.ExitStack()
         self.losses: dict[str, dict[str, float]] = {}
         self.skipped: list[str] = []
 
-    def run(self, messages: list[Json], before: Callable[[nn.Module], object] | None) -> None:
+    def run(self, recorded: list[messages.RecordedMessage], before: Callable[[nn.Module], object] | None) -> None:
         """Handles the messages. Calls `before` when the step has its state. An exception of the step passes through."""
-        first = next(at for at, message in enumerate(messages) if message["kind"] == "compute")
-        with _preserve_process(messages[0]["fields"]["device"]), contextlib.ExitStack() as self._cleanup:
-            self._cleanup.callback(lambda: self.device.stop())
-            for message in messages[:first]:
+        first = next(at for at, message in enumerate(recorded) if message["name"] == "compute")
+        with self._cleanup:
+            for message in recorded[:first]:
                 self._send(message)
 
             # Only a probe could tell which terms need their update's name as a prefix.
-            self._cleanup.enter_context(mock.patch.object(self.training.losses, "name_term", lambda _, term: term))
+            losses = self.training.training.losses
+            self._cleanup.enter_context(mock.patch.object(losses, "name_term", lambda _, term: term))
             if before is not None:
                 before(self.step.module)
-            for message in messages[first:]:
+            for message in recorded[first:]:
                 self._send(message)
 
     def list_differing(self, files: list[str]) -> list[str]:
         """Returns the names of the tensors that differ from those in a checkpoint's two files."""
         names = []
-        for path, own in zip(files, self.state.list_files()):
+        for path, own in zip(files, self.state.live.list_files()[:2]):
             stored = tensors.checksum_each(read_file(path))
             found = {name: tensors.checksum(tensor.cpu()) for name, tensor in own.items()}
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
         return names
 
-    def open(self, file: int, *, loaders: int | None, **fields: Any) -> Json:
-        return super().open(file, loaders=None if loaders is None else 0, **fields)
-
-    def compute(self, **fields: Any) -> Json:
-        self._shards = fields["batches"]
-        return super().compute(**fields)
-
-    def apply(self, **fields: Any) -> Json:
-        update = self._computed.update
-        record = super().apply(**fields)["record"] or self.read_records()[-1]
-        shards = tensors.read_numbers(record["losses"])
+    def _report_update(self) -> None:
+        update = self.training.latest.computed.update
+        record = require(self.training.latest.record, after="apply").describe()
+        shards = record["losses"]
         names = dict.fromkeys(name for shard in shards for name in shard)
         self.losses[update] = {name: _average([shard[name] for shard in shards if name in shard]) for name in names}
         if record["has_bad_gradient"] or record["has_bad_buffers"]:
             self.skipped.append(update)
             write_remark(self._explain_skip())
-        return {"record": record}
 
     def _explain_skip(self) -> str:
         """Computes the shards of the skipped update again under the tracer, until one of them shows the fault."""
-        step, update = self._computed.step, self._computed.update
+        latest = self.training.latest
+        step, update = latest.computed.step, latest.computed.update
         start = f"step {step + 1} skipped the update {update}"
-        for shard, batch in self._shards.items():
-            found = self.examine(step=step, update=update, shard=int(shard), batch=batch, seconds=_EXAMINATION_SECONDS)
+        for shard, batch in latest.batches.items():
+            found = self.checks.examine(
+                step=step, update=update, shard=int(shard), batch=batch, seconds=_EXAMINATION_SECONDS
+            )
             if found["obstacle"]:
                 return f"{start}; the examination is incomplete: {found['obstacle']}"
             if fault := found["fault"]:
@@ -116,6 +114,12 @@ class Replayer(Worker):
                 return "\n".join(lines)
         return f"{start}, although each shard is finite alone and without a loss scale"
 
+    def _create_device(self, name: messages.ChildDevice) -> Device:
+        self._cleanup.enter_context(_preserve_process(name))
+        device = Device(name)
+        self._cleanup.callback(device.stop)
+        return device
+
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = bundle.load(self._cleanup.enter_context(open(os.dup(file), "rb")))
         if self._using is None:
@@ -124,18 +128,21 @@ class Replayer(Worker):
             source.replace_step(self._using)
         return source
 
-    def _describe_rows(self) -> None:
-        """The recording has compared the rows. A fingerprint would fork the user's process."""
+    def _open_rows(self, data: Any, loaders: int, is_exact: bool) -> tuple[Rows, str]:
+        """The recording has compared the rows. Loaders and a fingerprint would fork the user's process."""
+        return Rows(data, loaders=0), ""
 
-    def _send(self, message: Json) -> None:
+    def _send(self, message: messages.RecordedMessage) -> None:
         with contextlib.ExitStack() as stack:
-            files = [stack.enter_context(open(path, "r+b")).fileno() for path in message["files"]]
-            getattr(self, message["kind"])(*files, **message["fields"])
-        if message["kind"] == "configure":
-            self._cleanup.callback(os.close, self._batches)
+            files = {name: stack.enter_context(open(path, "r+b")).fileno() for name, path in message["files"].items()}
+            channel.call(self, message["name"], message["fields"], files)
+        if message["name"] == "configure":
+            self._cleanup.callback(os.close, self.training.batches.file)
+        elif message["name"] == "apply":
+            self._report_update()
 
 
-def find_difference(replayer: Replayer, recorded: Json) -> str | None:
+def find_difference(replayer: Replayer, recorded: dict[str, Any]) -> str | None:
     """Returns why the state after a replay isn't known to have the trial's bits. None if it has them."""
     if recorded["result"] is None:
         return "the trial's own code raises an error in this step"
@@ -203,7 +210,7 @@ def _preserve_process(device: str) -> Iterator[None]:
 def _preserve_tf32(stack: contextlib.ExitStack) -> None:
     """PyTorch has two sets of switches for TF32, and refuses to read the older one if they disagree."""
     cudnn, matmul = _BACKENDS.cudnn, _BACKENDS.cuda.matmul
-    for owner in (cudnn.conv, cudnn.rnn, matmul, _BACKENDS.mkldnn.matmul):
+    for owner in (cudnn.conv, cudnn.rnn, matmul, _BACKENDS.mkldnn.matmul):  # type: ignore[attr-defined]  # not in the stubs
         stack.callback(setattr, owner, "fp32_precision", owner.fp32_precision)
     with contextlib.suppress(RuntimeError):
         stack.callback(setattr, cudnn, "allow_tf32", cudnn.allow_tf32)
@@ -214,7 +221,7 @@ def _preserve_tf32(stack: contextlib.ExitStack) -> None:
 def _preserve_generator(stack: contextlib.ExitStack, generator: Any) -> None:
     if isinstance(generator, random.Random):
         stack.callback(generator.setstate, generator.getstate())
-    elif isinstance(generator, torch.Generator) or isinstance(generator, numpy.random.RandomState):
+    elif hasattr(generator, "set_state"):  # PyTorch's, and NumPy's RandomState
         stack.callback(generator.set_state, generator.get_state())
     else:
         stack.callback(setattr, generator.bit_generator, "state", copy.deepcopy(generator.bit_generator.state))

@@ -7,17 +7,21 @@ import re
 import sys
 import traceback
 from collections.abc import Iterable
+from typing import TypeVar
+
+from divco._core import messages
 
 PRIVATE_FILES = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_")
 """The start of the paths of all private modules. Their frames tell a user nothing, unlike those of a recipe."""
 
 _MOST_NAMED = 5
+_T = TypeVar("_T")
 
 
 class StepError(Exception):
     """A step that can't be trained as it's written. The message says why, and what to do."""
 
-    kind = "refused"
+    kind: messages.ChildFault = "refused"
 
 
 class MissingError(StepError):
@@ -54,6 +58,22 @@ class DeviceError(StepError):
     """A fault of the GPU, which says nothing about the step."""
 
     kind = "device"
+
+
+class OrderError(StepError):
+    """A message that comes before one that it needs. That's a bug of the server, and says nothing about the step."""
+
+    kind = "crash"
+
+    def __init__(self, needed: messages.Name):
+        super().__init__(f"the server has sent a message too early: {needed} must come first")
+
+
+def require(value: _T | None, after: messages.Name) -> _T:
+    """Returns a value that exists only after a message. Raises OrderError if it's None."""
+    if value is None:
+        raise OrderError(after)
+    return value
 
 
 def explain_lack(error: BaseException) -> MissingError | None:

@@ -5,11 +5,12 @@ import hashlib
 import itertools
 import os
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 import torch
 from torch import Tensor
 
+from divco._core import messages
 from divco._core.errors import StepError
 
 TYPES = {
@@ -32,6 +33,7 @@ TYPES = {
 }
 """The types of a safetensors file, by their names there."""
 
+_Key = TypeVar("_Key")
 _TYPE_NAMES = {dtype: name for name, dtype in TYPES.items()}
 _CLOSE_ON_EXEC = 1
 _DIGITS = 16
@@ -46,7 +48,7 @@ def create_memory_file() -> int:
     return file
 
 
-def describe(name: str, tensor: Tensor) -> dict[str, Any]:
+def describe(name: str, tensor: Tensor) -> messages.TensorForm:
     """Returns a tensor's name, type and shape, as messages have them. Raises StepError if a file can't hold it."""
     if tensor.dtype not in _TYPE_NAMES or tensor.layout != torch.strided:
         raise StepError(
@@ -54,6 +56,11 @@ def describe(name: str, tensor: Tensor) -> dict[str, Any]:
             f"use a dense tensor of {', '.join(str(dtype).removeprefix('torch.') for dtype in _TYPE_NAMES)}"
         )
     return {"name": name, "dtype": _TYPE_NAMES[tensor.dtype], "shape": list(tensor.shape)}
+
+
+def place(form: messages.TensorForm, offset: int) -> messages.TensorEntry:
+    """Returns a result of `describe` with the tensor's position in a file."""
+    return {"name": form["name"], "dtype": form["dtype"], "shape": form["shape"], "offset": offset}
 
 
 def write(file: int, offset: int, tensor: Tensor) -> None:
@@ -72,8 +79,8 @@ def to_bytes(tensor: Tensor) -> bytes:
     return bytes(view_memory(dense))
 
 
-def read(file: int, entry: Mapping[str, Any], pinned: bool = False) -> Tensor:
-    """Returns a new tensor on the host. `entry` is a result of `describe`, with the "offset" in the file."""
+def read(file: int, entry: messages.TensorEntry, pinned: bool = False) -> Tensor:
+    """Returns a new tensor on the host."""
     tensor = torch.empty(entry["shape"], dtype=TYPES[entry["dtype"]], pin_memory=pinned)
     read_into(file, entry["offset"], tensor)
     return tensor
@@ -105,7 +112,7 @@ def checksum(tensor: Tensor) -> str:
     return checksum_each({"": tensor})[""]
 
 
-def checksum_each(tensors: Mapping[str, Tensor]) -> dict[str, str]:
+def checksum_each(tensors: Mapping[_Key, Tensor]) -> dict[_Key, str]:
     """Returns the `checksum` of each tensor. A GPU waits only once."""
     condensed = {name: _condense(tensor) for name, tensor in tensors.items()}
     if on_gpu := {name: data for name, data in condensed.items() if data.is_cuda}:

@@ -52,6 +52,20 @@ public sealed class ExplanationTests
             "trial.replay(233)"
         );
 
+    [Theory]
+    [InlineData("the gradient of G.0.weight", true)]
+    [InlineData("the buffer G.gradient_mean", false)]
+    public void Only_a_bad_gradient_of_a_finite_loss_gets_the_hint_about_discarded_values(
+        string target,
+        bool isGradient
+    )
+    {
+        var origin = new FaultOrigin(FaultKind.Undefined, "aten.div made a NaN", IsBackward: false, Places: []);
+        var fault = new Fault(target, Terms: [], origin) { IsGradient = isGradient };
+        var text = Explanation.Write(new(2, "g", FaultCause.Rows) { Fault = fault }, [], _trial, isFatal: false);
+        Assert.Equal(isGradient, text.Contains("torch.where, a mask", StringComparison.Ordinal));
+    }
+
     private static string Write(FaultCause cause, FaultKind kind, int step, params string[] badRows)
     {
         var origin = new FaultOrigin(kind, "aten.div made a NaN", IsBackward: false, ["train.py:29"]);

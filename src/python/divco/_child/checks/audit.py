@@ -21,7 +21,7 @@ from divco._child.training import object_graph
 from divco._child.training.losses import Outcome
 from divco._child.training.state import State
 from divco._child.training.updates import Training, refuse_write
-from divco._core import tensors
+from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError, format_names
 
 _ADVICE = (
@@ -35,13 +35,12 @@ class Plan:
     """The updates of a rehearsal.
 
     Attributes:
-        updates: The "name" of each, its "step", and the "rates" of its networks.
         decays: Those of `Optimizers.end_step`. None to leave out the end of the step.
         read_rows: Returns new tensors for the shard.
         repeats: True to compute each update twice, as a worker with several shards does.
     """
 
-    updates: list[Mapping[str, Any]]
+    updates: list[messages.RehearsedUpdate]
     decays: Mapping[str, float] | None
     read_rows: Callable[[], Mapping[str, Any]]
     repeats: bool = False
@@ -91,12 +90,12 @@ class Auditor:
             finally:
                 undo()
 
-    def rehearse(self, plan: Plan, observe: Callable[[str, Outcome], None] = lambda *_: None) -> dict[str, str]:
+    def rehearse(self, plan: Plan, observe: Callable[[str, Outcome], None] = lambda *_: None) -> messages.StateProof:
         """Returns checksums of the rows, of each update's gradients, and of the state after the step."""
         with self._undoing() as undo:
             return self._run(plan, undo, observe=observe)
 
-    def audit(self, plan: Plan) -> dict[str, str]:
+    def audit(self, plan: Plan) -> messages.StateProof:
         """Returns the result of `rehearse`. Raises StepError if a new child would compute other bits."""
         repeating = dataclasses.replace(plan, repeats=self._training.step.shards > 1)
         with self._undoing() as undo:
@@ -171,11 +170,12 @@ class Auditor:
         undo: Callable[[], None],
         is_rewound: Callable[[str], bool] | None = None,
         observe: Callable[[str, Outcome], None] = lambda *_: None,
-    ) -> dict[str, str]:
+    ) -> messages.StateProof:
         """Rehearses and undoes a step. With `is_rewound`, it's a new child for each call of the user's code."""
         training = self._training
         try:
-            found = {"rows": checksum_batch(plan.read_rows())}
+            rows = checksum_batch(plan.read_rows())
+            updates = {}
             for update in plan.updates:
                 name = update["name"]
                 places = training.places[name]
@@ -187,19 +187,22 @@ class Auditor:
                         )
                 gradients = tensors.checksum(training.slots[0][places.start : places.end])
                 buffers = training.buffers.checksum_changes(places.layout.split(training.slots[0]), places.buffers)
-                found[f"update {name}"] = tensors.combine([gradients, buffers])
+                updates[name] = tensors.combine([gradients, buffers])
                 self._renew(is_rewound)
                 training.apply(computed, 1, computed.unreached, update["rates"])
             if plan.decays is not None:
                 training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
             now = tensors.checksum_each(self._state.mutable)
             weights = [checksum for name, checksum in now.items() if checksum != self._state.initial.get(name)]
-            return found | {"state": tensors.combine([*weights, self._state.capture().checksum()])}
+            state = tensors.combine([*weights, self._state.capture().checksum()])
+            return {"rows": rows, "updates": updates, "state": state}
         finally:
             undo()
 
-    def _try(self, plan: Plan, undo: Callable[[], None], is_rewound: Callable[[str], bool] | None) -> dict[str, str]:
-        """Like `_run`, but a missing attribute and the like count as other bits."""
+    def _try(
+        self, plan: Plan, undo: Callable[[], None], is_rewound: Callable[[str], bool] | None
+    ) -> messages.StateProof | str:
+        """Like `_run`, but returns the error for a missing attribute and the like, which counts as other bits."""
         try:
             return self._run(plan, undo, is_rewound)
         except (
@@ -211,7 +214,7 @@ class Auditor:
             TypeError,
             ValueError,
         ) as error:
-            return {"error": repr(error)}
+            return repr(error)
 
     def _renew(self, is_rewound: Callable[[str], bool] | None) -> None:
         """Rewinds Python's objects to those of a new child, and loads the present state into them."""
@@ -242,7 +245,9 @@ class Auditor:
         if self._state.capture_extra_state().checksum() != extra:
             raise refuse_write(update, "what get_extra_state returns")
 
-    def _explain(self, plan: Plan, undo: Callable[[], None], proof: dict[str, str], new: dict[str, str]) -> StepError:
+    def _explain(
+        self, plan: Plan, undo: Callable[[], None], proof: messages.StateProof, new: messages.StateProof | str
+    ) -> StepError:
         suspects = dict(self._rewound)
         again = self._try(plan, undo, None)
         is_repeatable = again == proof or again == self._try(plan, undo, None)
@@ -252,9 +257,6 @@ class Auditor:
             # An emptied functools.cache is the only rewinding that can't be undone.
             names = [name for name, holder in suspects.items() if is_repeatable and object_graph.is_memo(holder)]
 
-        part = next(part for part in proof if new.get(part) != proof[part])
-        subjects = {"rows": "the step", "state": "an optimizer or a method with @divco.after"}
-        subject = subjects.get(part, f"the {part}")
         if names:
             cause = f"{format_names(names)}, which a checkpoint doesn't hold"
         elif again == proof:
@@ -262,11 +264,13 @@ class Auditor:
         else:
             cause = "something without a name, such as the time, an iterator, or a generator without a seed"
         return StepError(
-            f"step {plan.updates[0]['step']}: {subject} depends on {cause}. "
+            f"step {plan.updates[0]['step']}: {_name_difference(proof, new)} depends on {cause}. "
             f"So the weights would depend on the number of workers, and on failures. {_ADVICE}"
         )
 
-    def _find_guilty(self, plan: Plan, undo: Callable[[], None], proof: dict[str, str], names: list[str]) -> list[str]:
+    def _find_guilty(
+        self, plan: Plan, undo: Callable[[], None], proof: messages.StateProof, names: list[str]
+    ) -> list[str]:
         """Halves the suspects for as long as rewinding one half alone changes the bits."""
 
         def changes_bits(rewound: list[str]) -> bool:
@@ -284,12 +288,22 @@ class Auditor:
 
 
 class _Muted(io.TextIOBase):
-    def __init__(self):
+    def __init__(self) -> None:
         self.last: collections.deque[str] = collections.deque(maxlen=200)
 
     def write(self, text: str) -> int:
         self.last.append(text)
         return len(text)
+
+
+def _name_difference(proof: messages.StateProof, new: messages.StateProof | str) -> str:
+    """Returns the first part of a step that has given other bits."""
+    if isinstance(new, str) or new["rows"] != proof["rows"]:
+        return "the step"
+    for name, checksum in proof["updates"].items():
+        if new["updates"][name] != checksum:
+            return f"the update {name}"
+    return "an optimizer or a method with @divco.after"
 
 
 def _is_writable(tensor: Tensor) -> bool:

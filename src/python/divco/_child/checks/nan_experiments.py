@@ -1,7 +1,6 @@
 """Finds out why an update was skipped, or which update has spoiled the state. The server chooses the experiments."""
 
 import contextlib
-import dataclasses
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -16,10 +15,8 @@ from divco._child.training.losses import Outcome
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.state import State
 from divco._child.training.step import CONSTANT
-from divco._child.training.updates import Training
-
-Fault = dict[str, Any]
-"""The way of a NaN through an update, with the fields of the server's ChildFinding."""
+from divco._child.training.updates import Record, Training
+from divco._core import messages
 
 
 def examine_shard(
@@ -31,7 +28,7 @@ def examine_shard(
     shard: int,
     rows: Mapping[str, Any],
     seconds: float | None,
-) -> Fault | None:
+) -> messages.ChildFinding | None:
     """Computes one shard of an update, and undoes it. Returns None if its gradient and its buffers are finite.
 
     Args:
@@ -41,12 +38,14 @@ def examine_shard(
     buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}
     before = finite.read_grades({name: buffer.tensor for name, buffer in buffers.items()})
     spoiled: dict[str, Tensor] = {}
+    gradients: dict[str, Tensor] = {}
     terms: list[str] = []
     origins: list[Origin | None] = []
 
     def observe(outcome: Outcome) -> None:
         terms.extend(name for name, mean in outcome.means.items() if not mean.isfinite())
-        spoiled.update(_find_bad_gradient(training.step.list_weights(update), training.step.shards))
+        gradients.update(_find_bad_gradient(training.step.list_weights(update), training.step.shards))
+        spoiled.update(gradients)
         if tracer and spoiled and outcome.loss is not None and not outcome.loss.isfinite():
             # Many backward formulas make a NaN of their own from the same input, but the forward pass came first.
             origins.append(tracer.find_origin(outcome.loss))
@@ -57,22 +56,21 @@ def examine_shard(
 
     with auditor.experiment(), _without_loss_scale(training, update), tracer or contextlib.nullcontext():
         training.compute(step, update, [shard], lambda _: rows, observe)
-    return _describe(next(iter(spoiled)), terms, next(filter(None, origins), None)) if spoiled else None
+    if not spoiled:
+        return None
+    target = next(iter(spoiled))
+    return _describe(target, terms, next(filter(None, origins), None), is_gradient=target in gradients)
 
 
 class StateWatch:
-    """Traces how updates are applied, until one of them spoils the state.
-
-    Attributes:
-        found: The fields of the server's WatchedState.
-    """
+    """Traces how updates are applied, until one of them spoils the state."""
 
     def __init__(self, training: Training, state: State):
         self._training = training
         self._state = state
-        self.found: dict[str, Any] = {"fault": None, "update": "", "is_after": False}
+        self.found: messages.WatchedState = {"fault": None, "update": "", "is_after": False}
 
-    def run(self, update: str, apply: Callable[[], Any]) -> Any:
+    def run(self, update: str, apply: Callable[[], Record]) -> Record:
         """Calls `apply`, and returns its result."""
         if self.found["fault"]:
             return apply()
@@ -85,7 +83,8 @@ class StateWatch:
             origin = tracer.find_origin(tensors[names[0]])
             afters = self._training.step.afters[update]
             is_after = origin is not None and any(method in origin.callers for method in afters)
-            self.found = {"fault": _describe(names[0], [], origin), "update": update, "is_after": is_after}
+            fault = _describe(names[0], [], origin, is_gradient=False)
+            self.found = {"fault": fault, "update": update, "is_after": is_after}
         return result
 
 
@@ -105,9 +104,9 @@ def _find_bad_gradient(weights: Mapping[str, Tensor], shards: int) -> dict[str, 
 
     sizes = {name: as_real(one).abs().max().item() for name, one in gradients.items() if one.numel()}
     huge = [as_real(gradients[name]).float() / shards for name, size in sizes.items() if size >= HUGE]
-    if not huge or sum(part.square().sum() for part in huge).isfinite():
+    if not huge or torch.stack([part.square().sum() for part in huge]).sum().isfinite():
         return {}
-    largest = max(sizes, key=sizes.get)
+    largest = max(sizes, key=sizes.__getitem__)
     return {f"the norm of the gradient of {largest}": gradients[largest]}
 
 
@@ -126,7 +125,13 @@ def _without_loss_scale(training: Training, update: str) -> Iterator[None]:
         scale.value = value
 
 
-def _describe(target: str, terms: list[str], origin: Origin | None) -> Fault:
-    fields = ("kind", "event", "is_backward", "places")
-    described = origin and {name: value for name, value in dataclasses.asdict(origin).items() if name in fields}
-    return {"target": target, "terms": terms, "origin": described}
+def _describe(target: str, terms: list[str], origin: Origin | None, is_gradient: bool) -> messages.ChildFinding:
+    described: messages.FaultOrigin | None = None
+    if origin is not None:
+        described = {
+            "kind": origin.kind,
+            "event": origin.event,
+            "is_backward": origin.is_backward,
+            "places": list(origin.places),
+        }
+    return {"target": target, "is_gradient": is_gradient, "terms": terms, "origin": described}

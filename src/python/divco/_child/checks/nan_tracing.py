@@ -28,6 +28,7 @@ from torch.utils.weak import WeakIdKeyDictionary
 from divco._bundle.sources import is_own
 from divco._child.training import finite
 from divco._child.training.gradient_sums import as_real
+from divco._core import messages
 from divco._core.errors import PRIVATE_FILES
 
 HUGE = 1e14
@@ -65,14 +66,13 @@ class Origin:
     """The first NaN or infinity of those that a tensor has.
 
     Attributes:
-        kind: "undefined", "overflow", "half_overflow", "data" or "state".
         event: A clause such as "aten.div made a NaN from 0 / 0".
         places: The user's line, that of a library, and the layer. For the backward pass, of the forward operator.
         is_mask: True for infinities that the code has asked for. They are only blamed if nothing else is.
         callers: The names of the running functions, except for PyTorch's.
     """
 
-    kind: str
+    kind: messages.FaultKind
     event: str
     is_backward: bool = False
     places: tuple[str, ...] = ()
@@ -202,7 +202,7 @@ class Tracer(TorchDispatchMode):
             self._origins[tensor.untyped_storage()] = origin
         return result
 
-    def _name(self, tensor: Tensor, kind: str, name: str, may_be_mask: bool) -> None:
+    def _name(self, tensor: Tensor, kind: messages.FaultKind, name: str, may_be_mask: bool) -> None:
         level, largest = _measure(tensor)
         if level != _ORDINARY:
             is_grown = kind == "state" and level == _HUGE
@@ -322,7 +322,7 @@ def _describe_level(level: int, largest: float) -> str:
 
 def _describe(
     name: str, result: Tensor, level: int, largest: float, inputs: list[_Input], has_zero: bool
-) -> tuple[str, str]:
+) -> tuple[messages.FaultKind, str]:
     """Returns the kind of a new origin, and the predicate of its event."""
     value = _describe_level(level, largest)
     if any(one.level > _HUGE and one.origin is None for one in inputs):

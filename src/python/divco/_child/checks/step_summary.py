@@ -29,7 +29,7 @@ _RULES = {
 class Summary:
     """Collects what the first call of each update shows."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.outcomes: dict[str, Outcome] = {}
         self._reached: set[str] = set()
         self._warnings: list[str] = []
@@ -49,7 +49,7 @@ class Summary:
         users = self._group_users
 
         # Replacing is_initialized would miss code that has imported it by name, so watch what that function reads.
-        class Watched(getattr(c10d, "GroupMember", object)):
+        class Watched(getattr(c10d, "GroupMember", object)):  # type: ignore[misc]  # some builds lack the base
             @property
             def WORLD(self) -> None:
                 caller = sys._getframe(2)

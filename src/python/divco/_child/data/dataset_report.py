@@ -22,11 +22,9 @@ from torch.utils._pytree import tree_leaves
 
 from divco._child.data import loaders
 from divco._child.data.rows import Request, Rows
-from divco._core import tensors
+from divco._core import messages, tensors
 from divco._core.errors import StepError, format_traceback, summarize
 from divco._core.row_names import describe_row, find_batch_names, find_listed_name, find_listed_path, find_origin
-
-Json = dict[str, Any]
 
 _MOST_LISTED = 1000
 _LONGEST_FAULT = 300
@@ -61,8 +59,8 @@ class _Row:
     traceback: str | None = None
 
 
-def survey(source: Rows, most_rows: int, seconds: float) -> Json:
-    """Reads up to `most_rows` of each split, from all over it, while there is time. Returns a DataSurvey's fields."""
+def survey(source: Rows, most_rows: int, seconds: float) -> messages.DataSurvey:
+    """Reads up to `most_rows` of each split, from all over it, while there is time."""
     training = (Request(((index, 0),), seed=1) for index in _spread(source.count) if _is_drawn(source, index))
     held_out = (Request(((index, 0),), is_held_out=True) for index in _spread(source.held_out_count))
     turns = itertools.zip_longest(itertools.islice(training, most_rows), itertools.islice(held_out, most_rows))
@@ -163,7 +161,8 @@ def _name(source: Rows, request: Request, batch: Mapping[str, Any] | None = None
     [(index, _)] = request.rows
     name = None
     with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
-        [in_batch] = find_batch_names(batch or {}, 1) or [None]
+        batch_names = find_batch_names(batch or {}, 1)
+        in_batch = batch_names[0] if batch_names else None
         name = find_listed_name(source.get_dataset(request.is_held_out), index) or in_batch
     return "held-out " * request.is_held_out + describe_row(index, name)
 
@@ -211,7 +210,7 @@ def _hash(tensor: Tensor) -> bytes:
     return hashlib.sha256(tensors.view_memory(values)).digest()
 
 
-def _describe_split(count: int, rows: list[_Row]) -> Json:
+def _describe_split(count: int, rows: list[_Row]) -> messages.SplitSurvey:
     by_name = collections.defaultdict(list)
     for row in rows:
         for name, values in row.values.items():
@@ -219,12 +218,12 @@ def _describe_split(count: int, rows: list[_Row]) -> Json:
     return {"count": count, "read": len(rows), "tensors": [_describe_tensor(*named) for named in by_name.items()]}
 
 
-def _describe_tensor(name: str, found: list[_Values]) -> Json:
+def _describe_tensor(name: str, found: list[_Values]) -> messages.TensorSurvey:
     shapes = {values.shape for values in found}
     return {
         "name": name,
         "type": " or ".join(sorted({values.type for values in found})),
-        "shape": found[0].shape if len(shapes) == 1 else None,
+        "shape": list(found[0].shape) if len(shapes) == 1 else None,
         "min": min(values.low for values in found),
         "max": max(values.high for values in found),
     }
@@ -234,7 +233,7 @@ def _find_unstackable(rows: list[_Row]) -> list[str]:
     """Returns the rows whose tensors have other shapes than those of most rows."""
     forms = [(row, {name: values.shape for name, values in row.values.items()}) for row in rows if row.values]
     counts = collections.Counter(frozenset(form.items()) for _, form in forms)
-    usual = dict(max(counts, key=counts.get, default=()))
+    usual = dict(counts.most_common(1)[0][0]) if counts else {}
     lines = []
     for row, form in forms:
         if names := [name for name in usual | form if form.get(name) != usual.get(name)]:
@@ -255,5 +254,5 @@ def _find_repeated(trained: list[_Row], tested: list[_Row]) -> list[str]:
     return lines
 
 
-def _list(lines: list[str]) -> Json:
+def _list(lines: list[str]) -> messages.RowList:
     return {"count": len(lines), "lines": lines[:_MOST_LISTED]}

@@ -35,7 +35,7 @@ class PackedBatch:
     def __init__(self, file: int):
         self.file = file
 
-    def __del__(self, close=os.close):
+    def __del__(self, close: Callable[[int], None] = os.close) -> None:
         close(self.file)
 
     @staticmethod
@@ -44,7 +44,7 @@ class PackedBatch:
         end = _NUMBER.size
 
         class Pickler(pickle.Pickler):
-            def persistent_id(self, value):
+            def persistent_id(self, value: Any) -> tuple[Any, ...] | None:
                 nonlocal end
                 if not isinstance(value, Tensor) or value.layout != torch.strided or value.is_nested:
                     return None
@@ -69,7 +69,7 @@ class PackedBatch:
         file = self.file
 
         class Unpickler(pickle.Unpickler):
-            def persistent_load(self, description):
+            def persistent_load(self, description: tuple[Any, ...]) -> Tensor:
                 offset, dtype, shape, strides, kind, attributes = description
                 host = torch.empty_strided(shape, strides, dtype=dtype, pin_memory=device.is_gpu)
                 tensors.read_into(file, offset, host)
@@ -129,12 +129,12 @@ class Loaders:
     def get(self, request: Hashable, device: Device) -> Any:
         """Waits for a batch, and returns a copy on the device. Raises StepError if the user's code has failed."""
         self.prefetch(request)
-        while self._batches[request] is None:
-            if self._loaders:
-                self._receive(self._find_loader(request))
+        while (packed := self._batches[request]) is None:
+            if loader := self._find_loader(request):
+                self._receive(loader)
             else:
                 self._batches[request] = _read_safely(self._read, request)
-        batch = self._batches[request].unpack(device)
+        batch = packed.unpack(device)
         if isinstance(batch, Failure):
             raise batch.error
         return batch

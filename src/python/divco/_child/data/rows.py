@@ -84,7 +84,7 @@ class Rows:
     def name(self, request: Request, may_read: bool) -> list[str]:
         """Returns a name for each row of a batch, such as "row 29 (cat/7.png)", or only "row 29"."""
         indexes = [index for index, _ in request.rows]
-        names = [None] * len(indexes)
+        names: Sequence[str | None] = [None] * len(indexes)
         with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
             dataset = self.get_dataset(request.is_held_out)
             names = [find_listed_name(dataset, index) for index in indexes]

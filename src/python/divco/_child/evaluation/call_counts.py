@@ -11,7 +11,7 @@ from torch import nn
 @contextlib.contextmanager
 def counting_calls(module: nn.Module) -> Iterator[collections.Counter[int]]:
     """Yields the number of calls of each layer that has weights, by its id. Scripted layers can't be counted."""
-    calls = collections.Counter()
+    calls: collections.Counter[int] = collections.Counter()
     with contextlib.ExitStack() as hooks:
         for layer in module.modules():
             if not isinstance(layer, torch.jit.ScriptModule) and next(layer.parameters(), None) is not None:

@@ -25,7 +25,8 @@ class PhotoFeatures:
     _MOST_PIXELS = 64 * 64
 
     def __init__(self, weights: pathlib.Path, device: str = "cpu", stages: int = 2):
-        self._network = ResNet18(stages, weights).to(device, torch.float32, memory_format=torch.channels_last)
+        self._network = ResNet18(stages, weights).to(device, torch.float32)
+        self._network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]  # not in the stubs
 
     def describe(self, images: Tensor) -> tuple[Tensor, Tensor]:
         """Returns the features and the layout of images [N, 1 or 3, H, W] in [-1, 1]."""
@@ -46,7 +47,7 @@ class PhotoFeatures:
         if height * width <= self._MOST_PIXELS:
             return images
         scale = math.sqrt(self._MOST_PIXELS / (height * width))
-        return F.adaptive_avg_pool2d(images, [max(1, round(side * scale)) for side in (height, width)])
+        return F.adaptive_avg_pool2d(images, (max(1, round(height * scale)), max(1, round(width * scale))))
 
 
 class FixedFilters:
@@ -74,8 +75,8 @@ class FixedFilters:
 
         scales = [images]
         while max(scales[-1].shape[2:]) > _PATCH:
-            size = [math.ceil(side / self._ZOOM) for side in scales[-1].shape[2:]]
-            scales.append(F.adaptive_avg_pool2d(scales[-1], size))
+            height, width = (math.ceil(side / self._ZOOM) for side in scales[-1].shape[2:])
+            scales.append(F.adaptive_avg_pool2d(scales[-1], (height, width)))
         for scaled in scales:
             patches = [patch for strip in _spread(scaled, dimension=2) for patch in _spread(strip, dimension=3)]
             maps = self._respond(torch.cat(patches))

@@ -15,7 +15,7 @@ from divco._child.process.device import Device
 from divco._child.training import object_graph, serialization
 from divco._child.training.seeds import Generators
 from divco._child.training.step import Step
-from divco._core import tensors
+from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, summarize
 
 REDUCE = "reduce_measures"
@@ -45,7 +45,7 @@ class Measures:
     numbers: dict[str, float] = dataclasses.field(default_factory=dict)
     packed: bytes = b""
 
-    def write(self, file: int, offset: int) -> dict[str, Any]:
+    def write(self, file: int, offset: int) -> messages.WrittenMeasures:
         """Writes the packed results to a file, and returns the part of an answer."""
         if self.packed:
             tensors.write(file, offset, torch.frombuffer(bytearray(self.packed), dtype=torch.uint8))
@@ -83,11 +83,12 @@ class Measurer:
         self._kept: list[_Call] = []
         self._last: _Call | None = None
 
-    def watch(self) -> None:
-        """Remembers the step's state before the first row."""
+    def watch(self) -> object_graph.Snapshot:
+        """Returns the step's state before the first row. The first call remembers it."""
         if self._before is None:
             large = [tensor for tensor in self._step.tensors.values() if tensor.numel() > _LARGEST_WATCHED]
             self._before = object_graph.Snapshot({"step": self._step.module}, large, self._generators.by_path.values())
+        return self._before
 
     def measure(self, copy_arguments: Callable[[], tuple[Any, Any]], position: int | str) -> Measures:
         """Measures one row. `copy_arguments` returns its batch and sample; `position` selects the random numbers."""
@@ -102,7 +103,7 @@ class Measurer:
 
     def list_changes(self) -> list[str]:
         """Returns the paths of what has changed in the step since before the first row."""
-        return [change.name for change in self._before.list_changes()]
+        return [change.name for change in self.watch().list_changes()]
 
     def find_accumulator(self, changes: list[str]) -> str | None:
         """Returns the path of a changed object that collects rows, as those of torchmetrics, torcheval or Ignite do."""
@@ -116,14 +117,14 @@ class Measurer:
         """Calls `reduce_measures` with the packed rows in a file. Each metric has one value, or one for each row."""
 
         def repeat() -> dict[str, float]:
-            self._before.restore()
+            self.watch().restore()
             return {name: _condense(values) for name, values in self._reduce(file, lengths).items()}
 
         changes = self.list_changes()
         metrics = self._reduce(file, lengths)
         if changes:
             self._compare(REDUCE, {name: _condense(values) for name, values in metrics.items()}, [repeat], changes)
-        self._before.restore()
+        self.watch().restore()
         if changes:  # more rows may follow, and all workers need the same caches for them
             self._run(self._kept[0].copy_arguments, PROBE)
         return metrics
@@ -142,12 +143,12 @@ class Measurer:
 
     def _check_call(self, call: _Call, changes: list[str]) -> None:
         def repeat() -> dict[str, float]:
-            self._before.restore()
+            self.watch().restore()
             return self._run(call.copy_arguments, call.position).condense()
 
         def repeat_with_caches() -> dict[str, float]:
             # A cache may hold the random numbers of the call that has filled it.
-            self._before.restore()
+            self.watch().restore()
             self._run(call.copy_arguments, PROBE)
             return self._run(call.copy_arguments, call.position).condense()
 
@@ -190,7 +191,7 @@ class Measurer:
         rows = []
         offset = 0
         for length in lengths:
-            packed = tensors.read(file, {"dtype": "U8", "shape": [length], "offset": offset})
+            packed = tensors.read(file, {"name": "packed", "dtype": "U8", "shape": [length], "offset": offset})
             rows.append(_unpack(tensors.view_memory(packed), self._device.name))
             offset += length
         self._generators.seed(REDUCE)
@@ -261,6 +262,7 @@ def _pack(results: Mapping[str, Any], path: str, device: str) -> bytes:
 
 def _unpack(packed: memoryview, device: str) -> dict[str, Any]:
     end = _LENGTH_BYTES + int.from_bytes(packed[:_LENGTH_BYTES], "little")
+    entries: list[messages.TensorForm]
     tree, entries = json.loads(bytes(packed[_LENGTH_BYTES:end]))
     stored = {}
     for entry in entries:

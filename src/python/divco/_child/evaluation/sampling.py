@@ -12,6 +12,7 @@ import torch
 from torch import Tensor, nn
 from torch.utils import _pytree as pytree
 
+from divco._child.data.loaders import Loaders
 from divco._child.data.rows import Request, Rows
 from divco._child.evaluation import image_features
 from divco._child.evaluation.call_counts import counting_calls
@@ -24,17 +25,15 @@ from divco._child.training.optimizers import AVERAGE
 from divco._child.training.seeds import Generators
 from divco._child.training.state import StoredFile, read_tree
 from divco._child.training.step import CONSTANT, Step
-from divco._core import tensors
+from divco._core import messages, tensors
 from divco._core.batch import Batch, create_batch
-from divco._core.errors import ChangedError, StepError, format_names
-
-Json = dict[str, Any]
+from divco._core.errors import ChangedError, StepError, format_names, require
 
 _PROBED_ROWS = 2
 
 
 @dataclasses.dataclass
-class _Row:
+class Row:
     """The tensors of one row, without the axis of the rows, and the results of `measure`."""
 
     tensors: dict[str, Tensor]
@@ -59,7 +58,7 @@ class Checkpoint:
         """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
         live = step.tensors
         frozen = {name: checksum for name, checksum in self.frozen.items() if name in live}
-        if changed := _list_changed(live | self.first_buffers, frozen):
+        if changed := _list_changed({**live, **self.first_buffers}, frozen):
             raise ChangedError(
                 f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
                 "hold them; restore the files that the step loads them from, or the PyTorch that has created them"
@@ -67,7 +66,7 @@ class Checkpoint:
         stored = self.weights.entries
         for name, tensor in live.items():
             is_needed = name in stored or (name in step.trained and name not in frozen)
-            if is_needed and stored.get(name, {}).get("shape") != list(tensor.shape):
+            if is_needed and (name not in stored or stored[name]["shape"] != list(tensor.shape)):
                 raise ChangedError(f"the step's tensor {name} is new, or has another shape than in the checkpoint")
         if gone := [name for name in stored if name not in live and name.removesuffix(AVERAGE) not in live]:
             raise ChangedError(f"the step no longer has the checkpoint's tensors {format_names(gone)}")
@@ -89,12 +88,8 @@ def copy_buffers(step: Step) -> dict[str, Tensor]:
     return {buffer.name: buffer.tensor.detach().to("cpu", copy=True) for buffer in changing}
 
 
-class Session:
-    """A step in eval() with a checkpoint's weights, until `close`.
-
-    The methods take a batch in one of two ways. For the step's own Dataset, "rows" has the indexes, and "is_held_out"
-    names the split. For the server's data, "tensors" has the name, type, shape and offset of each, in a file.
-    If the server has cut a row of the Dataset, "parts" names the tensors in the file that replace the row's own.
+class Session(messages.SamplingRole):
+    """A step in eval() with a checkpoint's weights, until `close`. SamplingRole.cs explains its messages.
 
     Args:
         checkpoint: None for a check before the training, whose values nobody sees.
@@ -119,7 +114,7 @@ class Session:
         self._last_cut: tuple[Request, dict[str, Any]] | None = None
         self._generators = Generators({"step": step.module}, device.name)
         self._call = functools.partial(_call_method, step, switches)
-        self.measurer = Measurer(step, device, self._generators, self._call)
+        self._measurer = Measurer(step, device, self._generators, self._call)
         with contextlib.ExitStack() as undo:
             if checkpoint is None:
                 undo.enter_context(_preserving(step, step.trained, frozen={}))
@@ -137,11 +132,11 @@ class Session:
 
     @property
     def has_extra_state(self) -> bool:
-        kinds = map(type, self._step.module.modules())
+        kinds = [type(layer) for layer in self._step.module.modules()]
         return any(kind.get_extra_state is not nn.Module.get_extra_state for kind in kinds)
 
-    def load_extra_state(self, optimizer: StoredFile) -> None:
-        """Calls `set_extra_state` with what a checkpoint's other file has."""
+    def load_extra_state(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> None:
+        optimizer = StoredFile(optimizer_file, entries)
         for path, state in read_tree(optimizer)["extra_state"].items():
             layer = self._step.module.get_submodule(path)
             layer.set_extra_state(serialization.decode(state, optimizer.read, self._step.device))
@@ -150,99 +145,117 @@ class Session:
         """Gives the step its own state back. Raises StepError if that's impossible."""
         self._undo.close()
 
-    def probe(self, file: int, batch: Json, count: int, measures: bool) -> Json:
-        """Calls `sample` on two copies of a batch's only row, and with `measures`, also `measure`.
-
-        Returns:
-            "batch", "outputs": The name, type and shape of each tensor of a row of the data, and of a sample.
-            "inputs": The names of the values that `sample` reads.
-            "sized": The names of the tensors of which it reads no more than the shape.
-            "is_random": True if it draws random numbers.
-            "measure": The fields of the server's MeasureProbe. None if `measure` wasn't called.
-            "rows": The most rows that a batch may have: `count`, or 1.
-            "passes": The most calls of one layer, such as 50 for 50 denoising steps. None if none was seen.
-            "tiling": See `read_tiling`.
-            "sample_rate", "sample_rates": The step's attribute if it's a number, and if it's a dictionary.
-        """
-        single = self._read(file, batch)
-        data = _split(single, 1)[0]
-        if self._is_larger_than_training(batch, data):
-            count = 1
-        copies = min(count, _PROBED_ROWS)
-        watched = _WatchedBatch(create_batch(self._read(file, batch, copies), self._number), self._step)
-        self._generators.seed("probe")
-        before = object_graph.Snapshot({"generators": list(self._generators.by_path.values())})
-        with counting_calls(self._step.module) as calls:
-            results = self._call_sample(watched)
-        is_random = bool(before.list_changes())
-        if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
-            count = copies = 1
-        sample = self._split_samples(results, copies)[0]
-        return {
-            "batch": [tensors.describe(name, tensor) for name, tensor in data.items()],
-            "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
-            "inputs": [name for name in single if name in watched.inputs],
-            "sized": [name for name in single if name in watched.sized - watched.inputs],
-            "is_random": is_random,
-            "measure": self._probe_measure(single, sample) if measures else None,
-            "rows": count,
-            "passes": max(calls.values(), default=None) if results else 0,
-            "tiling": read_tiling(self._step),
-            **_read_sample_rate(self._step),
-        }
+    def probe_sample(
+        self, *, rows_file: int, batch: messages.SampledRows, count: int, measures: bool
+    ) -> messages.ProbedSample:
+        with self._device.checking():
+            single = self._read(rows_file, batch)
+            data = split_rows(single, 1)[0]
+            if self._is_larger_than_training(batch, data):
+                count = 1
+            copies = min(count, _PROBED_ROWS)
+            watched = _WatchedBatch(create_batch(self._read(rows_file, batch, copies), self._number), self._step)
+            self._generators.seed("probe")
+            before = object_graph.Snapshot({"generators": list(self._generators.by_path.values())})
+            with counting_calls(self._step.module) as calls:
+                results = self._call_sample(watched)
+            is_random = bool(before.list_changes())
+            if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
+                count = copies = 1
+            sample = self._split_samples(results, copies)[0]
+            sample_rate, sample_rates = _read_sample_rate(self._step)
+            return {
+                "batch": [tensors.describe(name, tensor) for name, tensor in data.items()],
+                "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
+                "inputs": [name for name in single if name in watched.inputs],
+                "sized": [name for name in single if name in watched.sized - watched.inputs],
+                "is_random": is_random,
+                "measure": self._probe_measure(single, sample) if measures else None,
+                "rows": count,
+                "passes": max(calls.values(), default=None) if results else 0,
+                "tiling": read_tiling(self._step),
+                "sample_rate": sample_rate,
+                "sample_rates": sample_rates,
+            }
 
     def sample(
         self,
-        file: int,
-        results: int,
-        batch: Json,
+        *,
+        rows_file: int,
+        results_file: int,
+        batch: messages.SampledRows,
         count: int,
         seed: int,
         series: int,
         first: int,
         measured: int,
         names: list[str] | None,
-    ) -> list[Json]:
-        """Returns the samples of the first `count` rows. The other rows only fill the batch.
+    ) -> list[messages.WrittenRow]:
+        with self._device.checking():
+            rows: list[Row] = []
+            for part, size in self._read_parts(rows_file, batch, count):
+                start = len(rows)
+                unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
+                self._generators.seed(seed, "sample", series, first + start)
+                needed = None if unchanged else names  # measure may read any result
+                samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
+                rows += map(Row, samples)
+                for position, single in enumerate(unchanged, start):
+                    rows[position].measures = self._call_measure(single, rows[position].tensors, first + position)
+            return write_rows(results_file, rows[:count], names)
 
-        Args:
-            seed, series, first: They select the random numbers. `first` is the position of the batch in its series.
-            measured: The number of rows for which to call `measure`.
-            names: The tensors to return. None for all.
-        """
-        rows: list[_Row] = []
-        for part, size in self._read_parts(file, batch, count):
-            start = len(rows)
-            unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
-            self._generators.seed(seed, "sample", series, first + start)
-            needed = None if unchanged else names  # measure may read any result
-            samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
-            rows += map(_Row, samples)
-            for position, single in enumerate(unchanged, start):
-                rows[position].measures = self._call_measure(single, rows[position].tensors, first + position)
-        return _write(results, rows[:count], names)
+    def measure_sample(
+        self,
+        *,
+        rows_file: int,
+        results_file: int,
+        batch: messages.SampledRows,
+        outputs: list[messages.TensorEntry],
+        position: int,
+    ) -> messages.WrittenMeasures:
+        with self._device.checking():
+            row = self._read(rows_file, batch)
+            sample = {entry["name"]: tensors.read(results_file, entry)[0].to(self._device.name) for entry in outputs}
+            return self._call_measure(row, sample, position).write(results_file, 0)
 
-    def measure(self, file: int, results: int, batch: Json, sample: list[Json], position: int) -> Json:
-        """Returns the results of `measure` for a row and its sample."""
-        row = self._read(file, batch)
-        outputs = {entry["name"]: tensors.read(results, entry)[0].to(self._device.name) for entry in sample}
-        return self._call_measure(row, outputs, position).write(results, 0)
+    def reduce_measures(self, *, file: int, lengths: list[int]) -> dict[str, list[float]]:
+        with self._device.checking():
+            return self._measurer.reduce(file, lengths)
 
-    def _read(self, file: int, batch: Json, copies: int = 1) -> dict[str, Any]:
+    def check_measures(self, *, is_thorough: bool) -> None:
+        with self._device.checking():
+            self._measurer.check(is_thorough)
+
+    def describe_images(
+        self, *, rows_file: int, results_file: int, images: messages.TensorEntry, weights_folder: str | None
+    ) -> list[messages.WrittenRow]:
+        """A GPU computes the features, because the training waits."""
+        with self._device.checking(), torch.no_grad():
+            batch = tensors.read(rows_file, images).to(self._device.name)
+            network = _create_network(batch.shape[1], weights_folder, self._device.name)
+            parts = [part.cpu() for part in network.describe(batch)]
+            rows = (Row({"features": values, "layout": layout}) for values, layout in zip(*parts))
+            return write_rows(results_file, rows)
+
+    @property
+    def _loaders(self) -> Loaders:
+        return require(self._rows, after="open").loaders
+
+    def _read(self, file: int, batch: messages.SampledRows, copies: int = 1) -> dict[str, Any]:
         if "tensors" in batch:
             host = {entry["name"]: tensors.read(file, entry) for entry in batch["tensors"]}
             return {name: torch.cat([tensor] * copies).to(self._device.name) for name, tensor in host.items()}
 
-        request = Request(tuple((index, 0) for index in batch["rows"] * copies), is_held_out=batch["is_held_out"])
-        return self._read_cut(file, request, batch["parts"]) if batch.get("parts") else self._load(request)
+        request = _to_request(batch["indexes"] * copies, batch["is_held_out"])
+        return self._read_cut(file, request, batch["parts"]) if batch["parts"] else self._load(request)
 
     def _load(self, request: Request) -> dict[str, Any]:
         try:
-            return self._rows.loaders.get(request, self._device)
+            return self._loaders.get(request, self._device)
         finally:
-            self._rows.loaders.forget(request)
+            self._loaders.forget(request)
 
-    def _read_cut(self, file: int, request: Request, parts: list[Json]) -> dict[str, Any]:
+    def _read_cut(self, file: int, request: Request, parts: list[messages.TensorEntry]) -> dict[str, Any]:
         """Returns a row of the Dataset with the server's parts of its tensors. All tiles of a row read it only once."""
         if self._last_cut is None or self._last_cut[0] != request:
             self._last_cut = (request, self._load(request))
@@ -256,23 +269,23 @@ class Session:
                 row[entry["name"]] = part.to(whole)
         return _take_row(row, 0, 1)
 
-    def _read_parts(self, file: int, batch: Json, count: int) -> list[tuple[dict[str, Any], int]]:
+    def _read_parts(self, file: int, batch: messages.SampledRows, count: int) -> list[tuple[dict[str, Any], int]]:
         """Returns a batch and its number of rows. If its rows can't be collated, returns each of the first `count`."""
         if "tensors" in batch:
-            return [(self._read(file, batch), batch["size"])]
-        if batch.get("parts"):
+            return [(self._read(file, batch), batch["count"])]
+        if batch["parts"]:
             return [(self._read(file, batch), 1)]
-        for later in [batch["rows"], *batch["later"]]:
-            self._rows.loaders.prefetch(Request(tuple((row, 0) for row in later), is_held_out=batch["is_held_out"]))
+        for later in [batch["indexes"], *batch["later"]]:
+            self._loaders.prefetch(_to_request(later, batch["is_held_out"]))
         with contextlib.suppress(StepError):  # any error but that of collating comes again below
-            return [(self._read(file, batch), len(batch["rows"]))]
-        return [(self._read(file, batch | {"rows": [index]}), 1) for index in batch["rows"][:count]]
+            return [(self._read(file, batch), len(batch["indexes"]))]
+        return [(self._load(_to_request([index], batch["is_held_out"])), 1) for index in batch["indexes"][:count]]
 
-    def _is_larger_than_training(self, batch: Json, data: Mapping[str, Tensor]) -> bool:
+    def _is_larger_than_training(self, batch: messages.SampledRows, data: Mapping[str, Tensor]) -> bool:
         """A training on small crops may be judged on whole images, of which a shard's rows wouldn't fit into memory."""
-        if not batch.get("is_held_out"):
+        if "tensors" in batch or not batch["is_held_out"]:
             return False
-        training = _split(self._read(-1, {"rows": [0], "is_held_out": False}), 1)[0]
+        training = split_rows(self._load(_to_request([0], is_held_out=False)), 1)[0]
         return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
 
     def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor]:
@@ -284,20 +297,20 @@ class Session:
         return {name: self._to_tensor(name, value) for name, value in results.items()}
 
     def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor], position: int | str) -> Measures:
-        return self.measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
+        return self._measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
 
-    def _probe_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> Json | None:
-        if not self.measurer.exists:
+    def _probe_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> messages.MeasureProbe | None:
+        if not self._measurer.exists:
             return None
-        self.measurer.watch()  # before the hooks that count, or a rewind would bring them back
+        self._measurer.watch()  # before the hooks that count, or a rewind would bring them back
         with counting_calls(self._step.module) as calls:
             measures = self._call_measure(row, sample, PROBE)
-        changes = self.measurer.list_changes()
+        changes = self._measurer.list_changes()
         return {
-            "names": None if self.measurer.reduces else list(measures.numbers),
+            "names": None if self._measurer.reduces else list(measures.numbers),
             "passes": max(calls.values(), default=0),
             "keeps_state": bool(changes),
-            "accumulator": self.measurer.find_accumulator(changes),
+            "accumulator": self._measurer.find_accumulator(changes),
         }
 
     def _to_tensor(self, name: str, value: Any) -> Tensor:
@@ -315,7 +328,11 @@ class Session:
                     f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
                     f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]"
                 )
-        return _split(results, count)
+        return split_rows(results, count)
+
+
+def _to_request(indexes: list[int], is_held_out: bool) -> Request:
+    return Request(tuple((index, 0) for index in indexes), is_held_out=is_held_out)
 
 
 def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, **keywords: Any) -> Mapping[str, Any]:
@@ -331,32 +348,6 @@ def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, *
     if not named or not all(isinstance(name, str) for name in named):
         raise StepError(f"{step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys")
     return named
-
-
-def read_rows(source: Rows, results: int, rows: list[int], is_held_out: bool, names: list[str] | None) -> list[Json]:
-    """Returns tensors of the step's own Dataset. Each row is read alone, so rows may differ in their shapes."""
-    requests = [Request(((index, 0),), is_held_out=is_held_out) for index in rows]
-    try:
-        for request in requests:
-            source.loaders.prefetch(request)
-        batches = (source.loaders.get(request, Device("cpu")) for request in requests)
-        return _write(results, (_Row(_split(batch, 1)[0]) for batch in batches), names)
-    finally:
-        for request in requests:
-            source.loaders.forget(request)
-
-
-@torch.no_grad()
-def describe_images(file: int, results: int, device: str, images: Json, weights_folder: str | None) -> list[Json]:
-    """Returns the features and the layout of each image in a file. A GPU computes them, because the training waits.
-
-    Args:
-        images: The type, the shape [rows, C, H, W] and the offset of the images.
-        weights_folder: The folder with ResNet18's weights. None for the fixed filters.
-    """
-    batch = tensors.read(file, images).to(device)
-    parts = [part.cpu() for part in _create_network(batch.shape[1], weights_folder, device).describe(batch)]
-    return _write(results, (_Row({"features": values, "layout": layout}) for values, layout in zip(*parts)))
 
 
 class _WatchedBatch(Batch):
@@ -415,7 +406,9 @@ class _WatchedTensor(Tensor):
     notify: Callable[[bool], None]
 
     @classmethod
-    def __torch_function__(cls, function, types, args=(), kwargs=None):
+    def __torch_function__(
+        cls, function: Callable[..., Any], types: object, args: Iterable[Any] = (), kwargs: dict[str, Any] | None = None
+    ) -> Any:
         name = getattr(function, "__name__", "")
         is_property = any(getattr(function, "__self__", None) is one for one in cls._PROPERTIES)
         copies_form = name.endswith("_like") or name.startswith("new_")
@@ -472,12 +465,13 @@ def _replace_zeros(step: Step) -> None:
             tensor.uniform_(0, 0.1)
 
 
-def _read_sample_rate(step: Step) -> Json:
+def _read_sample_rate(step: Step) -> tuple[float | None, dict[str, float]]:
+    """Returns the attribute `sample_rate` if it's a number, and if it's a dictionary."""
     declared = getattr(step.module, "sample_rate", None)
     try:
         if isinstance(declared, Mapping):
-            return {"sample_rate": None, "sample_rates": {str(name): float(rate) for name, rate in declared.items()}}
-        return {"sample_rate": None if declared is None else float(declared), "sample_rates": {}}
+            return None, {str(name): float(rate) for name, rate in declared.items()}
+        return None if declared is None else float(declared), {}
     except (TypeError, ValueError, RuntimeError):
         raise StepError(
             f'{step.name}.sample_rate: expected a number of Hz, or one for each sound, as in {{"wave": 16000}}; '
@@ -503,7 +497,7 @@ def _convert(tensor: Tensor) -> Tensor:
     return real.float() if real.is_floating_point() else real.long()
 
 
-def _split(batch: Mapping[str, Any], count: int) -> list[dict[str, Tensor]]:
+def split_rows(batch: Mapping[str, Any], count: int) -> list[dict[str, Tensor]]:
     """Returns the rows of each tensor that has `count` of them."""
     whole = {
         str(name): _convert(value)
@@ -529,21 +523,23 @@ def _take_row(value: Any, row: int, count: int) -> Any:
     return [_take_row(part, row, count) for part in value]
 
 
-def _copy_arguments(row: Mapping[str, Any], sample: Mapping[str, Tensor], number: int) -> tuple[Batch, Json]:
+def _copy_arguments(
+    row: Mapping[str, Any], sample: Mapping[str, Tensor], number: int
+) -> tuple[Batch, dict[str, Tensor]]:
     """Returns the arguments of `measure`, which may change them."""
     copies = {name: tensor[None].clone() for name, tensor in sample.items()}
     return create_batch(pytree.tree_map_only(Tensor, Tensor.clone, dict(row)), number), copies
 
 
-def _write(file: int, rows: Iterable[_Row], names: list[str] | None = None) -> list[Json]:
+def write_rows(file: int, rows: Iterable[Row], names: list[str] | None = None) -> list[messages.WrittenRow]:
     """Writes the tensors with these names to a file, or all. Returns the "tensors" and the "measures" of each row."""
-    answers = []
+    answers: list[messages.WrittenRow] = []
     end = 0
     for row in rows:
         entries = []
         for name, tensor in row.tensors.items():
             if names is None or name in names:
-                entries.append(tensors.describe(name, tensor) | {"offset": end})
+                entries.append(tensors.place(tensors.describe(name, tensor), end))
                 tensors.write(file, end, tensor)
                 end += tensor.nbytes
         answers.append({"tensors": entries, "measures": row.measures.write(file, end)})

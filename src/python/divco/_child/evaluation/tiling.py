@@ -4,13 +4,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from divco._child.training.step import Step
+from divco._core import messages
 from divco._core.errors import StepError
 
 _MAX_LENGTH = 1 << 28
 
 
-def read_tiling(step: Step) -> dict[str, Any] | None:
-    """Returns the fields of the server's Tiling, or None if the step declares none. Raises StepError if it's wrong."""
+def read_tiling(step: Step) -> messages.Tiling | None:
+    """Returns the step's sizes, or None if the step declares none. Raises StepError if it's wrong."""
     declared = getattr(step.module, "tiling", None)
     if declared is None:
         return None

@@ -5,6 +5,7 @@ import sys
 import torch
 import torch._dynamo
 
+from divco._core import messages
 from divco._core.errors import StepError
 
 _MOST_COMPILATIONS = 64
@@ -18,7 +19,7 @@ class Switches:
         is_exact: False to allow kernels that aren't deterministic, and any change of the switches.
     """
 
-    def __init__(self, precision: str, is_exact: bool):
+    def __init__(self, precision: messages.Precision, is_exact: bool):
         self._is_exact = is_exact
         torch.set_num_threads(1)
         torch.set_grad_enabled(True)

@@ -1,10 +1,12 @@
-"""The socket to the server. A request is a line of JSON, [method, arguments], and may carry open files."""
+"""The socket to the server. A request is an `Envelope` in a line of JSON, and may carry open files."""
 
 import json
 import os
 import socket
+from collections.abc import Callable
 from typing import Any
 
+from divco._core import messages
 from divco._core.errors import MissingError, RowError, StepError
 
 _MOST_FILES = 8
@@ -21,15 +23,21 @@ def adopt(number: int) -> socket.socket:
     return connection
 
 
-def serve(connection: socket.socket, worker: Any) -> None:
-    """Calls the worker's method for each request, until the server closes the socket."""
-    while request := _receive(connection):
-        (kind, fields), files = request
-        method = getattr(worker, kind)
+def call(child: messages.Child, name: messages.Name, fields: dict[str, Any], files: dict[str, int]) -> object:
+    """Calls the method of a message on the role that has it."""
+    method = messages.HANDLERS[name](child)
+    return method(**fields | files)
+
+
+def serve(connection: socket.socket, child: messages.Child, explain: Callable[[BaseException], StepError]) -> None:
+    """Answers each request, until the server closes the socket."""
+    while received := _receive(connection):
+        request, files = received
         try:
-            answer = {"result": method(*files, **fields)}
+            result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
+            answer: messages.Reply = {"result": result, "error": None}
         except BaseException as error:  # a step may call sys.exit
-            answer = _describe(worker.explain(error))
+            answer = _describe(explain(error))
         finally:
             for file in files:
                 os.close(file)
@@ -42,12 +50,19 @@ def refuse(connection: socket.socket, reason: str) -> None:
         _send(connection, _describe(MissingError(reason)))
 
 
-def _describe(error: StepError) -> dict[str, Any]:
-    causes = {"is_missing": isinstance(error, MissingError), "is_bad_row": isinstance(error, RowError)}
-    return {"error": {"kind": error.kind, "message": str(error), **causes}}
+def _describe(error: StepError) -> messages.Reply:
+    return {
+        "result": None,
+        "error": {
+            "kind": error.kind,
+            "message": str(error),
+            "is_missing": isinstance(error, MissingError),
+            "is_bad_row": isinstance(error, RowError),
+        },
+    }
 
 
-def _receive(connection: socket.socket) -> tuple[list[Any], list[int]] | None:
+def _receive(connection: socket.socket) -> tuple[messages.Envelope, list[int]] | None:
     line = bytearray()
     files: list[int] = []
     while not line.endswith(b"\n"):
@@ -59,7 +74,7 @@ def _receive(connection: socket.socket) -> tuple[list[Any], list[int]] | None:
     return json.loads(line), files
 
 
-def _send(connection: socket.socket, answer: dict[str, Any]) -> None:
+def _send(connection: socket.socket, answer: messages.Reply) -> None:
     try:
         text = json.dumps(answer, allow_nan=False)
     except ValueError:  # JSON has no NaN and no infinity, so the server reads them from texts

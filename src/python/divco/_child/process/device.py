@@ -3,11 +3,13 @@
 import contextlib
 import re
 import sys
+from collections.abc import Iterator
 
 import torch
 from torch import Tensor
 
 from divco._child.process import deterministic_operators
+from divco._core import messages
 from divco._core.errors import DeviceError, MissingError, ShortageError, StepError
 
 _ON_CPU = "to train without GPUs, use --devices cpu"
@@ -26,7 +28,7 @@ class Device:
     Raises MissingError for a GPU if this PyTorch only supports CPUs.
     """
 
-    def __init__(self, name: str):
+    def __init__(self, name: messages.ChildDevice):
         self.name = name
         self.is_gpu = name == "cuda"
         self._has_started = False
@@ -88,6 +90,14 @@ class Device:
             raise ShortageError(
                 "out of GPU memory: an allocation failed, so cuDNN may have switched to kernels that give other bits"
             )
+
+    @contextlib.contextmanager
+    def checking(self) -> Iterator[None]:
+        """Calls `check` after a block, even one that fails: a shortage explains other bits better than a step does."""
+        try:
+            yield
+        finally:
+            self.check()
 
     def explain(self, error: BaseException) -> StepError | None:
         """Returns the error to report if an exception comes from the device. None if it's an ordinary one."""

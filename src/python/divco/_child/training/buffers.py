@@ -95,7 +95,7 @@ class BufferChanges:
 
     def are_spoiled(self, values: list[Tensor]) -> Tensor:
         """Returns True if one of the values of `combine` is less finite than its buffer was at the start."""
-        if not self._graded:
+        if self._first_grades is None:
             return self._false
         return (finite.grade([values[position] for position in self._graded]) > self._first_grades).any()
 

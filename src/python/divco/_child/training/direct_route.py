@@ -4,7 +4,6 @@ The library only moves bytes. Each child adds one part of all sums in the server
 """
 
 import concurrent.futures
-import dataclasses
 import datetime
 import mmap
 import os
@@ -18,7 +17,7 @@ import torch
 from torch import Tensor, distributed
 
 from divco._child.process.device import Device
-from divco._child.training.updates import Pairs
+from divco._core import messages
 from divco._core.errors import summarize
 
 _PIECE = 1 << 24  # elements that travel at once; it bounds the route's memory
@@ -26,51 +25,30 @@ _ALIGNMENT = 64
 _CLOSING_SECONDS = 1
 
 
-@dataclasses.dataclass(frozen=True)
-class Membership:
-    """The place of a child in its group.
-
-    Attributes:
-        hosts: The IP address of each rank.
-        is_local: True if all ranks are on this machine.
-        counts: The number of sums that each rank has.
-        pairs: The order of the additions. The sums are numbered through, beginning with those of rank 0.
-        seconds: The time after which the library gives up a call.
-    """
-
-    rank: int
-    hosts: list[str]
-    is_local: bool
-    counts: list[int]
-    pairs: Pairs
-    seconds: float
-
-
-class Route:
+class Route(messages.RouteRole):
     """A private process group. The user's libraries would find a default group, and sum over workers instead of shards.
 
     A call of the library may never return. So the methods only start a task on the route's thread, and the server
     polls. It can close the route at any time, and the child keeps its state.
     """
 
-    def __init__(self, device: Device, membership: Membership):
+    def __init__(self, device: Device, membership: messages.RouteMembership):
         self._device = device
         self._membership = membership
-        self._timeout = datetime.timedelta(seconds=membership.seconds)
+        self._timeout = datetime.timedelta(seconds=membership["seconds"])
         self._thread = concurrent.futures.ThreadPoolExecutor(1, "route", torch.set_num_threads, (1,))
-        self._store = None
-        self._group = None
+        self._store: distributed.Store | None = None
+        self._group: Any = None  # PyTorch's stubs lack the collectives of a backend
         self._is_closed = False
         self._writing = threading.Lock()
-        self._task = self._thread.submit(self._listen)
+        self._task: concurrent.futures.Future[int | None] = self._thread.submit(self._listen)
 
     @property
     def count(self) -> int:
         """The number of sums that this rank has."""
-        return self._membership.counts[self._membership.rank]
+        return self._membership["counts"][self._membership["rank"]]
 
-    def connect(self, port: int) -> None:
-        """Starts to join the other ranks. `port` is the result of rank 0's first task."""
+    def connect_route(self, *, port: int) -> None:
         self._task = self._thread.submit(self._connect, port)
 
     def add_up(self, sums: Sequence[Tensor]) -> None:
@@ -78,18 +56,16 @@ class Route:
         self._device.wait()
         self._task = self._thread.submit(self._add_up, sums)
 
-    def add_up_file(self, file: int, length: int) -> None:
-        """Like `add_up`, for the vectors in a file."""
+    def prove_route(self, *, file: int, length: int) -> None:
         shared = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32).view(-1, length)
         self._task = self._thread.submit(self._add_up_shared, shared)
 
-    def poll(self, seconds: float) -> dict[str, Any]:
-        """Waits for the last task, but only for so long. Returns the fields of the server's RouteTask."""
+    def poll_route(self, *, seconds: float) -> messages.RouteTask:
         if not concurrent.futures.wait([self._task], seconds).done:
-            return {"is_done": False}
+            return {"is_done": False, "fault": None, "port": 0}
         if error := self._task.exception():
-            return {"is_done": True, "fault": summarize(error)}
-        return {"is_done": True, "port": self._task.result()}
+            return {"is_done": True, "fault": summarize(error), "port": 0}
+        return {"is_done": True, "fault": None, "port": self._task.result() or 0}
 
     def close(self) -> None:
         """Abandons the group. Afterwards, nothing writes to the caller's vectors, even if a frozen peer wakes up."""
@@ -101,11 +77,11 @@ class Route:
 
     def _listen(self) -> int | None:
         """Opens the store in which the ranks find each other, and returns its port. Only rank 0 has one."""
-        if self._membership.rank != 0:
+        if self._membership["rank"] != 0:
             return None
 
         # With a socket of its own, the store would listen on all addresses.
-        host = self._membership.hosts[0]
+        host = self._membership["hosts"][0]
         listener = socket.create_server((host, 0), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
         port = listener.getsockname()[1]
         self._store = distributed.TCPStore(
@@ -115,7 +91,7 @@ class Route:
 
     def _connect(self, port: int) -> None:
         if self._store is None:
-            self._store = distributed.TCPStore(self._membership.hosts[0], port, timeout=self._timeout)
+            self._store = distributed.TCPStore(self._membership["hosts"][0], port, timeout=self._timeout)
         create = _create_nccl if self._device.is_gpu else _create_gloo
         self._group = create(self._store, self._membership, self._timeout)
 
@@ -141,11 +117,11 @@ class Route:
 
     def _add_up_piece(self, sums: Sequence[Tensor]) -> Tensor:
         """Returns the total of all ranks. Each rank adds up one part, and sends it to all others."""
-        size = len(self._membership.hosts)
+        size = len(self._membership["hosts"])
         length = len(sums[0])
         width = -(-length // (size * _ALIGNMENT)) * _ALIGNMENT
         widths = [min(width, max(0, length - rank * width)) for rank in range(size)]
-        part = _add(self._membership.pairs, self._swap_parts(sums, widths))
+        part = _add(self._membership["order"], self._swap_parts(sums, widths))
         if len(part) < width:
             part = torch.nn.functional.pad(part, (0, width - len(part)))
         total = part.new_empty(size, width)
@@ -154,8 +130,8 @@ class Route:
 
     def _swap_parts(self, sums: Sequence[Tensor], widths: list[int]) -> list[Tensor]:
         """Sends each rank its part of this rank's sums. Returns this rank's part of all sums, by their numbers."""
-        counts = self._membership.counts
-        width = widths[self._membership.rank]
+        counts = self._membership["counts"]
+        width = widths[self._membership["rank"]]
         rounds = []
         for slot in range(max(counts)):
             sent, sent_widths = (sums[slot], widths) if slot < len(sums) else (sums[0][:0], [0] * len(counts))
@@ -178,28 +154,32 @@ class Route:
             raise concurrent.futures.CancelledError
 
 
-def _add(pairs: Pairs, sums: Sequence[Tensor]) -> Tensor:
+def _add(pairs: messages.SumOrder, sums: Sequence[Tensor]) -> Tensor:
     if isinstance(pairs, int):
         return sums[pairs]
     left, right = pairs
     return _add(left, sums).add_(_add(right, sums))
 
 
-def _create_gloo(store: "distributed.Store", membership: Membership, timeout: datetime.timedelta):
+def _create_gloo(
+    store: "distributed.Store", membership: messages.RouteMembership, timeout: datetime.timedelta
+) -> "distributed.ProcessGroupGloo":
     gloo = distributed.ProcessGroupGloo
-    options = gloo._Options()
+    options = gloo._Options()  # type: ignore[attr-defined]  # the stubs call it Options
     options._timeout = timeout
-    options._devices = [gloo.create_device(hostname=membership.hosts[membership.rank])]
-    return gloo(store, membership.rank, len(membership.hosts), options)
+    options._devices = [gloo.create_device(hostname=membership["hosts"][membership["rank"]])]
+    return gloo(store, membership["rank"], len(membership["hosts"]), options)
 
 
-def _create_nccl(store: "distributed.Store", membership: Membership, timeout: datetime.timedelta):
+def _create_nccl(
+    store: "distributed.Store", membership: messages.RouteMembership, timeout: datetime.timedelta
+) -> "distributed.ProcessGroupNCCL":
     """Returns a group that connects in its first call. NCCL reads its variables only once in each process."""
     os.environ["TORCH_NCCL_BLOCKING_WAIT"] = "1"  # an error raises an exception, and no watchdog ends the process
     os.environ["NCCL_RAS_ENABLE"] = "0"  # a service for diagnoses, with its own ports
     os.environ.pop("NCCL_COMM_ID", None)
-    if membership.is_local:
+    if membership["is_local"]:
         os.environ.update(NCCL_SOCKET_IFNAME="=lo", NCCL_NET="Socket")
     options = distributed.ProcessGroupNCCL.Options()
     options._timeout = timeout
-    return distributed.ProcessGroupNCCL(store, membership.rank, len(membership.hosts), options)
+    return distributed.ProcessGroupNCCL(store, membership["rank"], len(membership["hosts"]), options)

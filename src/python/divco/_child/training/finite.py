@@ -33,7 +33,7 @@ def read_grades(tensors: Mapping[str, Tensor]) -> dict[str, int]:
         if is_graded(tensor):
             groups.setdefault((tensor.device, tensor.dtype), []).append(name)
 
-    grades = {}
+    grades: dict[str, int] = {}
     for names in groups.values():
         grades |= dict(zip(names, grade([tensors[name] for name in names]).tolist()))
     return {name: grades[name] for name in tensors if grades.get(name, FINITE) != FINITE}

@@ -1,7 +1,7 @@
 """The float32 vectors in which shards add up an update: its loss, its gradients, and its changes to buffers."""
 
 import mmap
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 import torch
 from torch import Tensor
@@ -16,7 +16,7 @@ _EXACT_IN_FLOAT32 = (torch.float32, torch.bfloat16, torch.float16)
 class Layout:
     """The places of tensors in a vector."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.length = 0
         self._places: list[tuple[Sequence[int], Sequence[int], int]] = []
         self._views: dict[int, list[Tensor]] = {}
@@ -70,7 +70,7 @@ class Layout:
         if self._gaps:
             torch._foreach_zero_(self._gap_views[key])
 
-    def _combine(self, operator, vector: Tensor, parts: dict[int, Tensor]) -> None:
+    def _combine(self, operator: Callable[..., None], vector: Tensor, parts: dict[int, Tensor]) -> None:
         views = self.split(vector)
         values = [part if part.dtype in _EXACT_IN_FLOAT32 else part.float() for part in parts.values()]
         call_by_type(operator, [views[place] for place in parts], values)

@@ -78,7 +78,8 @@ class Losses:
         parts = [means[term] * weight for term, weight in weights.items() if weight != 0]
         loss = None
         if backpropagated:
-            loss = sum(_average(one.detach()) for one in backpropagated)
+            first, *others = (_average(one.detach()) for one in backpropagated)
+            loss = sum(others, first)
         elif parts:
             loss = sum(parts[1:], parts[0])
             _scale(loss, scale).backward()
@@ -92,7 +93,7 @@ def watch_backward(device: str, scale: Tensor | None) -> Iterator[list[Tensor]]:
     original = torch.autograd.backward
     roots: list[Tensor] = []
 
-    def backward(tensors, *arguments, **keywords):
+    def backward(tensors: Any, *arguments: Any, **keywords: Any) -> None:
         listed = [tensors] if isinstance(tensors, Tensor) else list(tensors)
         roots.extend(listed)
         with torch.enable_grad():

@@ -15,6 +15,7 @@ from torch.optim.lr_scheduler import ReduceLROnPlateau
 from divco._child.training.gradient_sums import as_real
 from divco._child.training.loss_scaling import LossScale
 from divco._child.training.step import Step
+from divco._core import messages
 from divco._core.errors import StepError, format_names
 
 AVERAGE = ".average"
@@ -46,7 +47,7 @@ class Entry:
     start: int
     schedulers: list[Any] = dataclasses.field(default_factory=list)
 
-    def __post_init__(self):
+    def __post_init__(self) -> None:
         self.first_groups = [dict(group) for group in self.optimizer.param_groups]
         self.schedule = torch.tensor([self.start, 0], dtype=torch.float64, device="cpu")
 
@@ -109,7 +110,7 @@ class Optimizers:
         owned = {name for entry in self.entries for name in entry.weights}
         self.own_networks = [network for network, weights in step.networks.items() if owned & weights.keys()]
 
-    def configure(self, settings: Mapping[str, Mapping[str, Any]]) -> None:
+    def configure(self, settings: Mapping[str, messages.OptimizerSettings]) -> None:
         """Takes the server's settings for each network."""
         for network, weights in self._step.networks.items():
             own = settings[network]
@@ -175,7 +176,7 @@ class Optimizers:
         """
         mark = self._step.updates[update]
         limits = [] if mark.clip is None else [(mark.networks, mark.clip)]
-        limits += [([network], self._clips[network]) for network in mark.networks if network in self._clips]
+        limits += [((network,), self._clips[network]) for network in mark.networks if network in self._clips]
         scaled: set[str] = set()
         for networks, limit in limits:
             names = [name for network in networks for name in self._step.networks[network]]
@@ -201,7 +202,7 @@ class Optimizers:
                     if entry.network is None:
                         entry.optimizer.step()
                     else:
-                        self._step_adam(entry, rates)
+                        self._step_adam(entry, entry.network, rates)
                 for scheduler in entry.schedulers:
                     if isinstance(scheduler, ReduceLROnPlateau):
                         scheduler.step(loss.item())
@@ -222,7 +223,7 @@ class Optimizers:
 
     def read_evaluation_weights(self) -> dict[str, Tensor]:
         """Returns the weights for samples and exports where they differ: averages, and those of `optimizer.eval()`."""
-        found = {}
+        found: dict[str, Tensor] = {}
         for entry in self.entries:
             if entry.is_schedule_free:
                 with _evaluating(entry, self._step.parameters):
@@ -234,12 +235,12 @@ class Optimizers:
         weights = self._step.list_weights(update).keys()
         return [entry for entry in self.entries if not weights.isdisjoint(entry.weights)]
 
-    def _step_adam(self, entry: Entry, rates: Mapping[str, float]) -> None:
+    def _step_adam(self, entry: Entry, network: str, rates: Mapping[str, float]) -> None:
         """Calls Adam once for the weights of each rate. It keeps a count for each weight."""
         [group] = entry.optimizer.param_groups
         weights = group["params"]
         try:
-            for rate, names in self._by_rate[entry.network].items():
+            for rate, names in self._by_rate[network].items():
                 group["lr"] = rates[rate]
                 group["params"] = [self._step.parameters[name] for name in names]
                 entry.optimizer.step()
@@ -264,7 +265,7 @@ class Optimizers:
             if entry.is_schedule_free:
                 optimizer.train()
 
-    def _add_adam(self, network: str, settings: Mapping[str, Any]) -> None:
+    def _add_adam(self, network: str, settings: messages.OptimizerSettings) -> None:
         weights = self._step.networks[network]
         for entry in self.entries:
             if shared := [name for name in entry.weights if name in weights]:
@@ -355,11 +356,11 @@ def _skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]
     if is_skipped is None:
         yield
         return
-    optimizer.found_inf = is_skipped.float()
+    vars(optimizer)["found_inf"] = is_skipped.float()
     try:
         yield
     finally:
-        del optimizer.found_inf
+        del vars(optimizer)["found_inf"]
 
 
 def _move_averages(averages: list[Tensor], weights: list[Tensor], share: float, hold: Tensor) -> None:
@@ -410,10 +411,11 @@ def _evaluating(entry: Entry, parameters: Mapping[str, Tensor]) -> Iterator[None
     """Calls `eval()` and then `train()`. Those round, so it puts the weights' bits back afterwards."""
     weights = [parameters[name] for name in entry.weights if parameters[name].requires_grad]
     copies = [weight.detach().to("cpu", copy=True) for weight in weights]
-    entry.optimizer.eval()
+    optimizer: Any = entry.optimizer  # only a schedule-free one has these methods
+    optimizer.eval()
     try:
         yield
     finally:
-        entry.optimizer.train()
+        optimizer.train()
         for weight, copy in zip(weights, copies):
             weight.detach().copy_(copy)

@@ -17,7 +17,7 @@ from torch import Tensor, nn
 from divco._child.training import finite, object_graph, serialization
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.step import CONSTANT, Step, find_attribute
-from divco._core import tensors
+from divco._core import messages, tensors
 from divco._core.errors import ChangedError, format_names
 
 _TREE = "state.json"
@@ -40,14 +40,13 @@ class Source:
 
     Attributes:
         step: The checkpoint's step.
-        taken: None for each tensor to take as a whole. For a tensor with a row for each class, the "axis", and the
-            "rows" to take, each with its "new" and its "old" position.
+        taken: None for each tensor to take as a whole. For a tensor with a row for each class, the rows to take.
         new: The weights whose optimizer starts anew, even if they are taken.
         is_fork: True if both trials end at the same step.
     """
 
     step: int
-    taken: Mapping[str, Any]
+    taken: Mapping[str, messages.ClassRows | None]
     new: list[str]
     is_fork: bool
 
@@ -55,12 +54,17 @@ class Source:
 class StoredFile:
     """A safetensors file whose header the server has checked. Each entry has a name, type, shape and offset."""
 
-    def __init__(self, file: int, entries: list[dict[str, Any]]):
+    def __init__(self, file: int, entries: list[messages.TensorEntry]):
         self._file = file
         self.entries = {entry["name"]: entry for entry in entries}
 
     def __contains__(self, name: str) -> bool:
         return name in self.entries
+
+    def has(self, form: messages.TensorForm) -> bool:
+        """Returns True if the file has a tensor with this name, type and shape."""
+        entry = self.entries.get(form["name"])
+        return entry is not None and entry["dtype"] == form["dtype"] and entry["shape"] == form["shape"]
 
     def read(self, name: str) -> Tensor:
         """Returns a new tensor on the host."""
@@ -188,8 +192,8 @@ class State:
             copy.copy_(optimizer.read(name))
         self.install(tree, optimizer.read)
 
-    def compare(self, optimizer: StoredFile) -> list[dict[str, Any]]:
-        """Describes each tensor for a start from another trial's checkpoint, as the server's TensorShape."""
+    def compare(self, optimizer: StoredFile) -> list[messages.TensorShape]:
+        """Describes each tensor for a start from another trial's checkpoint."""
         step = self._step
         tree = _read_source_tree(optimizer)
         was_trained = set(tree["trained"])
@@ -267,8 +271,7 @@ class State:
         for name, tensor in live.items():
             # Frozen networks that only measure may come and go. The proof shows whether an update uses them.
             is_stored = name in self._step.trained or name in weights
-            own = tensors.describe(name, tensor) if is_stored else None
-            if own and {key: weights.entries.get(name, {}).get(key) for key in own} != own:
+            if is_stored and not weights.has(tensors.describe(name, tensor)):
                 raise ChangedError(f"the tensor {name} is new, or has another shape or type")
         if gone := [name for name in weights.entries if name.removesuffix(AVERAGE) not in live]:
             raise ChangedError(f"the step no longer has the tensors {format_names(gone)}")
@@ -293,7 +296,7 @@ def _choose_stored(step: Step) -> set[str]:
             untrained.setdefault(attribute, {})[name] = tensor.numel()
 
     trained[""] = sum(trained.values())  # the step's own tensors belong to all its networks
-    stored = set()
+    stored: set[str] = set()
     for attribute, sizes in untrained.items():
         buffers = {name: size for name, size in sizes.items() if name in step.buffers}
         for choice in (sizes, buffers):
@@ -310,7 +313,7 @@ def read_tree(optimizer: StoredFile) -> dict[str, Any]:
 
 def _read_source_tree(optimizer: StoredFile) -> dict[str, Any]:
     """Like `read_tree`, but the checkpoint may be that of a built-in task."""
-    empty = {"optimizers": {}, "extra_state": {}, "frozen": {}, "trained": []}
+    empty: dict[str, Any] = {"optimizers": {}, "extra_state": {}, "frozen": {}, "trained": []}
     return empty | read_tree(optimizer) if _TREE in optimizer else empty
 
 
@@ -439,7 +442,7 @@ def _save_schedulers(entry: Entry, step: Step) -> Callable[[], None]:
 
 
 def _continue_optimizer(
-    entry: Entry, step: Step, stored: Mapping[str, Any], decode: Any, source: Source, before: list[dict]
+    entry: Entry, step: Step, stored: Mapping[str, Any], decode: Any, source: Source, before: list[dict[str, Any]]
 ) -> None:
     """Gives a new optimizer the state of the taken weights. `before` has its groups before any scheduler has moved."""
     family = type(entry.optimizer).__name__.removesuffix("W")  # Adam and AdamW have the same moments
@@ -463,7 +466,12 @@ def _continue_optimizer(
         _load_optimizer(entry, step, rest, states)
 
 
-def _take_learned(groups: list[dict], before: list[dict], old_groups: list[dict], learned: list[list[str]]) -> None:
+def _take_learned(
+    groups: list[dict[str, Any]],
+    before: list[dict[str, Any]],
+    old_groups: list[dict[str, Any]],
+    learned: list[list[str]],
+) -> None:
     """Takes what the old optimizer itself has changed in its groups, such as Prodigy's estimate of the step size."""
     for group, first, old, keys in zip(groups, before, old_groups, learned):
         for key in keys:
@@ -472,7 +480,7 @@ def _take_learned(groups: list[dict], before: list[dict], old_groups: list[dict]
                 group[key] = old[key]
 
 
-def _fit(value: Any, weight: Tensor, rows: Mapping[str, Any] | None) -> Any:
+def _fit(value: Any, weight: Tensor, rows: messages.ClassRows | None) -> Any:
     """Returns a part of a weight's optimizer state for the new weight, which may have other classes."""
     if not isinstance(value, Tensor) or value.dim() != weight.dim() or value.dim() == 0:
         return value
@@ -481,7 +489,7 @@ def _fit(value: Any, weight: Tensor, rows: Mapping[str, Any] | None) -> Any:
     return _merge(torch.zeros_like(weight, dtype=value.dtype), value, rows)
 
 
-def _merge(new: Tensor, old: Tensor, rows: Mapping[str, Any] | None) -> Tensor:
+def _merge(new: Tensor, old: Tensor, rows: messages.ClassRows | None) -> Tensor:
     """Returns a copy of `new` with all values of `old`, or with some of its rows."""
     merged = new.detach().clone()
     if rows is None:

@@ -9,6 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from divco._child.training import object_graph
+from divco._core import messages
 from divco._core.errors import StepError, format_names
 from divco.steps import After, Update
 
@@ -17,6 +18,7 @@ SUMMED = "summed"
 PER_SHARD = "per_shard"
 CONSTANT = "constant"
 
+_AUTOCAST_TYPES: dict[messages.Precision, torch.dtype] = {"bf16": torch.bfloat16, "fp16": torch.float16}
 _LARGEST_WATCHED = 1 << 16
 """Larger buffers of layers in eval(), and larger quantized ones, are constants unless the step lists them."""
 
@@ -50,7 +52,7 @@ class Buffer:
 
     def _convert(self, assigned: Tensor | None) -> Tensor:
         shape = None if assigned is None else list(assigned.shape)
-        if shape != list(self.tensor.shape):
+        if assigned is None or shape != list(self.tensor.shape):
             raise StepError(
                 f"the buffer {self.name} changes its shape from {list(self.tensor.shape)} to {shape}; "
                 "register it with its final shape, or with persistent=False if it's only a cache"
@@ -74,12 +76,12 @@ class Step:
         unnamed: The weights that the user hasn't frozen, but that no update names.
     """
 
-    def __init__(self, module: nn.Module, device: str, shards: int, precision: str):
+    def __init__(self, module: nn.Module, device: str, shards: int, precision: messages.Precision):
         self.module = module
         self.name = type(module).__name__
         self.device = device
         self.shards = shards
-        self.autocast_type = {"bf16": torch.bfloat16, "fp16": torch.float16}.get(precision)
+        self.autocast_type = _AUTOCAST_TYPES.get(precision)
         self.updates, self.afters = self._list_methods()
         self._refuse_lazy_tensors()
         module.to(device)
@@ -90,7 +92,7 @@ class Step:
         self.trained = {name: weight for weights in self.networks.values() for name, weight in weights.items()}
         self.unnamed = {name for name, weight in self.parameters.items() if weight.requires_grad} - self.trained.keys()
         self.buffers = self._list_buffers(trained)
-        self._flags = {None: self._choose_flags(self.trained)}
+        self._flags: dict[str | None, list[tuple[Tensor, bool]]] = {None: self._choose_flags(self.trained)}
         self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}
         self.prepare(None)
 
@@ -139,7 +141,7 @@ class Step:
 
         declared = [name for name, mark in marks.items() if isinstance(mark, Update)]
         present = {name: mark for name, mark in marks.items() if getattr(self.module, name) is not None}
-        updates = {name: present[name] for name in declared if name in present}
+        updates = {name: mark for name, mark in present.items() if isinstance(mark, Update)}
         afters = {name: mark.update for name, mark in present.items() if isinstance(mark, After)}
         if not updates:
             raise StepError(f'{self.name} has no update; mark a method with @divco.update("G"), to train self.G')

@@ -15,15 +15,44 @@ from divco._child.training.losses import Losses, Outcome, watch_backward
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
 from divco._child.training.step import Step
+from divco._core import messages
 from divco._core.batch import create_batch, create_number
 from divco._core.errors import StepError
 from divco._core.tensors import read_numbers
 
-Pairs = int | list["Pairs"]
-"""A shard, or two parts of the tree whose sums are added, such as [[0, 1], [2, 3]]."""
 
-Record = dict[str, Any]
-"""The numbers of an applied or skipped update, with the fields of the server's ChildRecord."""
+@dataclasses.dataclass
+class Record:
+    """The numbers of an applied or skipped update. They are tensors until `download_records` has read them."""
+
+    has_bad_gradient: Tensor | bool
+    has_bad_buffers: Tensor | bool
+    has_overflowed: Tensor | bool
+    losses: Sequence[Mapping[str, Tensor | float]]
+    norms: Mapping[str, Tensor | float]
+    rates: Mapping[str, Tensor | float]
+    loss_scale: Tensor | float | None
+
+    def describe(self) -> messages.ChildRecord:
+        """Returns the record for the server. A GPU waits for each tensor that it still has."""
+        return {
+            "has_bad_gradient": bool(self.has_bad_gradient),
+            "has_bad_buffers": bool(self.has_bad_buffers),
+            "has_overflowed": bool(self.has_overflowed),
+            "losses": [_to_floats(shard) for shard in self.losses],
+            "norms": _to_floats(self.norms),
+            "rates": _to_floats(self.rates),
+            "loss_scale": None if self.loss_scale is None else float(self.loss_scale),
+        }
+
+
+def download_records(records: list[Record]) -> list[Record]:
+    """Returns the records with a Python number for each tensor. A GPU waits only once."""
+    return [Record(**numbers) for numbers in read_numbers([vars(record) for record in records])]
+
+
+def _to_floats(values: Mapping[str, Tensor | float]) -> dict[str, float]:
+    return {name: float(value) for name, value in values.items()}
 
 
 class Places:
@@ -80,7 +109,7 @@ class Training:
         self,
         step: int,
         update: str,
-        nodes: Sequence[Pairs],
+        nodes: Sequence[messages.SumOrder],
         read_rows: Callable[[int], Mapping[str, Any]],
         observe: Callable[[Outcome], None] = lambda _: None,
     ) -> Computed:
@@ -101,7 +130,7 @@ class Training:
             computed.unreached -= gradients.keys()
             computed.curves.append(self.losses.list_curves(update, outcome))
 
-        def add_up(pairs: Pairs, slot: int) -> None:
+        def add_up(pairs: messages.SumOrder, slot: int) -> None:
             if isinstance(pairs, int):
                 add_shard(pairs, slot, places.layout.fill)
                 return
@@ -135,7 +164,7 @@ class Training:
             rates: The learning rate of each network without an optimizer of the user's.
 
         Returns:
-            The update's numbers, as tensors if they are still on a GPU. See `read_numbers`.
+            The update's numbers, as tensors if they are still on a GPU.
         """
         update = computed.update
         places = self.places[update]
@@ -143,15 +172,14 @@ class Training:
         if shards > 1:
             self.slots[0][: places.end].div_(shards)
         buffers = self.buffers.combine(views, places.buffers, shards)
-        record = self._examine(update, views[places.loss], buffers)
-        record |= {"losses": computed.curves, "rates": self.optimizers.read_rates(update, rates)}
+        norms = self._measure_norms(update)
+        record, is_bad = self._examine(computed, rates, views[places.loss], buffers, norms)
 
-        norms = record["norms"]
-        is_skipped = record["has_bad_gradient"] | record["has_bad_buffers"]
-        self.optimizers.hold_averages(update, is_skipped)
-        if not is_skipped.is_cuda or self.step.afters[update] or not self.optimizers.can_skip_on_device(update):
-            record = read_numbers(record)
-            if record["has_bad_gradient"] or record["has_bad_buffers"]:
+        is_skipped: Tensor | None = is_bad
+        self.optimizers.hold_averages(update, is_bad)
+        if not is_bad.is_cuda or self.step.afters[update] or not self.optimizers.can_skip_on_device(update):
+            [record] = download_records([record])
+            if record.has_bad_gradient or record.has_bad_buffers:
                 return record
             is_skipped = None
 
@@ -172,24 +200,35 @@ class Training:
             self.switches.check(method)
         return record
 
-    def _examine(self, update: str, loss: Tensor, buffers: list[Tensor]) -> Record:
-        """Unscales the gradient in slot 0, measures it, and adapts the loss scale."""
+    def _measure_norms(self, update: str) -> dict[str, Tensor]:
+        """Unscales the gradient in slot 0, and returns its norm for each network."""
         places = self.places[update]
         total = self.slots[0]
         scale = self.optimizers.scales.get(update)
         if scale:
             total[places.start : places.end].div_(scale.value)
+        return {name: measure_norm([total[part] for part in parts]) for name, parts in places.networks.items()}
 
-        norms = {name: measure_norm([total[part] for part in parts]) for name, parts in places.networks.items()}
-        has_bad_gradient = ~(sum(norms.values()) < math.inf)  # cheaper than isfinite
+    def _examine(
+        self,
+        computed: Computed,
+        rates: Mapping[str, float],
+        loss: Tensor,
+        buffers: list[Tensor],
+        norms: dict[str, Tensor],
+    ) -> tuple[Record, Tensor]:
+        """Adapts the loss scale. Returns the update's numbers, and whether it must be skipped."""
+        scale = self.optimizers.scales.get(computed.update)
+        first, *others = norms.values()
+        has_bad_gradient = ~(sum(others, first) < math.inf)  # cheaper than isfinite
         has_bad_buffers = self.buffers.are_spoiled(buffers)
-        return {
-            "norms": norms,
-            "has_bad_gradient": has_bad_gradient,
-            "has_bad_buffers": has_bad_buffers,
-            "loss_scale": scale and scale.value.clone(),
-            "has_overflowed": scale.adapt(has_bad_gradient & loss.isfinite() & ~has_bad_buffers) if scale else False,
-        }
+        loss_scale = scale.value.clone() if scale else None
+        has_overflowed = scale.adapt(has_bad_gradient & loss.isfinite() & ~has_bad_buffers) if scale else False
+        used_rates = self.optimizers.read_rates(computed.update, rates)
+        record = Record(
+            has_bad_gradient, has_bad_buffers, has_overflowed, computed.curves, norms, used_rates, loss_scale
+        )
+        return record, has_bad_gradient | has_bad_buffers
 
     def _run_shard(self, step: int, update: str, shard: int, rows: Mapping[str, Any]) -> Outcome:
         self.step.prepare(update)

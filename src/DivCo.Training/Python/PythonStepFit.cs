@@ -1,58 +1,24 @@
 using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Children;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Training.Python;
 
-/// <summary>A child's description of the step that it has created.</summary>
-/// <param name="Name">Name of the step's class.</param>
-/// <param name="Updates">The updates, in the order in which they run.</param>
-/// <param name="OwnOptimizers">The networks that get an optimizer from the step's method <c>create_optimizers</c>.</param>
-/// <param name="Defaults">The step's own values by the paths of their fields, such as <c>weights.adv</c>. Each of its numbers has one.</param>
-/// <param name="Rows">The step's own Dataset. Null if the server has the data.</param>
-/// <param name="Versions">The versions of Python, PyTorch and the libraries that the step uses, by name.</param>
-internal sealed record PythonStepDefinition(
-    string Name,
-    IReadOnlyList<UpdateDefinition> Updates,
-    IReadOnlyList<string> OwnOptimizers,
-    IReadOnlyDictionary<string, JsonElement> Defaults,
-    RowsDefinition? Rows,
-    IReadOnlyDictionary<string, string> Versions
-)
+/// <summary>The checks of whether a step, as its child describes it, fits a trial's settings.</summary>
+internal sealed class PythonStepFit(PythonStepDefinition step)
 {
     /// <summary>The longest sum that workers can exchange.</summary>
     private const long MaxLength = int.MaxValue - (1 << 20);
-
-    /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
-    public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
-
-    /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
-    public string DescribeVersions()
-    {
-        const int MaxLetters = 2000;
-        var versions = Versions.Select(version => $"{version.Key} {version.Value}").Order(StringComparer.Ordinal);
-        var line = string.Join(", ", versions).ReplaceLineEndings(" ");
-        return line[..Math.Min(line.Length, MaxLetters)];
-    }
-
-    /// <summary>Names of the networks that are trained.</summary>
-    public IEnumerable<string> ListNetworks() => Updates.SelectMany(update => update.Networks).Distinct();
-
-    /// <summary>Returns the step of a network's first update.</summary>
-    public int FindStart(string network) =>
-        Updates.Where(update => update.Networks.Contains(network)).Min(update => update.Start);
-
-    /// <summary>Returns the step of each network's first update.</summary>
-    public Dictionary<string, int> ListStarts() => ListNetworks().ToDictionary(network => network, FindStart);
 
     /// <summary>Checks the step, its defaults and the trial's settings for it, except for the names of terms. Returns the settings.</summary>
     /// <exception cref="TrainingConfigException">Something doesn't fit. The message has a line for each error.</exception>
     public PythonStepSettings ReadSettings(TrainingConfig config)
     {
-        var values = Defaults.ToDictionary(setting => setting.Key, setting => ToValue(setting.Value));
-        var networks = new TrainedNetworks(ListStarts(), new TrialSpec()) { OwnOptimizers = OwnOptimizers };
+        var values = step.Defaults.ToDictionary(setting => setting.Key, setting => ToValue(setting.Value));
+        var networks = new TrainedNetworks(step.ListStarts(), new TrialSpec()) { OwnOptimizers = step.OwnOptimizers };
         var defaultErrors =
             from setting in values
             let error = FindDefaultError(setting.Key, setting.Value, networks)
@@ -114,39 +80,39 @@ internal sealed record PythonStepDefinition(
     }
 
     private IEnumerable<string> ListDefaults(string group) =>
-        Defaults
-            .Keys.Where(path => path.StartsWith(group, StringComparison.Ordinal))
+        step
+            .Defaults.Keys.Where(path => path.StartsWith(group, StringComparison.Ordinal))
             .Select(path => path[group.Length..]);
 
     private IEnumerable<string> FindErrors()
     {
-        if (Updates.Count > PythonStepFields.MaxUpdates)
+        if (step.Updates.Count > PythonStepFields.MaxUpdates)
         {
-            yield return $"it has {Updates.Count} updates; join some, so that at most {PythonStepFields.MaxUpdates} are left";
+            yield return $"it has {step.Updates.Count} updates; join some, so that at most {PythonStepFields.MaxUpdates} are left";
         }
 
-        if (!Updates.Any(update => update is { Every: 1, Start: 0 }))
+        if (!step.Updates.Any(update => update is { Every: 1, Start: 0 }))
         {
             yield return "some steps would have no update; remove every= and start= from one of them";
         }
 
         foreach (
-            var name in Updates
-                .Select(update => update.Name)
-                .Concat(ListNetworks())
+            var name in step
+                .Updates.Select(update => update.Name)
+                .Concat(step.ListNetworks())
                 .Where(name => !PythonStepFields.IsName(name))
         )
         {
             yield return $"'{Violation.Shorten(name)}' can't name an update or a network; use 1 to {PythonStepFields.MaxNameLength} characters";
         }
 
-        foreach (var update in Updates.Where(update => update.Length > MaxLength))
+        foreach (var update in step.Updates.Where(update => update.Length > MaxLength))
         {
             yield return $"{update.Name} trains {update.Length:N0} numbers with its buffers; divide it into updates of at most {MaxLength:N0}";
         }
 
-        var isPossible = Updates.All(update => update is { Every: > 0, Start: >= 0, Weights: > 0, Length: > 0 });
-        if (!isPossible || Rows is { Count: <= 0 } or { HeldOut: < 0 })
+        var isPossible = step.Updates.All(update => update is { Every: > 0, Start: >= 0, Weights: > 0, Length: > 0 });
+        if (!isPossible || step.Rows is { Count: <= 0 } or { HeldOut: < 0 })
         {
             yield return "its description has impossible numbers";
         }
@@ -177,27 +143,3 @@ internal sealed record PythonStepDefinition(
         return $"'{Violation.Shorten(path[Group.Length..])}' is no number that the step creates with divco.number; {advice}";
     }
 }
-
-/// <param name="Networks">Names of the networks that the update trains.</param>
-/// <param name="Every">The update runs in steps <paramref name="Start"/>, <c>Start + Every</c> and so on.</param>
-/// <param name="Weights">Number of the tensors that it trains.</param>
-/// <param name="Length">Number of elements in its sum.</param>
-/// <param name="HasAfter">True if a method follows it, which may change any tensor.</param>
-internal sealed record UpdateDefinition(
-    string Name,
-    IReadOnlyList<string> Networks,
-    int Every,
-    int Start,
-    int Weights,
-    long Length,
-    bool HasAfter
-)
-{
-    /// <param name="step">Number of completed steps.</param>
-    public bool IsDue(int step) => step >= Start && (step - Start) % Every == 0;
-}
-
-/// <param name="Count">Number of training rows.</param>
-/// <param name="HeldOut">Number of held-out rows.</param>
-/// <param name="Fingerprint">A checksum of these numbers, the rows' weights and a few fixed rows.</param>
-internal sealed record RowsDefinition(int Count, int HeldOut, bool IsWeighted, string Fingerprint);

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Training.Children;
 
 /// <summary>The sizes that a Python step declares in its attribute <c>tiling</c>. Each list has one number, or one for each axis that varies.</summary>
 /// <param name="Multiple">The step takes the multiples of this length, from the training's size up.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Training.Checkpoints;
 
 /// <summary>A tensor of a trial that starts from another trial's checkpoint, by its name in checkpoints.</summary>
 internal sealed record TensorShape(string Name, long[] Shape)

@@ -1,9 +1,9 @@
 using DivCo.Training.Diagnosis;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Training.Children;
 
 /// <summary>A <see cref="Fault"/> as a child describes it. Its texts may have any length.</summary>
-internal sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin)
+internal sealed record ChildFinding(string Target, bool IsGradient, IReadOnlyList<string> Terms, FaultOrigin? Origin)
 {
     private const int MaxLetters = 240,
         MaxPlaces = 3,
@@ -28,5 +28,8 @@ internal sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, 
                     Origin.IsBackward,
                     [.. Origin.Places.Take(MaxPlaces).Select(Clean)]
                 )
-        );
+        )
+        {
+            IsGradient = IsGradient,
+        };
 }

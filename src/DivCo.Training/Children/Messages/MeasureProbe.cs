@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Training.Children;
 
 /// <summary>The findings of one call of a Python step's method <c>measure</c>.</summary>
 /// <param name="Names">Names of its metrics. Null if the step has <c>reduce_measures</c>, which may need many rows to return any.</param>

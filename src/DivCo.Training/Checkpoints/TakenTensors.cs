@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Training.Checkpoints;
 
 /// <summary>The tensors that a Python step takes from another trial's checkpoint.</summary>
 /// <param name="Rows">The rows to take of each tensor, or null to take all of it.</param>

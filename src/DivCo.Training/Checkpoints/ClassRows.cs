@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Training.Checkpoints;
 
 /// <summary>The rows that a tensor with a row for each class takes from another trial.</summary>
 internal sealed record ClassRows(int Axis, IReadOnlyList<TakenRow> Rows);

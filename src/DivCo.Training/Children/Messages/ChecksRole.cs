@@ -1,0 +1,64 @@
+namespace DivCo.Training.Children;
+
+/// <summary>The messages that try a step, and leave its state as it is. <c>divco/_child/roles/checks.py</c> answers them.</summary>
+internal static class ChecksRole
+{
+    /// <summary>Rehearses each update once, before the training. The child learns the names of the terms from it.</summary>
+    /// <param name="Steps">The steps that the trial trains itself, without those of its source.</param>
+    public sealed record Probe(IReadOnlyList<RehearsedUpdate> Updates, TrainingBatch Batch, int Steps)
+        : ChildRequest<ProbeResult>;
+
+    /// <summary>Rehearses a step on one shard.</summary>
+    /// <param name="Decays">Null to leave out the schedulers and the averages.</param>
+    /// <param name="Audits">True to fail if a new child would compute other bits from this state.</param>
+    public sealed record Prove(
+        IReadOnlyList<RehearsedUpdate> Updates,
+        IReadOnlyDictionary<string, double>? Decays,
+        TrainingBatch Batch,
+        bool Audits
+    ) : ChildRequest<StateProof>, IKeepsStateOnFailure;
+
+    /// <summary>Computes one shard of an update, and looks for values that aren't finite.</summary>
+    /// <param name="Step">Number of completed steps.</param>
+    /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
+    public sealed record Examine(int Step, string Update, int Shard, TrainingBatch Batch, double? Seconds)
+        : ChildRequest<ExaminedShard>,
+            IKeepsStateOnFailure;
+
+    /// <summary>Makes each later <see cref="TrainingRole.Apply"/> look for the operator that spoils the state.</summary>
+    public sealed record WatchState : ChildRequest;
+
+    /// <summary>Returns what the child has found since <see cref="WatchState"/>.</summary>
+    public sealed record ReadWatchedState : ChildRequest<WatchedState>;
+}
+
+/// <param name="Rates">The learning rate of each of the update's networks.</param>
+internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string, double> Rates);
+
+/// <summary>The checksums of a rehearsal.</summary>
+/// <param name="Updates">That of each update's gradients and buffers, by its name.</param>
+/// <param name="State">That of the state after the step.</param>
+internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, string> Updates, string State);
+
+/// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
+/// <param name="Terms">The terms with a gradient, by update.</param>
+/// <param name="Curves">Names of the updates and all terms, without the prefix that they have as metrics.</param>
+/// <param name="Summary">Lines that say how the step is trained.</param>
+/// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
+/// <param name="Row">The plain tensors of one row of the batch.</param>
+internal sealed record ProbeResult(
+    IReadOnlyDictionary<string, IReadOnlyList<string>> Terms,
+    IReadOnlyList<string> Curves,
+    IReadOnlyList<string> Summary,
+    IReadOnlyList<string> Warnings,
+    StateProof Proof,
+    IReadOnlyList<TensorForm> Row
+);
+
+/// <param name="Fault">Null if the shard is finite.</param>
+/// <param name="Obstacle">Null unless the user's code has raised an exception, or the time is up.</param>
+internal sealed record ExaminedShard(ChildFinding? Fault, string? Obstacle);
+
+/// <param name="Fault">Null while the state is finite.</param>
+/// <param name="IsAfter">True if a method that follows the update has spoiled the state.</param>
+internal sealed record WatchedState(ChildFinding? Fault, string Update, bool IsAfter);

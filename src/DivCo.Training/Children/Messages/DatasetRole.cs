@@ -1,0 +1,33 @@
+using DivCo.Training.Data;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The messages about a step's own Dataset. <c>divco/_child/roles/dataset.py</c> answers them.</summary>
+internal static class DatasetRole
+{
+    /// <summary>Describes a sample of the rows. It stops at the first of the two limits.</summary>
+    public sealed record SurveyRows(int Rows, double Seconds) : ChildRequest<DataSurvey>;
+
+    /// <summary>Writes the weight of each row, as float64.</summary>
+    public sealed record WriteRowWeights(SafeFileHandle File) : ChildRequest;
+
+    /// <summary>Saves a list of batches with <c>torch.save</c>. Returns the names of their rows.</summary>
+    public sealed record WriteBatches(SafeFileHandle File, IReadOnlyList<DatasetBatch> Batches)
+        : ChildRequest<List<string>>;
+
+    /// <summary>Returns the names of the rows in some batches. Reads rows only while there is time.</summary>
+    public sealed record NameRows(IReadOnlyList<DatasetBatch> Batches, double Seconds) : ChildRequest<List<string>>;
+
+    /// <summary>Returns the name of one row.</summary>
+    public sealed record NameRow(int Index, bool IsHeldOut) : ChildRequest<string>;
+
+    /// <summary>Writes tensors of some rows. Each row is read alone, so rows may differ in their shapes.</summary>
+    /// <param name="Names">The tensors to write. Null for all.</param>
+    public sealed record ReadRows(
+        SafeFileHandle ResultsFile,
+        IReadOnlyList<int> Indexes,
+        bool IsHeldOut,
+        IReadOnlyList<string>? Names
+    ) : ChildRequest<List<WrittenRow>>;
+}

@@ -1,0 +1,15 @@
+namespace DivCo.Training.Children;
+
+/// <summary>The line of JSON that a child gets for a <see cref="ChildRequest"/>.</summary>
+/// <param name="Fields">The request itself.</param>
+/// <param name="Files">The fields that the line's open files belong to, in their order.</param>
+internal sealed record Envelope(string Name, object Fields, IReadOnlyList<string> Files);
+
+/// <summary>The line of JSON with which a child answers.</summary>
+/// <param name="Result">Null after an error, or if the request has no result.</param>
+/// <param name="Error">Null unless the request has failed.</param>
+internal sealed record Reply<TAnswer>(TAnswer? Result, ChildError? Error)
+    where TAnswer : class;
+
+/// <summary>The fields of a <see cref="ChildException"/>, as a child reports them.</summary>
+internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow);

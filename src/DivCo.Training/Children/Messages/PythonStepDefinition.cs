@@ -1,0 +1,66 @@
+using System.Text.Json;
+
+namespace DivCo.Training.Children;
+
+/// <summary>A child's description of the step that it has created.</summary>
+/// <param name="Name">Name of the step's class.</param>
+/// <param name="Updates">The updates, in the order in which they run.</param>
+/// <param name="OwnOptimizers">The networks that get an optimizer from the step's method <c>create_optimizers</c>.</param>
+/// <param name="Defaults">The step's own values by the paths of their fields, such as <c>weights.adv</c>. Each of its numbers has one.</param>
+/// <param name="Rows">The step's own Dataset. Null if the server has the data.</param>
+/// <param name="Versions">The versions of Python, PyTorch and the libraries that the step uses, by name.</param>
+internal sealed record PythonStepDefinition(
+    string Name,
+    IReadOnlyList<UpdateDefinition> Updates,
+    IReadOnlyList<string> OwnOptimizers,
+    IReadOnlyDictionary<string, JsonElement> Defaults,
+    RowsDefinition? Rows,
+    IReadOnlyDictionary<string, string> Versions
+)
+{
+    /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
+    public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
+
+    /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
+    public string DescribeVersions()
+    {
+        const int MaxLetters = 2000;
+        var versions = Versions.Select(version => $"{version.Key} {version.Value}").Order(StringComparer.Ordinal);
+        var line = string.Join(", ", versions).ReplaceLineEndings(" ");
+        return line[..Math.Min(line.Length, MaxLetters)];
+    }
+
+    /// <summary>Names of the networks that are trained.</summary>
+    public IEnumerable<string> ListNetworks() => Updates.SelectMany(update => update.Networks).Distinct();
+
+    /// <summary>Returns the step of a network's first update.</summary>
+    public int FindStart(string network) =>
+        Updates.Where(update => update.Networks.Contains(network)).Min(update => update.Start);
+
+    /// <summary>Returns the step of each network's first update.</summary>
+    public Dictionary<string, int> ListStarts() => ListNetworks().ToDictionary(network => network, FindStart);
+}
+
+/// <param name="Networks">Names of the networks that the update trains.</param>
+/// <param name="Every">The update runs in steps <paramref name="Start"/>, <c>Start + Every</c> and so on.</param>
+/// <param name="Weights">Number of the tensors that it trains.</param>
+/// <param name="Length">Number of elements in its sum.</param>
+/// <param name="HasAfter">True if a method follows it, which may change any tensor.</param>
+internal sealed record UpdateDefinition(
+    string Name,
+    IReadOnlyList<string> Networks,
+    int Every,
+    int Start,
+    int Weights,
+    long Length,
+    bool HasAfter
+)
+{
+    /// <param name="step">Number of completed steps.</param>
+    public bool IsDue(int step) => step >= Start && (step - Start) % Every == 0;
+}
+
+/// <param name="Count">Number of training rows.</param>
+/// <param name="HeldOut">Number of held-out rows.</param>
+/// <param name="Fingerprint">A checksum of these numbers, the rows' weights and a few fixed rows.</param>
+internal sealed record RowsDefinition(int Count, int HeldOut, bool IsWeighted, string Fingerprint);

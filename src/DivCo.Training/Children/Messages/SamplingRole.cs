@@ -1,0 +1,116 @@
+using System.Text.Json.Serialization;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The messages that call a step's methods <c>sample</c> and <c>measure</c>. <c>divco/_child/evaluation/sampling.py</c> answers them.</summary>
+/// <remarks>The server writes its tensors to <c>RowsFile</c>, and the child writes its own to <c>ResultsFile</c>.</remarks>
+internal static class SamplingRole
+{
+    /// <summary>Calls <c>set_extra_state</c> with what a checkpoint's other file has.</summary>
+    public sealed record LoadExtraState(SafeFileHandle OptimizerFile, IReadOnlyList<TensorEntry> Entries)
+        : ChildRequest;
+
+    /// <summary>Calls <c>sample</c> on two copies of a batch's only row.</summary>
+    /// <param name="Count">The most rows in a later batch, unless the child finds that it must be 1.</param>
+    /// <param name="Measures">True to call <c>measure</c> too.</param>
+    public sealed record ProbeSample(SafeFileHandle RowsFile, SampledRows Batch, int Count, bool Measures)
+        : ChildRequest<ProbedSample>;
+
+    /// <summary>Writes the samples of a batch's first rows.</summary>
+    /// <param name="Count">Number of rows without those that only fill the batch.</param>
+    /// <param name="First">Position of the batch in its series. With the seed and the series, it selects the random numbers.</param>
+    /// <param name="Measured">Number of rows for which to call <c>measure</c>.</param>
+    /// <param name="Names">The tensors to write. Null for all.</param>
+    public sealed record Sample(
+        SafeFileHandle RowsFile,
+        SafeFileHandle ResultsFile,
+        SampledRows Batch,
+        int Count,
+        ulong Seed,
+        int Series,
+        long First,
+        long Measured,
+        IReadOnlyList<string>? Names
+    ) : ChildRequest<List<WrittenRow>>;
+
+    /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
+    /// <param name="Outputs">The sample's tensors, which the server has written to <paramref name="ResultsFile"/>.</param>
+    /// <param name="Position">Selects the random numbers.</param>
+    public sealed record MeasureSample(
+        SafeFileHandle RowsFile,
+        SafeFileHandle ResultsFile,
+        SampledRows Batch,
+        IReadOnlyList<TensorEntry> Outputs,
+        int Position
+    ) : ChildRequest<WrittenMeasures>;
+
+    /// <summary>Calls <c>reduce_measures</c> with the packed results in a file. Each metric gets one value, or one for each row.</summary>
+    /// <param name="Lengths">The bytes of each row.</param>
+    public sealed record ReduceMeasures(SafeFileHandle File, IReadOnlyList<int> Lengths)
+        : ChildRequest<Dictionary<string, double[]>>;
+
+    /// <summary>Fails if the results of <c>measure</c> have depended on earlier rows.</summary>
+    /// <param name="IsThorough">True to repeat more than two rows.</param>
+    public sealed record CheckMeasures(bool IsThorough) : ChildRequest;
+
+    /// <summary>Writes two tensors for each of some images [rows, C, H, W]: its features and its layout.</summary>
+    /// <param name="WeightsFolder">The folder with ResNet18's weights. Null for the fixed filters.</param>
+    public sealed record DescribeImages(
+        SafeFileHandle RowsFile,
+        SafeFileHandle ResultsFile,
+        TensorEntry Images,
+        string? WeightsFolder
+    ) : ChildRequest<List<WrittenRow>>;
+}
+
+/// <summary>The rows that <c>sample</c> or <c>measure</c> gets.</summary>
+[JsonDerivedType(typeof(ServedRows))]
+[JsonDerivedType(typeof(LoadedRows))]
+internal abstract record SampledRows;
+
+/// <summary>Rows that the server has read.</summary>
+internal sealed record ServedRows(IReadOnlyList<TensorEntry> Tensors, int Count) : SampledRows;
+
+/// <summary>Rows of the step's own Dataset.</summary>
+/// <param name="Later">The indexes of the next batches, for the loaders.</param>
+/// <param name="Parts">The tensors that replace those of the only row, if the server has cut it. Otherwise empty.</param>
+internal sealed record LoadedRows(
+    int[] Indexes,
+    bool IsHeldOut,
+    IReadOnlyList<int[]> Later,
+    IReadOnlyList<TensorEntry> Parts
+) : SampledRows;
+
+/// <param name="Batch">The tensors of a row of the data.</param>
+/// <param name="Outputs">The tensors of a sample.</param>
+/// <param name="Inputs">Names of the values that <c>sample</c> reads.</param>
+/// <param name="Sized">Names of the tensors of which it reads no more than the shape.</param>
+/// <param name="IsRandom">True if it draws random numbers.</param>
+/// <param name="Measure">Null if <c>measure</c> wasn't called.</param>
+/// <param name="Rows">The most rows that a batch may have.</param>
+/// <param name="Passes">The most calls of one layer, such as 50 for 50 denoising steps. Null if none was seen.</param>
+/// <param name="Tiling">Null if the step declares none.</param>
+/// <param name="SampleRate">The step's attribute <c>sample_rate</c> if it's a number. Otherwise null.</param>
+/// <param name="SampleRates">That attribute if it's a dictionary. Otherwise empty.</param>
+internal sealed record ProbedSample(
+    IReadOnlyList<TensorForm> Batch,
+    IReadOnlyList<TensorForm> Outputs,
+    IReadOnlyList<string> Inputs,
+    IReadOnlyList<string> Sized,
+    bool IsRandom,
+    MeasureProbe? Measure,
+    int Rows,
+    int? Passes,
+    Tiling? Tiling,
+    double? SampleRate,
+    IReadOnlyDictionary<string, double> SampleRates
+);
+
+/// <summary>The tensors of one row in a file, and its results of <c>measure</c>.</summary>
+internal sealed record WrittenRow(IReadOnlyList<TensorEntry> Tensors, WrittenMeasures Measures);
+
+/// <param name="Numbers">The mean of each result. Empty if the step has <c>reduce_measures</c>.</param>
+/// <param name="Offset">Position of the packed results for that method in the file.</param>
+/// <param name="Bytes">Their length. 0 without that method.</param>
+internal sealed record WrittenMeasures(IReadOnlyDictionary<string, double> Numbers, long Offset, long Bytes);

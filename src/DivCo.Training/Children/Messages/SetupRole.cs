@@ -1,0 +1,97 @@
+using System.Text.Json;
+using DivCo.Training.Settings;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The messages that give a child its other roles. <c>divco/_child/worker.py</c> answers them.</summary>
+internal static class SetupRole
+{
+    /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
+    /// <param name="Arguments">The arguments of the step's constructor.</param>
+    /// <param name="Numbers">The trial's values for <c>divco.number</c>.</param>
+    /// <param name="Loaders">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
+    public sealed record Open(
+        SafeFileHandle BundleFile,
+        IReadOnlyDictionary<string, JsonElement> Arguments,
+        IReadOnlyDictionary<string, double> Numbers,
+        ulong Seed,
+        int Shards,
+        Precision Precision,
+        bool IsExact,
+        ChildDevice Device,
+        int? Loaders
+    ) : ChildRequest<PythonStepDefinition>, IReplayed;
+
+    /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/> and the <see cref="StateRole"/>.</summary>
+    /// <param name="SumsFile">The slots in which the child adds up its shards.</param>
+    /// <param name="BatchesFile">The file for the tensors of each later <see cref="ServedBatch"/>.</param>
+    /// <param name="SlotLength">Number of elements in a slot.</param>
+    /// <param name="Weights">The weights of the terms.</param>
+    /// <param name="Optimizers">The settings of each network.</param>
+    public sealed record Configure(
+        SafeFileHandle SumsFile,
+        SafeFileHandle BatchesFile,
+        int SlotLength,
+        IReadOnlyDictionary<string, double> Weights,
+        IReadOnlyDictionary<string, OptimizerSettings> Optimizers
+    ) : ChildRequest, IReplayed;
+
+    /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and sets its training aside until <see cref="EndSampling"/>.</summary>
+    /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
+    /// <param name="Weights">The tensors in that file.</param>
+    /// <param name="Frozen">The checksums of the tensors that the checkpoint leaves out.</param>
+    public sealed record BeginSampling(
+        SafeFileHandle? WeightsFile,
+        IReadOnlyList<TensorEntry> Weights,
+        IReadOnlyDictionary<string, string> Frozen,
+        int Step
+    ) : ChildRequest<BegunSampling>;
+
+    /// <summary>Gives the step its own state back.</summary>
+    public sealed record EndSampling : ChildRequest;
+
+    /// <summary>Gives a new child the <see cref="FeaturesRole"/>.</summary>
+    /// <param name="File">The network's bundle or weights. Null for a built-in network.</param>
+    /// <param name="IsCode">True if the file is a bundle. Otherwise, nothing in it is ever run.</param>
+    /// <param name="IsPerceptual">True for perceptual distances, and false for metrics that compare distributions.</param>
+    /// <param name="Resnet">Path of the built-in network's weights. Null for the fixed filters.</param>
+    public sealed record OpenFeatures(
+        SafeFileHandle? File,
+        bool IsCode,
+        ChildDevice Device,
+        bool IsPerceptual,
+        int Channels,
+        string? Resnet
+    ) : ChildRequest;
+
+    /// <summary>Gives a new child the <see cref="MetricRole"/>, on the CPU.</summary>
+    /// <param name="File">Null for the built-in metric of this name.</param>
+    /// <param name="IsCode">True if the file is a bundle. Otherwise, nothing in it is ever run.</param>
+    public sealed record OpenMetric(SafeFileHandle? File, bool IsCode, string Name) : ChildRequest;
+
+    /// <summary>Fails unless the GPU computes. Such a child gets no other message.</summary>
+    public sealed record TestGpu : ChildRequest;
+}
+
+/// <summary>The device of a child, by its name in PyTorch. A child sees at most one GPU.</summary>
+internal enum ChildDevice
+{
+    Cpu,
+    Cuda,
+}
+
+/// <summary>The part of an <see cref="OptimizerConfig"/> that is the same in each step.</summary>
+/// <param name="Clip">The largest norm of the gradient. Null for no limit.</param>
+internal sealed record OptimizerSettings(
+    bool DecouplesDecay,
+    double Beta1,
+    double Beta2,
+    double Epsilon,
+    double WeightDecay,
+    double? Clip,
+    bool HasAverage
+);
+
+/// <param name="HasExtraState">True if the step needs <see cref="SamplingRole.LoadExtraState"/>.</param>
+internal sealed record BegunSampling(bool HasExtraState);

@@ -1,0 +1,60 @@
+using DivCo.Training.Checkpoints;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The messages that save and replace the state, as the two files of a checkpoint. <c>divco/_child/roles/state.py</c> answers them.</summary>
+internal static class StateRole
+{
+    /// <summary>Checks the tensors of a checkpoint, which stay on the device.</summary>
+    public sealed record InspectState : ChildRequest<InspectedState>;
+
+    /// <summary>Describes the tensors of a checkpoint. <see cref="WriteState"/> must follow.</summary>
+    public sealed record ListState : ChildRequest<ListedState>;
+
+    /// <summary>Writes each listed tensor to its place in its file.</summary>
+    public sealed record WriteState(SafeFileHandle WeightsFile, SafeFileHandle OptimizerFile, StateEntries Entries)
+        : ChildRequest;
+
+    /// <summary>Replaces the state, as if the child were new.</summary>
+    /// <param name="Starts">The steps at which weights and averages were new, by their names.</param>
+    public sealed record Load(
+        SafeFileHandle WeightsFile,
+        SafeFileHandle OptimizerFile,
+        StateEntries Entries,
+        IReadOnlyDictionary<string, int> Starts
+    ) : ChildRequest, IReplayed;
+
+    /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
+    public sealed record ListTensors(SafeFileHandle OptimizerFile, IReadOnlyList<TensorEntry> Entries)
+        : ChildRequest<List<TensorShape>>;
+
+    /// <summary>Takes parts of another trial's checkpoint into the initial state. Returns the networks whose own schedulers start again.</summary>
+    /// <param name="Starts">The steps at which weights and averages were new, by their names.</param>
+    /// <param name="Step">The checkpoint's step.</param>
+    public sealed record StartFrom(
+        SafeFileHandle WeightsFile,
+        SafeFileHandle OptimizerFile,
+        StateEntries Entries,
+        IReadOnlyDictionary<string, int> Starts,
+        int Step,
+        TakenTensors Taken
+    ) : ChildRequest<List<string>>, IReplayed;
+}
+
+/// <summary>The tensors in the two files of a checkpoint.</summary>
+internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);
+
+/// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
+internal sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
+
+/// <param name="Frozen">The checksum of each tensor that the checkpoint leaves out, because the step's code creates it.</param>
+/// <param name="Keys">The keys that a tensor has in the module's state_dict, unless its only key is its name.</param>
+/// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
+internal sealed record ListedState(
+    IReadOnlyList<TensorForm> Weights,
+    IReadOnlyList<TensorForm> Optimizer,
+    IReadOnlyDictionary<string, string> Frozen,
+    IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
+    IReadOnlyList<string> NonFinite
+);

@@ -1,0 +1,104 @@
+"""Answers the messages that try a step, and leave its state as it is: see ChecksRole.cs."""
+
+import dataclasses
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from divco._bundle.bundle import Bundle
+from divco._child.checks.audit import Auditor, Plan
+from divco._child.checks.nan_experiments import StateWatch, examine_shard
+from divco._child.checks.nan_tracing import TimeLimitError
+from divco._child.checks.step_summary import Summary
+from divco._child.process.device import Device
+from divco._child.roles.training import Trainer
+from divco._child.training.state import State
+from divco._core import messages, tensors
+from divco._core.errors import LostStateError, require, summarize
+
+
+@dataclasses.dataclass
+class Checks(messages.ChecksRole):
+    """The rehearsals of a training, and the experiments on its NaNs."""
+
+    trainer: Trainer
+    state: State
+    auditor: Auditor
+    bundle: Bundle
+    device: Device
+
+    def probe(
+        self, *, updates: list[messages.RehearsedUpdate], batch: messages.TrainingBatch, steps: int
+    ) -> messages.ProbeResult:
+        summary = Summary()
+        training = self.trainer.training
+        row: list[messages.TensorForm] = []
+
+        def read() -> dict[str, Any]:
+            found = self.trainer.batches.read(batch)
+            row[:] = _describe_row(found)
+            return found
+
+        with summary.watch_process_group():
+            plan = Plan(updates, None, read)
+            proof = self.auditor.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
+        self.device.check()
+        training.losses.learn_names(summary.outcomes)
+        outcomes = summary.outcomes.items()
+        return {
+            "terms": {update: outcome.trained for update, outcome in outcomes},
+            "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
+            "summary": summary.describe(training),
+            "warnings": [*self.bundle.list_warnings(), *summary.list_warnings(training, steps)],
+            "proof": proof,
+            "row": row,
+        }
+
+    def prove(
+        self,
+        *,
+        updates: list[messages.RehearsedUpdate],
+        decays: dict[str, float] | None,
+        batch: messages.TrainingBatch,
+        audits: bool,
+    ) -> messages.StateProof:
+        plan = Plan(updates, decays, lambda: self.trainer.batches.read(batch))
+        with self.device.checking():
+            return self.auditor.audit(plan) if audits else self.auditor.rehearse(plan)
+
+    def examine(
+        self, *, step: int, update: str, shard: int, batch: messages.TrainingBatch, seconds: float | None
+    ) -> messages.ExaminedShard:
+        trainer = self.trainer
+        with self.device.checking():
+            try:
+                rows = trainer.batches.read(batch)
+                fault = examine_shard(trainer.training, self.state, self.auditor, step, update, shard, rows, seconds)
+            except TimeLimitError:
+                return {"fault": None, "obstacle": "it has reached its time limit"}
+            except LostStateError:
+                raise
+            except (Exception, SystemExit) as error:
+                return {"fault": None, "obstacle": f"computing the update again has raised {summarize(error)}"}
+            finally:
+                trainer.batches.forget(batch)
+        return {"fault": fault, "obstacle": None}
+
+    def watch_state(self) -> None:
+        if self.trainer.watch is None:
+            self.trainer.watch = StateWatch(self.trainer.training, self.state)
+
+    def read_watched_state(self) -> messages.WatchedState:
+        return require(self.trainer.watch, after="watch_state").found
+
+
+def _describe_row(batch: Mapping[str, Any]) -> list[messages.TensorForm]:
+    """Returns the name, the type and the shape of one row, for each plain tensor of a batch."""
+    dense = {name: one for name, one in batch.items() if isinstance(one, Tensor) and one.layout == torch.strided}
+    return [
+        tensors.describe(str(name), tensor[0])
+        for name, tensor in dense.items()
+        if tensor.dtype in tensors.TYPES.values() and not tensor.is_nested and tensor.ndim > 0 and len(tensor) > 0
+    ]

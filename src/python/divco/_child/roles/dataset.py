@@ -1,0 +1,64 @@
+"""Answers the messages about a step's own Dataset: see DatasetRole.cs."""
+
+import dataclasses
+import math
+import time
+from typing import Any
+
+import torch
+
+from divco._child.data.dataset_report import survey
+from divco._child.data.rows import Request, Rows
+from divco._child.evaluation.sampling import Row, split_rows, write_rows
+from divco._child.process.device import Device
+from divco._core import messages, tensors
+
+
+@dataclasses.dataclass
+class OwnDataset(messages.DatasetRole):
+    """The rows of a Dataset, with the random transforms of a trial's seed."""
+
+    rows: Rows
+    seed: int
+    device: Device
+
+    def survey_rows(self, *, rows: int, seconds: float) -> messages.DataSurvey:
+        return survey(self.rows, rows, seconds)
+
+    def write_row_weights(self, *, file: int) -> None:
+        assert self.rows.weights is not None, "the Dataset has no weights"
+        tensors.write(file, 0, self.rows.weights)
+
+    def write_batches(self, *, file: int, batches: list[messages.DatasetBatch]) -> list[str]:
+        with open(file, "wb", closefd=False) as stream:
+            torch.save([self.read(batch) for batch in batches], stream)
+        return self.name_rows(batches=batches, seconds=math.inf)
+
+    def name_rows(self, *, batches: list[messages.DatasetBatch], seconds: float) -> list[str]:
+        end = time.monotonic() + seconds
+        requests = map(self.to_request, batches)
+        return [name for request in requests for name in self.rows.name(request, may_read=time.monotonic() < end)]
+
+    def name_row(self, *, index: int, is_held_out: bool) -> str:
+        return self.rows.name(Request(((index, 0),), is_held_out=is_held_out), may_read=True)[0]
+
+    def read_rows(
+        self, *, results_file: int, indexes: list[int], is_held_out: bool, names: list[str] | None
+    ) -> list[messages.WrittenRow]:
+        loaders = self.rows.loaders
+        requests = [Request(((index, 0),), is_held_out=is_held_out) for index in indexes]
+        try:
+            for request in requests:
+                loaders.prefetch(request)
+            batches = (loaders.get(request, Device("cpu")) for request in requests)
+            return write_rows(results_file, (Row(split_rows(batch, 1)[0]) for batch in batches), names)
+        finally:
+            for request in requests:
+                loaders.forget(request)
+
+    def read(self, batch: messages.DatasetBatch) -> dict[str, Any]:
+        """Waits for a batch, and returns a copy on the device."""
+        return self.rows.loaders.get(self.to_request(batch), self.device)
+
+    def to_request(self, batch: messages.DatasetBatch) -> Request:
+        return Request(tuple(zip(batch["indexes"], batch["draws"])), self.seed)

@@ -1,0 +1,77 @@
+"""Answers the messages that save and replace the state: see StateRole.cs."""
+
+from collections.abc import Mapping
+
+from torch import Tensor
+
+from divco._child.checks.audit import Auditor
+from divco._child.roles.training import Trainer
+from divco._child.training.state import Source, State, StoredFile
+from divco._core import messages, tensors
+from divco._core.errors import require
+
+
+class StateFiles(messages.StateRole):
+    """Moves the `live` state to and from the two files of a checkpoint."""
+
+    def __init__(self, trainer: Trainer, live: State, auditor: Auditor):
+        self.live = live
+        self._trainer = trainer
+        self._auditor = auditor
+        self._listed: tuple[dict[str, Tensor], dict[str, Tensor]] | None = None
+
+    def inspect_state(self) -> messages.InspectedState:
+        weights, optimizer, _ = self.live.list_files()
+        named = [pair for file in (weights, optimizer) for pair in sorted(tensors.checksum_each(file).items())]
+        return {
+            "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
+            "non_finite": self.live.list_non_finite(weights | optimizer),
+        }
+
+    def list_state(self) -> messages.ListedState:
+        weights, optimizer, frozen = self.live.list_files()
+        self._listed = (weights, optimizer)
+        return {
+            "weights": [tensors.describe(name, tensor) for name, tensor in weights.items()],
+            "optimizer": [tensors.describe(name, tensor) for name, tensor in optimizer.items()],
+            "frozen": frozen,
+            "keys": self.live.list_keys(),
+            "non_finite": self.live.list_non_finite(weights | optimizer),
+        }
+
+    def write_state(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
+        weights, optimizer = require(self._listed, after="list_state")
+        _write(weights_file, entries["weights"], weights)
+        _write(optimizer_file, entries["optimizer"], optimizer)
+        self._listed = None
+
+    def load(
+        self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries, starts: dict[str, int]
+    ) -> None:
+        self._trainer.training.optimizers.set_starts(starts)
+        self._trainer.unread.clear()
+        self._auditor.rewind()
+        self.live.load(StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"]))
+
+    def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:
+        return self.live.compare(StoredFile(optimizer_file, entries))
+
+    def start_from(
+        self,
+        *,
+        weights_file: int,
+        optimizer_file: int,
+        entries: messages.StateEntries,
+        starts: dict[str, int],
+        step: int,
+        taken: messages.TakenTensors,
+    ) -> list[str]:
+        self._trainer.training.optimizers.set_starts(starts)
+        weights = StoredFile(weights_file, entries["weights"])
+        optimizer = StoredFile(optimizer_file, entries["optimizer"])
+        return self.live.start_from(weights, optimizer, Source(step, taken["rows"], taken["new"], taken["is_fork"]))
+
+
+def _write(file: int, entries: list[messages.TensorEntry], content: Mapping[str, Tensor]) -> None:
+    for entry in entries:
+        tensors.write(file, entry["offset"], content[entry["name"]])

@@ -1,0 +1,147 @@
+"""Answers the messages that train a step: see TrainingRole.cs."""
+
+import dataclasses
+import time
+from collections.abc import Iterable
+from typing import Any
+
+from divco._child.checks.nan_experiments import StateWatch
+from divco._child.process.device import Device
+from divco._child.roles.dataset import OwnDataset
+from divco._child.training.direct_route import Route
+from divco._child.training.updates import Computed, Record, Training, download_records
+from divco._core import messages, tensors
+from divco._core.errors import require
+
+
+@dataclasses.dataclass
+class Batches:
+    """The batches of a training, which come from the server's file or from the step's own Dataset.
+
+    Attributes:
+        seconds: The time that `read` has taken so far.
+    """
+
+    file: int
+    dataset: OwnDataset | None
+    device: Device
+    seconds: float = 0.0
+
+    def read(self, batch: messages.TrainingBatch) -> dict[str, Any]:
+        """Returns new tensors on the device. Each has its own allocation, because alignment can choose kernels."""
+        start = time.perf_counter()
+        if "indexes" in batch:
+            found = require(self.dataset, after="open").read(batch)
+        else:
+            host = {entry["name"]: tensors.read(self.file, entry, self.device.is_gpu) for entry in batch["tensors"]}
+            found = {name: self.device.upload(tensor) for name, tensor in host.items()}
+        self.seconds += time.perf_counter() - start
+        return found
+
+    def plan(self, batches: Iterable[messages.TrainingBatch]) -> None:
+        """Lets the Dataset's loaders read these batches in this order, and forget all others."""
+        if self.dataset:
+            self.dataset.rows.loaders.plan(self.dataset.to_request(batch) for batch in batches if "indexes" in batch)
+
+    def forget(self, batch: messages.TrainingBatch) -> None:
+        if self.dataset and "indexes" in batch:
+            self.dataset.rows.loaders.forget(self.dataset.to_request(batch))
+
+
+@dataclasses.dataclass
+class LatestUpdate:
+    """The update that was computed last, with the batch of each shard. It has no record until it's applied."""
+
+    computed: Computed
+    batches: dict[str, messages.TrainingBatch]
+    record: Record | None = None
+
+
+class Trainer(messages.TrainingRole):
+    """Computes and applies one update after the other.
+
+    Attributes:
+        unread: The records that are still on a GPU, oldest first.
+        route: None while the sums travel through the server.
+        watch: None unless the server looks for the update that spoils the state.
+    """
+
+    def __init__(self, training: Training, batches: Batches, device: Device):
+        self.training = training
+        self.batches = batches
+        self.unread: list[Record] = []
+        self.route: Route | None = None
+        self.watch: StateWatch | None = None
+        self._device = device
+        self._latest: LatestUpdate | None = None
+
+    @property
+    def latest(self) -> LatestUpdate:
+        return require(self._latest, after="compute")
+
+    def compute(
+        self,
+        *,
+        step: int,
+        update: str,
+        nodes: list[messages.SumOrder],
+        batches: dict[str, messages.TrainingBatch],
+        later: list[messages.DatasetBatch] | None,
+        shares: bool,
+    ) -> messages.ShardResults:
+        seconds_before = self.batches.seconds
+        if later is not None:
+            self.batches.plan([*batches.values(), *later])
+        computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
+        self._latest = LatestUpdate(computed, batches)
+        self._device.check()
+        if shares and not self.route:
+            self.training.slots.download(len(nodes), self._sum_length)
+        return {
+            "unreached": sorted(computed.unreached),
+            "losses": tensors.read_numbers(computed.curves) if shares else None,
+            "data_seconds": self.batches.seconds - seconds_before,
+        }
+
+    def apply(
+        self, *, unreached: list[int], rates: dict[str, float], decays: dict[str, float] | None, shares: bool
+    ) -> messages.AppliedUpdate:
+        training = self.training
+        computed = self.latest.computed
+        if shares and not self.route:
+            training.slots.upload(self._sum_length)
+
+        def change_state() -> Record:
+            record = training.apply(computed, training.step.shards, set(unreached), rates)
+            if decays is not None:
+                training.optimizers.end_step(computed.step, decays)
+            return record
+
+        record = self.watch.run(computed.update, change_state) if self.watch else change_state()
+        self.latest.record = record
+        self._device.check()
+        if self._device.is_gpu:
+            self.unread.append(record)
+            return {"record": None}
+        return {"record": record.describe()}
+
+    def read_records(self) -> list[messages.ChildRecord]:
+        records = download_records(self.unread)
+        self.unread.clear()
+        return [record.describe() for record in records]
+
+    def open_route(self, *, membership: messages.RouteMembership) -> None:
+        self.route = Route(self._device, membership)
+
+    def exchange(self) -> None:
+        route = require(self.route, after="open_route")
+        route.add_up([self.training.slots[slot][: self._sum_length] for slot in range(route.count)])
+
+    def close_route(self) -> None:
+        if self.route:
+            self.route.close()
+        self.route = None
+
+    @property
+    def _sum_length(self) -> int:
+        return self.training.places[self.latest.computed.update].layout.length

@@ -1,0 +1,120 @@
+"""Creates a user's module, and reads what its attributes declare."""
+
+import math
+import platform
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from divco import steps
+from divco._bundle import bundle
+from divco._child.training import object_graph
+from divco._child.training.seeds import Generators
+from divco._core import messages
+from divco._core.errors import (
+    MissingError,
+    StepError,
+    explain_lack,
+    format_traceback,
+    summarize,
+)
+
+
+def create_module(
+    source: bundle.Bundle,
+    arguments: dict[str, Any],
+    numbers: dict[str, float],
+    seed: int,
+    device: messages.ChildDevice,
+    needs_data: bool,
+) -> tuple[nn.Module, Any]:
+    """Returns the user's module, and its data if the trial needs them."""
+    steps.trial_numbers.update(numbers)
+    Generators().seed(seed, "construction")
+    if device == "cuda":
+        torch.cuda.manual_seed(seed)  # takes effect when CUDA starts
+    module = source.create(arguments)
+    if not isinstance(module, nn.Module):
+        raise StepError(f"step: expected a torch.nn.Module, found {module!r:.60}")
+    if not needs_data or source.data is not None:
+        return module, source.data
+    load_data = getattr(module, "load_data", None)
+    if load_data is None:
+        raise StepError(
+            f"{type(module).__name__} has no data; give it a method load_data that returns a Dataset, "
+            "pass one to divco.run, or name a folder in dataset.path"
+        )
+
+    # All trials get the same data, even if load_data splits them at random.
+    Generators().seed("data")
+    try:
+        return module, load_data()
+    except (StepError, MemoryError):
+        raise
+    except Exception as error:
+        # Libraries report missing data in many ways, such as torchvision with a RuntimeError.
+        message = f"load_data has failed with {summarize(error)}\n{format_traceback(error)}"
+        raise explain_lack(error) or MissingError(message) from error
+
+
+def set_numbers(module: nn.Module, given: Mapping[str, float]) -> dict[str, Any]:
+    """Gives each `divco.number` the trial's value. Returns their defaults, by their fields."""
+    numbers = dict(steps.created_numbers)
+    for _, value in object_graph.walk({"step": module}):
+        if isinstance(value, Tensor) and hasattr(value, "divco_number"):
+            name, default = value.divco_number
+            numbers[name] = default
+            value.fill_(given.get(name, default))
+    return {f"numbers.{name}": default for name, default in numbers.items()}
+
+
+def read_defaults(module: nn.Module) -> dict[str, Any]:
+    """Returns the attributes `weights` and `optimizers` by their fields. The server checks them."""
+    defaults: dict[str, Any] = {}
+
+    def add(path: str, value: object) -> None:
+        if isinstance(value, Mapping):
+            for name, inner in value.items():
+                add(f"{path}.{name}", inner)
+        elif value is not None:
+            plain = value.item() if hasattr(value, "item") else value
+            defaults[path] = plain if isinstance(plain, (int, float, str)) else repr(plain)
+
+    for group in ("weights", "optimizers"):
+        if isinstance(getattr(module, group, None), Mapping):  # the module may use the name for something else
+            add(group, getattr(module, group))
+    return defaults
+
+
+def read_ranges(module: nn.Module) -> dict[str, list[float]]:
+    """Returns the attribute `ranges`: the lowest and the highest value that the step expects in tensors of its data."""
+    given = getattr(module, "ranges", None)
+    if not isinstance(given, Mapping):  # the module may use the name for something else
+        return {}
+    ranges = {}
+    for name, limits in given.items():
+        try:
+            low, high = map(float, limits)
+        except (TypeError, ValueError):
+            low = high = math.nan
+        if not -math.inf < low < high < math.inf:
+            raise StepError(
+                f"{type(module).__name__}.ranges has {limits!r:.60} for {name}; "
+                'expected two numbers, the lower one first, as in {"image": (-1, 1)}'
+            )
+        ranges[str(name)] = [low, high]
+    return ranges
+
+
+def list_versions(*roots: object) -> dict[str, str]:
+    """Returns the versions of Python, PyTorch, and the libraries whose objects the step and its data have."""
+    modules = {type(value).__module__ for _, value in object_graph.walk({"": roots})}
+    packages = {str(module).partition(".")[0] for module in modules} | {"torch", "numpy"}
+    versions = {"python": platform.python_version()}
+    for name in sorted(packages - sys.stdlib_module_names - {"divco"}):
+        if version := getattr(sys.modules.get(name), "__version__", None):
+            versions[name] = str(version)
+    return versions

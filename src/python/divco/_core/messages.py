@@ -1,0 +1,664 @@
+"""The messages between a server and its child: a Protocol for each role, with a method for each request.
+
+tests/generate writes this file from src/DivCo.Training/Children/Messages, which explains each field. Don't edit it.
+"""
+
+from collections.abc import Callable
+from typing import Any, Literal, Protocol, TypedDict, final
+
+File = int
+SumOrder = int | list["SumOrder"]
+
+
+Name = Literal[
+    "examine",
+    "probe",
+    "prove",
+    "read_watched_state",
+    "watch_state",
+    "name_row",
+    "name_rows",
+    "read_rows",
+    "survey_rows",
+    "write_batches",
+    "write_row_weights",
+    "compute_features",
+    "measure_rows",
+    "connect_route",
+    "poll_route",
+    "prove_route",
+    "check_measures",
+    "describe_images",
+    "load_extra_state",
+    "measure_sample",
+    "probe_sample",
+    "reduce_measures",
+    "sample",
+    "begin_sampling",
+    "configure",
+    "end_sampling",
+    "open",
+    "open_features",
+    "open_metric",
+    "test_gpu",
+    "inspect_state",
+    "list_state",
+    "list_tensors",
+    "load",
+    "start_from",
+    "write_state",
+    "apply",
+    "close_route",
+    "compute",
+    "exchange",
+    "open_route",
+    "read_records",
+]
+
+
+class Envelope(TypedDict):
+    name: Name
+    fields: Any
+    files: list[str]
+
+
+ChildFault = Literal["refused", "changed", "shortage", "device", "crash"]
+
+
+class ChildError(TypedDict):
+    kind: ChildFault
+    message: str
+    is_missing: bool
+    is_bad_row: bool
+
+
+class Reply(TypedDict):
+    result: Any | None
+    error: ChildError | None
+
+
+class RecordedMessage(TypedDict):
+    name: Name
+    fields: Any
+    files: dict[str, str]
+
+
+class TensorEntry(TypedDict):
+    offset: int
+    name: str
+    dtype: str
+    shape: list[int]
+
+
+@final
+class ServedBatch(TypedDict):
+    tensors: list[TensorEntry]
+
+
+@final
+class DatasetBatch(TypedDict):
+    indexes: list[int]
+    draws: list[int]
+
+
+TrainingBatch = ServedBatch | DatasetBatch
+
+
+FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state"]
+
+
+class FaultOrigin(TypedDict):
+    kind: FaultKind
+    event: str
+    is_backward: bool
+    places: list[str]
+
+
+class ChildFinding(TypedDict):
+    target: str
+    is_gradient: bool
+    terms: list[str]
+    origin: FaultOrigin | None
+
+
+class ExaminedShard(TypedDict):
+    fault: ChildFinding | None
+    obstacle: str | None
+
+
+class RehearsedUpdate(TypedDict):
+    name: str
+    step: int
+    rates: dict[str, float]
+
+
+class StateProof(TypedDict):
+    rows: str
+    updates: dict[str, str]
+    state: str
+
+
+class TensorForm(TypedDict):
+    name: str
+    dtype: str
+    shape: list[int]
+
+
+class ProbeResult(TypedDict):
+    terms: dict[str, list[str]]
+    curves: list[str]
+    summary: list[str]
+    warnings: list[str]
+    proof: StateProof
+    row: list[TensorForm]
+
+
+class WatchedState(TypedDict):
+    fault: ChildFinding | None
+    update: str
+    is_after: bool
+
+
+class ChecksRole(Protocol):
+    def examine(
+        self,
+        *,
+        step: int,
+        update: str,
+        shard: int,
+        batch: TrainingBatch,
+        seconds: float | None,
+    ) -> ExaminedShard: ...
+
+    def probe(self, *, updates: list[RehearsedUpdate], batch: TrainingBatch, steps: int) -> ProbeResult: ...
+
+    def prove(
+        self,
+        *,
+        updates: list[RehearsedUpdate],
+        decays: dict[str, float] | None,
+        batch: TrainingBatch,
+        audits: bool,
+    ) -> StateProof: ...
+
+    def read_watched_state(self) -> WatchedState: ...
+
+    def watch_state(self) -> None: ...
+
+
+class WrittenMeasures(TypedDict):
+    numbers: dict[str, float]
+    offset: int
+    bytes: int
+
+
+class WrittenRow(TypedDict):
+    tensors: list[TensorEntry]
+    measures: WrittenMeasures
+
+
+class TensorSurvey(TypedDict):
+    name: str
+    type: str
+    shape: list[int] | None
+    min: float
+    max: float
+
+
+class SplitSurvey(TypedDict):
+    count: int
+    read: int
+    tensors: list[TensorSurvey]
+
+
+class RowList(TypedDict):
+    count: int
+    lines: list[str]
+
+
+class DataSurvey(TypedDict):
+    training: SplitSurvey
+    held_out: SplitSurvey | None
+    repeated: RowList
+    unreadable: RowList
+    unstackable: RowList
+    not_finite: RowList
+    traceback: str | None
+
+
+class DatasetRole(Protocol):
+    def name_row(self, *, index: int, is_held_out: bool) -> str: ...
+
+    def name_rows(self, *, batches: list[DatasetBatch], seconds: float) -> list[str]: ...
+
+    def read_rows(
+        self,
+        *,
+        results_file: File,
+        indexes: list[int],
+        is_held_out: bool,
+        names: list[str] | None,
+    ) -> list[WrittenRow]: ...
+
+    def survey_rows(self, *, rows: int, seconds: float) -> DataSurvey: ...
+
+    def write_batches(self, *, file: File, batches: list[DatasetBatch]) -> list[str]: ...
+
+    def write_row_weights(self, *, file: File) -> None: ...
+
+
+class WrittenFeatures(TypedDict):
+    length: int
+
+
+class FeaturesRole(Protocol):
+    def compute_features(self, *, images_file: File, results_file: File, images: TensorEntry) -> WrittenFeatures: ...
+
+
+class MetricRole(Protocol):
+    def measure_rows(self, *, file: File, entries: list[TensorEntry]) -> list[float]: ...
+
+
+class RouteTask(TypedDict):
+    is_done: bool
+    fault: str | None
+    port: int
+
+
+class RouteRole(Protocol):
+    def connect_route(self, *, port: int) -> None: ...
+
+    def poll_route(self, *, seconds: float) -> RouteTask: ...
+
+    def prove_route(self, *, file: File, length: int) -> None: ...
+
+
+@final
+class ServedRows(TypedDict):
+    tensors: list[TensorEntry]
+    count: int
+
+
+@final
+class LoadedRows(TypedDict):
+    indexes: list[int]
+    is_held_out: bool
+    later: list[list[int]]
+    parts: list[TensorEntry]
+
+
+SampledRows = ServedRows | LoadedRows
+
+
+class MeasureProbe(TypedDict):
+    names: list[str] | None
+    passes: int
+    keeps_state: bool
+    accumulator: str | None
+
+
+class Tiling(TypedDict):
+    multiple: list[int]
+    largest: list[int]
+    of: str | None
+
+
+class ProbedSample(TypedDict):
+    batch: list[TensorForm]
+    outputs: list[TensorForm]
+    inputs: list[str]
+    sized: list[str]
+    is_random: bool
+    measure: MeasureProbe | None
+    rows: int
+    passes: int | None
+    tiling: Tiling | None
+    sample_rate: float | None
+    sample_rates: dict[str, float]
+
+
+class SamplingRole(Protocol):
+    def check_measures(self, *, is_thorough: bool) -> None: ...
+
+    def describe_images(
+        self,
+        *,
+        rows_file: File,
+        results_file: File,
+        images: TensorEntry,
+        weights_folder: str | None,
+    ) -> list[WrittenRow]: ...
+
+    def load_extra_state(self, *, optimizer_file: File, entries: list[TensorEntry]) -> None: ...
+
+    def measure_sample(
+        self,
+        *,
+        rows_file: File,
+        results_file: File,
+        batch: SampledRows,
+        outputs: list[TensorEntry],
+        position: int,
+    ) -> WrittenMeasures: ...
+
+    def probe_sample(self, *, rows_file: File, batch: SampledRows, count: int, measures: bool) -> ProbedSample: ...
+
+    def reduce_measures(self, *, file: File, lengths: list[int]) -> dict[str, list[float]]: ...
+
+    def sample(
+        self,
+        *,
+        rows_file: File,
+        results_file: File,
+        batch: SampledRows,
+        count: int,
+        seed: int,
+        series: int,
+        first: int,
+        measured: int,
+        names: list[str] | None,
+    ) -> list[WrittenRow]: ...
+
+
+class BegunSampling(TypedDict):
+    has_extra_state: bool
+
+
+class OptimizerSettings(TypedDict):
+    decouples_decay: bool
+    beta1: float
+    beta2: float
+    epsilon: float
+    weight_decay: float
+    clip: float | None
+    has_average: bool
+
+
+Precision = Literal["tf32", "float32", "bf16", "fp16"]
+
+
+ChildDevice = Literal["cpu", "cuda"]
+
+
+class UpdateDefinition(TypedDict):
+    name: str
+    networks: list[str]
+    every: int
+    start: int
+    weights: int
+    length: int
+    has_after: bool
+
+
+class RowsDefinition(TypedDict):
+    count: int
+    held_out: int
+    is_weighted: bool
+    fingerprint: str
+
+
+class PythonStepDefinition(TypedDict):
+    name: str
+    updates: list[UpdateDefinition]
+    own_optimizers: list[str]
+    defaults: dict[str, Any]
+    rows: RowsDefinition | None
+    versions: dict[str, str]
+    ranges: dict[str, list[float]]
+
+
+class SetupRole(Protocol):
+    def begin_sampling(
+        self,
+        *,
+        weights_file: File | None,
+        weights: list[TensorEntry],
+        frozen: dict[str, str],
+        step: int,
+    ) -> BegunSampling: ...
+
+    def configure(
+        self,
+        *,
+        sums_file: File,
+        batches_file: File,
+        slot_length: int,
+        weights: dict[str, float],
+        optimizers: dict[str, OptimizerSettings],
+    ) -> None: ...
+
+    def end_sampling(self) -> None: ...
+
+    def open(
+        self,
+        *,
+        bundle_file: File,
+        arguments: dict[str, Any],
+        numbers: dict[str, float],
+        seed: int,
+        shards: int,
+        precision: Precision,
+        is_exact: bool,
+        device: ChildDevice,
+        loaders: int | None,
+    ) -> PythonStepDefinition: ...
+
+    def open_features(
+        self,
+        *,
+        file: File | None,
+        is_code: bool,
+        device: ChildDevice,
+        is_perceptual: bool,
+        channels: int,
+        resnet: str | None,
+    ) -> None: ...
+
+    def open_metric(self, *, file: File | None, is_code: bool, name: str) -> None: ...
+
+    def test_gpu(self) -> None: ...
+
+
+class InspectedState(TypedDict):
+    checksum: str
+    non_finite: list[str]
+
+
+class ListedState(TypedDict):
+    weights: list[TensorForm]
+    optimizer: list[TensorForm]
+    frozen: dict[str, str]
+    keys: dict[str, list[str]]
+    non_finite: list[str]
+
+
+class TensorShape(TypedDict):
+    name: str
+    shape: list[int]
+    network: str | None
+    is_frozen: bool
+    has_average: bool
+    was_trained: bool
+    matches_checksum: bool | None
+
+
+class StateEntries(TypedDict):
+    weights: list[TensorEntry]
+    optimizer: list[TensorEntry]
+
+
+class TakenRow(TypedDict):
+    new: int
+    old: int
+
+
+class ClassRows(TypedDict):
+    axis: int
+    rows: list[TakenRow]
+
+
+class TakenTensors(TypedDict):
+    rows: dict[str, ClassRows | None]
+    new: list[str]
+    is_fork: bool
+
+
+class StateRole(Protocol):
+    def inspect_state(self) -> InspectedState: ...
+
+    def list_state(self) -> ListedState: ...
+
+    def list_tensors(self, *, optimizer_file: File, entries: list[TensorEntry]) -> list[TensorShape]: ...
+
+    def load(
+        self,
+        *,
+        weights_file: File,
+        optimizer_file: File,
+        entries: StateEntries,
+        starts: dict[str, int],
+    ) -> None: ...
+
+    def start_from(
+        self,
+        *,
+        weights_file: File,
+        optimizer_file: File,
+        entries: StateEntries,
+        starts: dict[str, int],
+        step: int,
+        taken: TakenTensors,
+    ) -> list[str]: ...
+
+    def write_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
+
+
+class ChildRecord(TypedDict):
+    has_bad_gradient: bool
+    has_bad_buffers: bool
+    has_overflowed: bool
+    losses: list[dict[str, float]]
+    norms: dict[str, float]
+    rates: dict[str, float]
+    loss_scale: float | None
+
+
+class AppliedUpdate(TypedDict):
+    record: ChildRecord | None
+
+
+class ShardResults(TypedDict):
+    unreached: list[int]
+    losses: list[dict[str, float]] | None
+    data_seconds: float
+
+
+class RouteMembership(TypedDict):
+    rank: int
+    hosts: list[str]
+    is_local: bool
+    counts: list[int]
+    order: SumOrder
+    seconds: float
+
+
+class TrainingRole(Protocol):
+    def apply(
+        self,
+        *,
+        unreached: list[int],
+        rates: dict[str, float],
+        decays: dict[str, float] | None,
+        shares: bool,
+    ) -> AppliedUpdate: ...
+
+    def close_route(self) -> None: ...
+
+    def compute(
+        self,
+        *,
+        step: int,
+        update: str,
+        nodes: list[SumOrder],
+        batches: dict[str, TrainingBatch],
+        later: list[DatasetBatch] | None,
+        shares: bool,
+    ) -> ShardResults: ...
+
+    def exchange(self) -> None: ...
+
+    def open_route(self, *, membership: RouteMembership) -> None: ...
+
+    def read_records(self) -> list[ChildRecord]: ...
+
+
+class Child(SetupRole, Protocol):
+    @property
+    def checks(self) -> ChecksRole: ...
+
+    @property
+    def dataset(self) -> DatasetRole: ...
+
+    @property
+    def features(self) -> FeaturesRole: ...
+
+    @property
+    def metric(self) -> MetricRole: ...
+
+    @property
+    def route(self) -> RouteRole: ...
+
+    @property
+    def sampling(self) -> SamplingRole: ...
+
+    @property
+    def state(self) -> StateRole: ...
+
+    @property
+    def training(self) -> TrainingRole: ...
+
+
+HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
+    "examine": lambda child: child.checks.examine,
+    "probe": lambda child: child.checks.probe,
+    "prove": lambda child: child.checks.prove,
+    "read_watched_state": lambda child: child.checks.read_watched_state,
+    "watch_state": lambda child: child.checks.watch_state,
+    "name_row": lambda child: child.dataset.name_row,
+    "name_rows": lambda child: child.dataset.name_rows,
+    "read_rows": lambda child: child.dataset.read_rows,
+    "survey_rows": lambda child: child.dataset.survey_rows,
+    "write_batches": lambda child: child.dataset.write_batches,
+    "write_row_weights": lambda child: child.dataset.write_row_weights,
+    "compute_features": lambda child: child.features.compute_features,
+    "measure_rows": lambda child: child.metric.measure_rows,
+    "connect_route": lambda child: child.route.connect_route,
+    "poll_route": lambda child: child.route.poll_route,
+    "prove_route": lambda child: child.route.prove_route,
+    "check_measures": lambda child: child.sampling.check_measures,
+    "describe_images": lambda child: child.sampling.describe_images,
+    "load_extra_state": lambda child: child.sampling.load_extra_state,
+    "measure_sample": lambda child: child.sampling.measure_sample,
+    "probe_sample": lambda child: child.sampling.probe_sample,
+    "reduce_measures": lambda child: child.sampling.reduce_measures,
+    "sample": lambda child: child.sampling.sample,
+    "begin_sampling": lambda child: child.begin_sampling,
+    "configure": lambda child: child.configure,
+    "end_sampling": lambda child: child.end_sampling,
+    "open": lambda child: child.open,
+    "open_features": lambda child: child.open_features,
+    "open_metric": lambda child: child.open_metric,
+    "test_gpu": lambda child: child.test_gpu,
+    "inspect_state": lambda child: child.state.inspect_state,
+    "list_state": lambda child: child.state.list_state,
+    "list_tensors": lambda child: child.state.list_tensors,
+    "load": lambda child: child.state.load,
+    "start_from": lambda child: child.state.start_from,
+    "write_state": lambda child: child.state.write_state,
+    "apply": lambda child: child.training.apply,
+    "close_route": lambda child: child.training.close_route,
+    "compute": lambda child: child.training.compute,
+    "exchange": lambda child: child.training.exchange,
+    "open_route": lambda child: child.training.open_route,
+    "read_records": lambda child: child.training.read_records,
+}

@@ -1,0 +1,66 @@
+"""Tests how a child's messages reach its roles. tests/types checks their fields."""
+
+import json
+import socket
+
+import ordinary_steps
+import pytest
+from divco._child.process import channel
+from divco._child.worker import Worker
+from divco._core import tensors
+from stand_in import Trial, create_files, place
+
+pytestmark = pytest.mark.usefixtures("unchecked_rows")
+
+
+def ask(worker, name, files=None, **fields):
+    """Sends one message over a socket, and returns the reply."""
+    files = files or {}
+    line = json.dumps({"name": name, "fields": fields | dict.fromkeys(files), "files": list(files)})
+    server, child = socket.socketpair()
+    with server, child:
+        socket.send_fds(server, [f"{line}\n".encode()], list(files.values()))
+        server.shutdown(socket.SHUT_WR)
+        channel.serve(child, worker, worker.explain)
+        with server.makefile() as replies:
+            return json.loads(replies.readline())
+
+
+def assert_needs(reply, needed):
+    assert reply["error"]["kind"] == "crash"  # a refusal would blame the user's step
+    assert needed in reply["error"]["message"].split()
+
+
+@pytest.mark.parametrize(
+    ("name", "needed"),
+    [("name_row", "open"), ("compute", "configure"), ("sample", "begin_sampling"), ("measure_rows", "open_metric")],
+)
+def test_a_new_child_names_the_message_that_creates_a_role(name, needed):
+    assert_needs(ask(Worker(), name), needed)
+
+
+def test_a_role_names_the_message_that_must_come_first():
+    worker = Trial(ordinary_steps.Logs).worker
+    assert_needs(ask(worker, "apply", unreached=[], rates={}, decays=None, shares=False), "compute")
+    assert_needs(ask(worker, "exchange"), "open_route")
+    assert_needs(ask(worker, "read_watched_state"), "watch_state")
+
+
+def test_nothing_trains_or_saves_the_weights_of_a_sampling():
+    worker = Trial(ordinary_steps.Logs).worker
+    before = ask(worker, "inspect_state")
+    ask(worker, "begin_sampling", weights_file=None, weights=[], frozen={}, step=0)
+    replies = [ask(worker, name) for name in ("compute", "prove", "list_state")]
+    ask(worker, "end_sampling")
+    for reply in replies:
+        assert_needs(reply, "end_sampling")
+    assert ask(worker, "inspect_state") == before
+
+
+def test_files_reach_their_fields_by_name():
+    trial = Trial(ordinary_steps.Logs)
+    [entry] = place(ask(trial.worker, "list_state")["result"]["weights"][:1])
+    with create_files(2) as (optimizer, weights):
+        files = {"optimizer_file": optimizer, "weights_file": weights}
+        ask(trial.worker, "write_state", files, entries={"weights": [entry], "optimizer": []})
+        assert tensors.read(weights, entry).equal(trial.worker.step.tensors[entry["name"]])
