@@ -186,7 +186,7 @@ internal static class DisplayText
             var name => name ?? "",
         };
         var method = sweep.Spec.Parameters.Count > 0 ? $"{sweep.Spec.Method} search" : "";
-        string[] words = [data, trial.HasStep ? NameFile(trial.Step) : trial.Objective, method];
+        string[] words = [data, TrainingWay.Of(trial).NameMethod(trial), method];
         return words.Where(word => word.Length > 0);
 
         static string NameFile(string path) => Path.GetFileName(UploadName.Split(path).Name.TrimEnd('/'));

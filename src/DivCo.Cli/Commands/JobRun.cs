@@ -9,6 +9,7 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -303,7 +304,7 @@ internal sealed class JobRun(
         // A job that has GPUs must not spend its time on CPUs, for example with a PyTorch that was installed on a login node.
         var usual = job.HasGpus ? DeviceChoice.Parse("gpu")! : DeviceChoice.All;
         var given = arguments.GetValue(Arguments.Devices) ?? usual;
-        var found = await LocalMachine.ResolveForServersAsync(given, _code.HasStep, terminal, cancel);
+        var found = await LocalMachine.ResolveForServersAsync(given, _code.Runtime, terminal, cancel);
         var cores = File.ReadLines("/proc/self/status")
             .FirstOrDefault(line => line.StartsWith("Cpus_allowed_list", StringComparison.Ordinal));
         var devices = Enumerable

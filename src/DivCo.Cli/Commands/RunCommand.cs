@@ -117,7 +117,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         {
             machine = await LocalMachine.ResolveForServersAsync(
                 choice,
-                PythonStepFields.HasStep(complete),
+                TrainingWay.Of(complete).Runtime,
                 terminal,
                 cancel
             );
@@ -145,7 +145,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         if (
             devices is [{ Gpus.Count: > 0 } only]
             && arguments.GetValue(Arguments.Devices) is null
-            && !PythonStepFields.HasStep(spec)
+            && LocalRuntime.Of(TrainingWay.Of(spec)).OccupiesIdleGpus
         )
         {
             devices = [LocalMachine.ChooseAgain(only, folder.Layout)];
@@ -311,7 +311,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         // A step takes no memory on the GPUs that it doesn't use, and they replace those that fail.
         var areAllTaken =
             given is { DependsOnGpus: true }
-            || (processes == 1 && machine.Gpus.Count > 0 && PythonStepFields.HasStep(complete));
+            || (
+                processes == 1 && machine.Gpus.Count > 0 && !LocalRuntime.Of(TrainingWay.Of(complete)).OccupiesIdleGpus
+            );
         return DeviceAssignment.Assign(
             machine,
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),

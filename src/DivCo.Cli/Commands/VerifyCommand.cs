@@ -40,10 +40,10 @@ internal static class VerifyCommand
             throw new CommandException(ExitCode.Usage, [.. errors]);
         }
 
-        var hasStep = PythonStepFields.HasStep(spec);
+        var runtime = TrainingWay.Of(spec).Runtime;
         var machine = await LocalMachine.ResolveForServersAsync(
             arguments.GetValue(VerifyArguments.Devices) ?? DeviceChoice.All,
-            hasStep,
+            runtime,
             terminal,
             cancel
         );
@@ -52,7 +52,7 @@ internal static class VerifyCommand
             CpuInstructions.Select(hardwareClass: null); // as in a new divco run
         }
 
-        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps, hasStep);
+        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps, runtime);
         var kept = arguments.GetValue(VerifyArguments.Results);
         var folder = Path.GetFullPath(kept ?? Directory.CreateTempSubdirectory("divco-verify-").FullName);
         if (Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any())
@@ -93,9 +93,7 @@ internal static class VerifyCommand
         }
 
         // 3. Compare the runs. Open the device last, because this process then keeps memory of the GPU.
-        var hardwareClass = hasStep
-            ? LocalMachine.DescribeStepClass(machine)
-            : (await LocalMachine.OpenDeviceAsync(machine, terminal, cancel)).HardwareClass;
+        var hardwareClass = (await LocalMachine.OpenFirstAsync(machine, runtime, cancel)).HardwareClass;
         var differing = RunComparison.FindDifferences(results);
         terminal.WriteReport(hardwareClass, results, differing);
         if (kept is not null)

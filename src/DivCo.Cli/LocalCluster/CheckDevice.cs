@@ -4,6 +4,7 @@ using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -12,8 +13,7 @@ namespace DivCo.Cli.LocalCluster;
 /// process tests its GPU. If that hangs too, the check moves on, and the GPU's history keeps later commands and servers away.
 /// </summary>
 /// <param name="results">The results folder, which has the histories. Null for the usual one.</param>
-/// <param name="forSteps">True if the trial's step runs in Python.</param>
-internal sealed class CheckDevice(string? results, bool forSteps, Terminal terminal, CancellationToken cancel)
+internal sealed class CheckDevice(string? results, TrialRuntime runtime, Terminal terminal, CancellationToken cancel)
 {
     private const double ShortestTestMinutes = 0.5,
         LongestTestMinutes = 1.5;
@@ -66,9 +66,7 @@ internal sealed class CheckDevice(string? results, bool forSteps, Terminal termi
             {
                 await Task.Delay(pause, stop);
                 terminal.WriteRemark($"the check on {gpu} takes long; testing whether this GPU hangs");
-                var failure = forSteps
-                    ? await Task.Run(() => GpuTest.RunInPython(gpu, limit, stop), stop)
-                    : await GpuTest.RunAsync(gpu, limit, stop);
+                var failure = await LocalRuntime.Of(runtime).TestAsync(gpu, limit, stop);
 
                 // Other failures prove nothing: the check may hold all memory of the GPU.
                 if (failure == GpuTest.DescribeHang(gpu, limit))

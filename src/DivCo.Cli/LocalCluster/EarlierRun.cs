@@ -15,9 +15,7 @@ internal static class EarlierRun
     /// user already relies on the step's identity, so the sweep may.
     /// </summary>
     public static bool MustBeFresh(SweepSpec spec, bool hasIdFromContent) =>
-        !hasIdFromContent
-        && PythonStepFields.HasStep(spec)
-        && PythonStepFields.HasPythonData(SweepDefaults.Apply(spec).Trial);
+        !hasIdFromContent && PythonStepFields.HasPythonData(SweepDefaults.Apply(spec).Trial);
 
     /// <summary>Passes on a sweep's revisions. When any trial has begun, writes the result of <see cref="Explain"/>.</summary>
     /// <param name="sweeps">The sweeps that the results folder had before this run.</param>

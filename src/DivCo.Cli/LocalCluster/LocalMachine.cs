@@ -3,6 +3,7 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.LocalCluster;
@@ -19,13 +20,12 @@ internal static class LocalMachine
     /// <summary>
     /// Returns the devices that a choice such as <c>gpu</c> selects on this machine. Looks for libtorch only if the choice may include GPUs.
     /// </summary>
-    /// <param name="forSteps">True if only steps in Python will use the devices. libtorch then doesn't matter.</param>
     /// <exception cref="CommandException">The choice requires GPUs that are missing or can't be used. The message says why.</exception>
     public static async Task<DeviceChoice> ResolveDevicesAsync(
         DeviceChoice choice,
         Terminal terminal,
         CancellationToken cancel,
-        bool forSteps = false
+        TrialRuntime runtime = TrialRuntime.Libtorch
     )
     {
         if (!MayUseGpus(choice))
@@ -33,7 +33,7 @@ internal static class LocalMachine
             return choice.Resolve(0, Environment.ProcessorCount);
         }
 
-        var (devices, unused, error) = await FindAsync(choice, cancel, forSteps);
+        var (devices, unused, error) = await FindAsync(choice, cancel, runtime);
         if (error is not null && choice.NeedsGpus)
         {
             throw new CommandException(ExitCode.Usage, $"--devices {choice}: {error}");
@@ -49,21 +49,20 @@ internal static class LocalMachine
     }
 
     /// <summary>Like <see cref="ResolveDevicesAsync"/>, but also checks that servers on this machine can train the sweep.</summary>
-    /// <param name="hasStep">True if the sweep's step runs in Python.</param>
     /// <exception cref="CommandException">The GPUs can't be used, or a built-in task has no libtorch.</exception>
     public static async Task<DeviceChoice> ResolveForServersAsync(
         DeviceChoice choice,
-        bool hasStep,
+        TrialRuntime runtime,
         Terminal terminal,
         CancellationToken cancel
     )
     {
-        if (!hasStep && !choice.IsSimulated && TorchInstallation.FindProblem() is { } problem)
+        if (!choice.IsSimulated && LocalRuntime.Of(runtime).FindProblem() is { } problem)
         {
             throw new CommandException(ExitCode.Usage, problem);
         }
 
-        return await ResolveDevicesAsync(choice, terminal, cancel, hasStep);
+        return await ResolveDevicesAsync(choice, terminal, cancel, runtime);
     }
 
     /// <summary>Returns the first device of a choice, for a command that computes by itself. With <c>all</c>, that's a GPU if there is one.</summary>
@@ -82,12 +81,16 @@ internal static class LocalMachine
         );
     }
 
-    /// <summary>Returns the hardware class that the first of the resolved devices has for steps in Python.</summary>
-    public static string DescribeStepClass(DeviceChoice devices)
-    {
-        var first = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0];
-        return ChildHardware.DescribeClass(first.Gpu?.Hardware);
-    }
+    /// <summary>Returns the first of some resolved devices. Null for the CPU.</summary>
+    public static Gpu? FindFirstGpu(DeviceChoice devices, TrialRuntime runtime) =>
+        DeviceSlot.FindOnThisMachine(devices.Take(1), runtime).Devices[0].Gpu;
+
+    /// <summary>Opens the first of some resolved devices for training.</summary>
+    public static Task<OpenedDevice> OpenFirstAsync(
+        DeviceChoice devices,
+        TrialRuntime runtime,
+        CancellationToken cancel
+    ) => Computation.RunAsync(() => LocalRuntime.Of(runtime).Open(FindFirstGpu(devices, runtime)), cancel);
 
     /// <summary>
     /// Chooses the GPUs for the next start of a server that needs only some of this machine's. It prefers those without recent faults, and
@@ -135,12 +138,12 @@ internal static class LocalMachine
     public static async Task<FoundDevices> FindAsync(
         DeviceChoice choice,
         CancellationToken cancel,
-        bool forSteps = false
+        TrialRuntime runtime = TrialRuntime.Libtorch
     )
     {
         try
         {
-            return await Task.Run(() => DeviceSlot.FindOnThisMachine(choice, forSteps), cancel)
+            return await Task.Run(() => DeviceSlot.FindOnThisMachine(choice, runtime), cancel)
                 .WaitAsync(_timeout, cancel);
         }
         catch (TimeoutException)

@@ -6,7 +6,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
-using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 
 namespace DivCo.Cli.LocalCluster;
@@ -71,7 +70,6 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             "--parent-pid",
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
-            .. options.Code.HasStep ? ["--steps-only"] : (string[])[],
             .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-steps", string.Join(',', hashes)] : (string[])[],
             .. options.GrowsTrials ? ["--grow-trials"] : (string[])[],
             .. options.ExtraArguments,
@@ -87,10 +85,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         // A run trains with the Python and the user that have checked its step.
         start.Environment.Remove("DIVCO_SERVER_PYTHON");
         start.Environment.Remove("DIVCO_SERVER_PYTHON_USER");
-        if (options.Code.HasStep)
-        {
-            ForkServer.Prepare(CpuInstructions.Wanted)?.Lend(start);
-        }
+        LocalRuntime.Of(options.Code.Runtime).PrepareServer(start);
 
         if (options.KillPoint is { } point)
         {

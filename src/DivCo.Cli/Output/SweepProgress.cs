@@ -156,5 +156,5 @@ internal static class SweepEvents
                 or MetricNames.SampleVariance
         || MetricNames.IsError(name)
         || MetricNames.IsEvaluated(name)
-        || (spec is not null && PythonStepFields.IsMeasured(spec, name));
+        || (spec is not null && TrainingWay.Of(spec).IsMeasured(name));
 }

@@ -318,28 +318,11 @@ internal static class SweepTables
             }
         );
 
-    /// <summary>Returns the metrics for the columns of a table, the most important first. For a user's step, these are all that it reports.</summary>
-    /// <param name="losses">The losses to show for DivCo's step, besides its diversity terms.</param>
+    /// <inheritdoc cref="TrainingWay.ChooseColumns"/>
     private static string[] ChooseMetrics(Sweep sweep, params string[] losses)
     {
         var reported = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
-        if (sweep.Spec is null || !PythonStepFields.HasStep(sweep.Spec))
-        {
-            var gaps = reported
-                .Intersect([MetricNames.RealismGap, MetricNames.FitGap, MetricNames.SpreadRatio])
-                .ToList();
-            var terms = KnownMetrics.DiversityTerms.Intersect(reported);
-
-            // Until the first checkpoint, only the losses have values.
-            return gaps.Count > 0
-                ? [.. gaps, MetricNames.Diversity, .. losses, .. terms]
-                : [.. losses, .. terms, MetricNames.Diversity];
-        }
-
-        var shown = reported.Where(name =>
-            name is not (MetricNames.SamplesPerS or MetricNames.SkippedUpdates) && !MetricNames.IsError(name)
-        );
-        return [.. shown.OrderBy(MetricNames.IsLoss)];
+        return TrainingWay.Of(sweep.Spec ?? new()).ChooseColumns(reported, losses);
     }
 
     /// <summary>Returns the column with the number of skipped updates, or none if no trial has skipped any.</summary>

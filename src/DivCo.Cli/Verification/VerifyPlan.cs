@@ -61,13 +61,12 @@ internal static class VerifyPlan
     /// also plans a run in which a process is killed.
     /// </summary>
     /// <param name="steps">Number of steps of each run.</param>
-    /// <param name="hasStep">True if the trial has its own step.</param>
     public static IReadOnlyList<PlannedRun> PlanRuns(
         IReadOnlyList<int> counts,
         bool kill,
         int processes,
         int steps,
-        bool hasStep = false
+        TrialRuntime runtime = TrialRuntime.Libtorch
     )
     {
         var least = counts.Min();
@@ -76,7 +75,7 @@ internal static class VerifyPlan
         if (kill)
         {
             // An own step skips the numbers of the updates that it doesn't have, but never the first number of a step.
-            var update = (steps - 2) * (hasStep ? PythonStepFields.MaxUpdates : 1);
+            var update = (steps - 2) * (runtime == TrialRuntime.Python ? PythonStepFields.MaxUpdates : 1);
             runs.Add(new PlannedRun($"{most}-killed", [Stage(most, steps) with { KillAtUpdate = update }]));
         }
 

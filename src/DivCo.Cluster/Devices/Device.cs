@@ -1,3 +1,6 @@
+using DivCo.Training.Gan;
+using DivCo.Training.Settings;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>One device as its silo announces it.</summary>
@@ -37,9 +40,8 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>
     public long TakenBytes { get; init; }
 
-    /// <summary>Returns the hardware class for one kind of trial. Empty if the device can't train it.</summary>
-    /// <param name="hasStep">True if the trial's step runs in Python.</param>
-    public string GetClass(bool hasStep) => hasStep ? StepHardwareClass : HardwareClass;
+    /// <summary>Returns the hardware class for a runtime. Empty if the device lacks it.</summary>
+    public string GetClass(TrialRuntime runtime) => runtime == TrialRuntime.Python ? StepHardwareClass : HardwareClass;
 
     /// <summary>Returns the device after a restart that leaves its process alone. Its workers have lost their states, and it needs a test.</summary>
     /// <param name="count">The number of such restarts in this process, including this one.</param>

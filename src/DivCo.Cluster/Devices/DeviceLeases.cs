@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Devices;
 
@@ -42,13 +43,13 @@ internal static class DeviceLeases
 
         // A trial further ahead claims every device that it can use.
         var open = requester
-            .Needs.FindSuitable(usable, min, requester.HasStep)
-            .Where(device => classes.Contains(device.GetClass(requester.HasStep)))
+            .Needs.FindSuitable(usable, min, requester.Runtime)
+            .Where(device => classes.Contains(device.GetClass(requester.Runtime)))
             .ToList();
         foreach (var ahead in waiting.TakeWhile(waiter => waiter.TrialId != trialId))
         {
             var claimed = open.RemoveAll(ahead.FindClaims(usable, sizes).Contains);
-            if (claimed > 0 && CountByClass(open, requester.HasStep).Values.All(size => size < min))
+            if (claimed > 0 && CountByClass(open, requester.Runtime).Values.All(size => size < min))
             {
                 return new LeaseDecision(
                     null,
@@ -66,7 +67,7 @@ internal static class DeviceLeases
         var shortLeases = LeaseGrowth.ListShortLeases(state, usable);
         open.RemoveAll(device => shortLeases.Exists(other => other.CanUse(device)));
         var free = classes
-            .Select(name => open.Where(device => device.GetClass(requester.HasStep) == name))
+            .Select(name => open.Where(device => device.GetClass(requester.Runtime) == name))
             .Select(all => FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, requester.IsExclusive)))
             .Where(devices => devices.Count >= min)
             .MinBy(devices => (-Math.Min(devices.Count, wanted), devices.Count));
@@ -82,7 +83,7 @@ internal static class DeviceLeases
                 lease.TrialId + (lease.IsExclusive ? " (must run alone)" : "")
             );
             var holders = string.Join(", ", names.Order(StringComparer.Ordinal));
-            var hasSeveral = CountByClass(usable, requester.HasStep).Count > 1;
+            var hasSeveral = CountByClass(usable, requester.Runtime).Count > 1;
             var ofClass = requester.HardwareClass is not null && hasSeveral ? " of its hardware class" : "";
             return new LeaseDecision(
                 null,
@@ -95,7 +96,7 @@ internal static class DeviceLeases
         {
             Min = min,
             IsExclusive = requester.IsExclusive,
-            HasStep = requester.HasStep,
+            Runtime = requester.Runtime,
             UnfitProcesses = requester.Needs.UnfitProcesses,
         };
         return new LeaseDecision(lease, $"leased {string.Join(", ", chosen.Select(device => device.Id))}");
@@ -171,9 +172,10 @@ internal static class DeviceLeases
     }
 
     /// <summary>Counts the devices that can train one kind of trial, by their hardware class for it.</summary>
-    /// <param name="hasStep">True for trials whose step runs in Python.</param>
-    public static Dictionary<string, int> CountByClass(IEnumerable<Device> devices, bool hasStep = false) =>
-        devices.CountBy(device => device.GetClass(hasStep)).Where(size => size.Key != "").ToDictionary();
+    public static Dictionary<string, int> CountByClass(
+        IEnumerable<Device> devices,
+        TrialRuntime runtime = TrialRuntime.Libtorch
+    ) => devices.CountBy(device => device.GetClass(runtime)).Where(size => size.Key != "").ToDictionary();
 
     /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
     public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
@@ -201,18 +203,19 @@ internal static class DeviceLeases
     )
     {
         var suitable = waiter.FindSuitable(usable);
-        var sizes = CountByClass(suitable, waiter.HasStep);
+        var sizes = CountByClass(suitable, waiter.Runtime);
         var absent = announced
             .Except(suitable)
             .Where(device => !waiter.Needs.IsUnfit(device))
             .FirstOrDefault(device =>
                 device.IsUntested
                 || waiter.HardwareClass is null
-                || device.GetClass(waiter.HasStep) == waiter.HardwareClass
+                || device.GetClass(waiter.Runtime) == waiter.HardwareClass
             );
         var why = absent switch
         {
-            null when !waiter.HasStep && ExplainWithoutLibtorch(announced) is { } limit => $"; {limit}",
+            null when waiter.Runtime == TrialRuntime.Libtorch && ExplainWithoutLibtorch(announced) is { } limit =>
+                $"; {limit}",
             null => "",
             { SetAside: { } reason } => $"; {absent.Id} is set aside: {reason}",
             _ =>

@@ -1,3 +1,5 @@
+using DivCo.Training.Settings;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>The devices that a trial stays away from, after faults and lacks that it has met.</summary>
@@ -21,7 +23,11 @@ public sealed record DeviceNeeds
 
     /// <summary>Returns the devices that the trial may get.</summary>
     /// <param name="min">The smallest number of devices that the trial can train on.</param>
-    internal IReadOnlyCollection<Device> FindSuitable(IReadOnlyCollection<Device> devices, int min, bool hasStep)
+    internal IReadOnlyCollection<Device> FindSuitable(
+        IReadOnlyCollection<Device> devices,
+        int min,
+        TrialRuntime runtime
+    )
     {
         if (AreNone)
         {
@@ -32,9 +38,9 @@ public sealed record DeviceNeeds
             .Where(device => !IsUnfit(device))
             .Where(device => device.TakenBytes == 0 || device.MemoryBytes - device.TakenBytes >= RoomBytes)
             .ToList();
-        var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)), hasStep);
+        var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)), runtime);
         return roomy.FindAll(device =>
-            !Suspects.Contains(device.Id) || others.GetValueOrDefault(device.GetClass(hasStep)) < min
+            !Suspects.Contains(device.Id) || others.GetValueOrDefault(device.GetClass(runtime)) < min
         );
     }
 }

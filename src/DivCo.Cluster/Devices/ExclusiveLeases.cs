@@ -55,7 +55,7 @@ internal static class ExclusiveLeases
             from waiter in waiting
             where waiter.IsExclusive && !lease.IsExclusive
             from name in waiter.FindClasses(usable, sizes)
-            select (waiter, waiter.FindSuitable(usable).Where(device => device.GetClass(waiter.HasStep) == name));
+            select (waiter, waiter.FindSuitable(usable).Where(device => device.GetClass(waiter.Runtime) == name));
         if (candidates.FirstOrDefault() is not ({ } first, { } suitable))
         {
             return null;

@@ -1,3 +1,5 @@
+using DivCo.Training.Settings;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>
@@ -18,8 +20,8 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
     /// <summary>True if no other trial gets devices on the servers of this lease.</summary>
     public bool IsExclusive { get; init; }
 
-    /// <inheritdoc cref="WaitingTrial.HasStep"/>
-    public bool HasStep { get; init; }
+    /// <inheritdoc cref="WaitingTrial.Runtime"/>
+    public TrialRuntime Runtime { get; init; }
 
     /// <inheritdoc cref="DeviceNeeds.UnfitProcesses"/>
     public IReadOnlyList<string> UnfitProcesses { get; init; } = [];
@@ -30,11 +32,11 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
     public bool IsShort => Devices.Count < Min;
 
     /// <summary>Returns the hardware class that all devices of the lease have for its trial.</summary>
-    public string GetClass() => Devices[0].GetClass(HasStep);
+    public string GetClass() => Devices[0].GetClass(Runtime);
 
     /// <summary>Returns true if a device could replace a lost one of the lease.</summary>
     public bool CanUse(Device device) =>
-        device.GetClass(HasStep) == GetClass() && !UnfitProcesses.Contains(device.GetProcess());
+        device.GetClass(Runtime) == GetClass() && !UnfitProcesses.Contains(device.GetProcess());
 
     /// <summary>Returns true for every token that this lease has had, because the trial might not know the newest token yet.</summary>
     public bool IsHeldBy(long token) => token >= First && token <= Token;

@@ -32,10 +32,10 @@ internal static class LeaseGrowth
         var hardware = held.GetClass();
         var usable = DeviceLeases.FindUsable(state, announced);
         needs ??= DeviceNeeds.None;
-        var suitable = needs.FindSuitable(usable, held.Min, held.HasStep);
+        var suitable = needs.FindSuitable(usable, held.Min, held.Runtime);
         var all = suitable
             .Union(usable.Intersect(held.Devices))
-            .Where(device => device.GetClass(held.HasStep) == hardware)
+            .Where(device => device.GetClass(held.Runtime) == hardware)
             .ToList();
         var present = all.ToDictionary(device => device.Id);
         List<string> lost =
@@ -81,7 +81,7 @@ internal static class LeaseGrowth
             var cannotReachMin = all.Count < lease.Min && (waiter is not null || older is not null);
             if (
                 all.Count < lease.Min
-                && DeviceLeases.CountByClass(usable, held.HasStep).Values.Any(size => size >= lease.Min)
+                && DeviceLeases.CountByClass(usable, held.Runtime).Values.Any(size => size >= lease.Min)
             )
             {
                 // Back in the queue, the trial can take the other class, or ask its user.

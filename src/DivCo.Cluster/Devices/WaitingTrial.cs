@@ -1,3 +1,5 @@
+using DivCo.Training.Settings;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>A trial's request for devices.</summary>
@@ -17,8 +19,8 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     /// <summary>True if the trial needs servers that no other trial uses.</summary>
     public bool IsExclusive { get; init; }
 
-    /// <summary>True if the trial's step runs in Python. Devices have another hardware class for such trials.</summary>
-    public bool HasStep { get; init; }
+    /// <summary>Selects which of a device's hardware classes counts.</summary>
+    public TrialRuntime Runtime { get; init; }
 
     /// <summary>Hardware class on which the trial has trained so far. Null if it hasn't begun.</summary>
     public string? HardwareClass { get; init; }
@@ -34,7 +36,10 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     /// <param name="sizes">Number of the usable devices, by their class for the built-in tasks.</param>
     public List<string> FindClasses(IReadOnlyCollection<Device> usable, IReadOnlyDictionary<string, int> sizes)
     {
-        sizes = Needs.AreNone && !HasStep ? sizes : DeviceLeases.CountByClass(FindSuitable(usable), HasStep);
+        sizes =
+            Needs.AreNone && Runtime == TrialRuntime.Libtorch
+                ? sizes
+                : DeviceLeases.CountByClass(FindSuitable(usable), Runtime);
         if (HardwareClass is { } own && sizes.GetValueOrDefault(own) >= Min)
         {
             return [own];
@@ -55,7 +60,7 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
             return [];
         }
 
-        var own = FindSuitable(usable).Where(device => classes.Contains(device.GetClass(HasStep)));
+        var own = FindSuitable(usable).Where(device => classes.Contains(device.GetClass(Runtime)));
         if (!IsExclusive)
         {
             return [.. own];
@@ -67,7 +72,7 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
 
     /// <summary>Returns the devices that the trial needn't stay away from.</summary>
     public IReadOnlyCollection<Device> FindSuitable(IReadOnlyCollection<Device> usable) =>
-        Needs.FindSuitable(usable, Min, HasStep);
+        Needs.FindSuitable(usable, Min, Runtime);
 
     /// <summary>Returns true if a lease that the trial got for an earlier request also serves this one.</summary>
     public bool IsServedBy(Lease lease) =>

@@ -1,6 +1,7 @@
 using System.Globalization;
 using DivCo.Protocol;
 using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Hardware;
@@ -20,8 +21,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
     /// Finds the devices of this machine that the user chose with --devices. Queries GPUs and libtorch only if the choice depends on them.
     /// If the choice lists GPUs, all others are hidden from this process. Otherwise, free GPUs come first.
     /// </summary>
-    /// <param name="forSteps">True if only steps in Python will use the devices. libtorch then doesn't matter.</param>
-    public static FoundDevices FindOnThisMachine(DeviceChoice choice, bool forSteps = false)
+    public static FoundDevices FindOnThisMachine(DeviceChoice choice, TrialRuntime runtime = TrialRuntime.Libtorch)
     {
         if (!choice.DependsOnGpus)
         {
@@ -30,7 +30,7 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
 
         try
         {
-            var libtorch = forSteps ? null : TorchInstallation.Current;
+            var libtorch = runtime == TrialRuntime.Python ? null : TorchInstallation.Current;
             var driver = GpuDriver.Start(choice.Gpus);
             var found = Resolve(
                 choice,

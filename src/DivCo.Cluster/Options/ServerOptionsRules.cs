@@ -1,6 +1,7 @@
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Options;
@@ -27,9 +28,7 @@ internal static class ServerOptionsRules
         var ports = ServerPorts.Choose(configuration, addresses);
         var withoutLibtorch = isForHere ? ExplainWithoutLibtorch(settings) : null;
         var (devices, unusedGpus) =
-            settings.Role == ServerRole.Gateway
-                ? ([], null)
-                : DevicesOf(configuration, isForHere, forSteps: withoutLibtorch is not null);
+            settings.Role == ServerRole.Gateway ? ([], null) : DevicesOf(configuration, isForHere, withoutLibtorch);
         var simulation = Simulation.Read(configuration);
         Func<string, string> own = simulation is null ? folder => folder : Simulation.FolderIn;
         var results =
@@ -212,24 +211,23 @@ internal static class ServerOptionsRules
     private static (IReadOnlyList<DeviceSlot> Devices, string? UnusedGpus) DevicesOf(
         ServerConfiguration configuration,
         bool isForHere,
-        bool forSteps
+        string? withoutLibtorch
     )
     {
+        var runtime = withoutLibtorch is null ? TrialRuntime.Libtorch : TrialRuntime.Python;
         if (DeviceChoice.ParseForServer(configuration.Settings.Devices) is not { } choice)
         {
             configuration.AddError(nameof(ServerSettings.Devices), DeviceChoice.AllowedForServers);
             return ([], null);
         }
 
-        var (devices, unused, error) = isForHere
-            ? DeviceSlot.FindOnThisMachine(choice, forSteps)
-            : new FoundDevices([]);
+        var (devices, unused, error) = isForHere ? DeviceSlot.FindOnThisMachine(choice, runtime) : new FoundDevices([]);
         if (error is not null)
         {
             configuration.AddError(nameof(ServerSettings.Devices), error);
         }
 
-        var hasGpusForSteps = unused is not null && !forSteps && GpuDriver.Start([]).Missing is null;
+        var hasGpusForSteps = unused is not null && withoutLibtorch is null && GpuDriver.Start([]).Missing is null;
         return (devices, hasGpusForSteps ? $"{unused}; steps in Python can use them with --steps-only" : unused);
     }
 }

@@ -118,7 +118,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             WasInterrupted = state.WasInterrupted,
             Needs = state.GetNeeds(),
             IsExclusive = state.Crashes.IsLastTry,
-            HasStep = state.Order.Trial.HasStep,
+            Runtime = TrainingWay.Of(state.Order.Trial).Runtime,
             HardwareClass = HardwareClass,
             AcceptsOtherClass = state.Order.Inexact,
         };

@@ -26,12 +26,7 @@ internal static class ShortageLimit
             return counted;
         }
 
-        return state.Order.Trial.HasStep
-            ? counted.AddRemark($"continues in a new Python after a lack of memory ({cause})")
-            : counted.AddRemark(
-                $"continues with the activations of one shard at a time and without CUDA graphs ({cause}); "
-                    + "to start that way, set resources: {activation_memory: one_shard, cuda_graphs: false}"
-            );
+        return counted.AddRemark(TrainingWay.Of(state.Order.Trial).DescribeRetry(cause));
     }
 
     /// <summary>Returns the decision that ends a trial which keeps running out of memory. Null if the trial can go on.</summary>
@@ -42,7 +37,7 @@ internal static class ShortageLimit
             return null;
         }
 
-        var size = state.Order!.Trial.HasStep ? "the size of the step's networks" : "trial.model.width";
+        var size = TrainingWay.Of(state.Order!.Trial).NetworkSize;
         var reason =
             $"ran out of memory {MaxShortages} times, even with one shard at a time ({state.Shortages.Cause}); "
             + "to keep less in the device's memory at a time, raise trial.shards; "

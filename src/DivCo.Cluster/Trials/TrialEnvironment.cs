@@ -124,8 +124,7 @@ internal sealed class TrialEnvironment(
     /// <param name="device">One of the devices on which the trial would train now. Null if the trial has no devices yet.</param>
     private async Task<TrialView?> FindEarlier(TrialState state, Device? device)
     {
-        // A Python step can read any file. So only its workers can tell whether earlier results still hold.
-        var needsDevices = device is null && state.Order!.Trial.HasStep;
+        var needsDevices = device is null && ResultReuse.NeedsProof(state.Order!.Trial);
         if (earlier is null || needsDevices || !TrialLifecycle.MayReuseResults(state))
         {
             return null;

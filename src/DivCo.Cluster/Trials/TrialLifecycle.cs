@@ -275,8 +275,8 @@ internal static class TrialLifecycle
                 Phase = reused.IsWhole ? TrialPhase.Succeeded : TrialPhase.Queued,
                 Reason = reused.Reason,
                 Reused = new ReusedSteps(reused.Found.From.ToString(), reused.Found.Step),
-                Proposals = state.Order!.Trial.HasStep ? [] : reused.Checkpoints,
-                Unproven = state.Order.Trial.HasStep ? reused.Checkpoints : null,
+                Proposals = ResultReuse.NeedsProof(state.Order!.Trial) ? [] : reused.Checkpoints,
+                Unproven = ResultReuse.NeedsProof(state.Order.Trial) ? reused.Checkpoints : null,
                 Start = reused.Start,
             },
             ""

@@ -19,8 +19,9 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
     public static StepBatch Write(FileStream file, TrainingConfig config, Dataset dataset, int step)
     {
         var source = BatchSource.For(dataset);
-        var rows = ChooseRows(source, config, dataset, step - 1).ToList();
-        var shards = config.Step is null ? 1 : config.DataShards;
+        var (rows, shards) = config.Step is null
+            ? (ChooseBuiltInRows(source, config, dataset, step - 1).ToList(), 1)
+            : (source.DrawRows(config, step - 1).ToList(), config.DataShards);
         return new(
             [.. rows.Select(row => string.Join(" + ", row.Indexes.Select((index, at) => dataset.NameRow(at, index))))],
             [.. rows.Chunk(rows.Count / shards).Select(WriteShard)]
@@ -70,18 +71,13 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
     }
 
     /// <param name="step">Number of completed steps.</param>
-    private static IEnumerable<DrawnRow> ChooseRows(
+    private static IEnumerable<DrawnRow> ChooseBuiltInRows(
         BatchSource source,
         TrainingConfig config,
         Dataset dataset,
         int step
     )
     {
-        if (config.Step is not null)
-        {
-            return source.DrawRows(config, step);
-        }
-
         if (config.IsAlternating)
         {
             var batches = Enumerable.Range(step * config.DiscriminatorUpdates, config.DiscriminatorUpdates);

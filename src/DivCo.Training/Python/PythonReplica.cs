@@ -52,8 +52,7 @@ public sealed class PythonReplica : Replica
     /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
     public string Versions => _state.Definition.DescribeVersions();
 
-    /// <inheritdoc cref="PythonChild.PeakBytes"/>
-    public long PeakChildBytes => Python.Child.PeakBytes;
+    public override long PeakChildBytes => Python.Child.PeakBytes;
 
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;

@@ -1,4 +1,3 @@
-using DivCo.Training.Sampling;
 using MathNet.Numerics;
 
 namespace DivCo.Training.RandomNumbers;

@@ -1,5 +1,6 @@
 using CsCheck;
 using DivCo.Cluster.Devices;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Devices;
 
@@ -59,7 +60,7 @@ public sealed class DeviceLeasesTests
                 StepHardwareClass = "y",
             },
         ];
-        var lease = Acquire(new("t/0", 2) { HasStep = true }, devices).Lease!;
+        var lease = Acquire(new("t/0", 2) { Runtime = TrialRuntime.Python }, devices).Lease!;
         Assert.Equal(devices[..2], lease.Devices);
         Assert.Equal("x", lease.GetClass());
         Assert.Equal(devices[1..], Acquire(new("t/0", 2), devices).Lease!.Devices);
@@ -78,13 +79,13 @@ public sealed class DeviceLeasesTests
     }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void Steps_and_built_in_tasks_wait_in_one_queue(bool firstHasStep)
+    [InlineData(TrialRuntime.Python, TrialRuntime.Libtorch)]
+    [InlineData(TrialRuntime.Libtorch, TrialRuntime.Python)]
+    public void Steps_and_built_in_tasks_wait_in_one_queue(TrialRuntime first, TrialRuntime second)
     {
         Device[] devices = [Of("a", 0) with { StepHardwareClass = "x" }, Of("a", 1) with { StepHardwareClass = "x" }];
         var busy = DeviceLeases.Grant(new DevicePoolState(), new Lease("t/0", 1, [devices[0]]));
-        WaitingTrial[] waiting = [new("u/0", 2) { HasStep = firstHasStep }, new("v/0", 1) { HasStep = !firstHasStep }];
+        WaitingTrial[] waiting = [new("u/0", 2) { Runtime = first }, new("v/0", 1) { Runtime = second }];
         Assert.Empty(DeviceLeases.GrantWaiting(busy, devices, waiting).Granted);
     }
 

@@ -119,13 +119,13 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
 
     private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded, bool withPixels)
     {
-        if (trial.HasStep && training.HeldBack == 0)
-        {
-            return new(Rows: null, Report: null, NoneHeldOut);
-        }
-
         if (trial.HasStep)
         {
+            if (training.HeldBack == 0)
+            {
+                return new(Rows: null, Report: null, NoneHeldOut);
+            }
+
             var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
             return new(rows, report, Missing: null);
         }
@@ -191,18 +191,17 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     /// <summary>Checks that there are enough images for a step. Without this check, the trial would fail only after it has started.</summary>
     private static void CheckBatch(TrialSpec trial, FolderReport training)
     {
-        var images = trial.Task switch
-        {
-            Tasks.Unpaired when !trial.HasStep => training.Folders.Min(folder => folder.Value),
-            Tasks.Unpaired => training.Folders.Max(folder => folder.Value),
-            _ => training.Count,
-        };
-        var batches = Tasks.ImagesPerCondition(trial);
+        var way = TrainingWay.Of(trial);
+        var images =
+            trial.Task == Tasks.Unpaired
+                ? way.CountUnpairedRows(training.Folders.Select(folder => folder.Value))
+                : training.Count;
+        var batches = way.CountImagesPerCondition(trial);
         var needed = batches * trial.BatchSize;
         if (needed > images)
         {
             throw new DatasetException(
-                $"trial.batch_size: {trial.BatchSize} needs {needed} {(trial.HasStep ? "rows" : "images")} for each step, but {trial.Dataset.Path} has {images}; use at most {images / batches}"
+                $"trial.batch_size: {trial.BatchSize} needs {needed} images for each step, but {trial.Dataset.Path} has {images}; use at most {images / batches}"
             );
         }
     }

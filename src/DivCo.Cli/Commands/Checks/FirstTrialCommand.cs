@@ -41,7 +41,7 @@ internal static class FirstTrialCommand
                 arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All,
                 terminal,
                 cancel,
-                forSteps: true
+                TrialRuntime.Python
             );
             RunCommand.CheckDevices(spec, machine.Count, $"--devices {machine}");
             ResultsFolder.ThrowIfUsed(results);

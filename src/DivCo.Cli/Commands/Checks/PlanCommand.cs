@@ -28,13 +28,13 @@ internal static class PlanCommand
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var written = source.Resolve().RequireTrust();
-        var hasStep = PythonStepFields.HasStep(written.Spec);
+        var runtime = TrainingWay.Of(written.Spec).Runtime;
         var file = await new PythonStepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written);
         var spec = DeviceAssignment.Complete(SpecInput.Read(file, terminal));
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
-            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, hasStep);
+            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, runtime);
             devices = DeviceAssignment.CountUsable(spec, machine.Count);
         }
 
@@ -104,15 +104,21 @@ internal static class PlanCommand
         var trial = SweepDefaults.Resolve(spec, first.Parameters);
         try
         {
-            var (slots, _, error) = await LocalMachine.FindAsync(DeviceChoice.All, cancel, trial.HasStep);
+            var (slots, _, error) = await LocalMachine.FindAsync(
+                DeviceChoice.All,
+                cancel,
+                TrainingWay.Of(trial).Runtime
+            );
             if (slots.Count == 0)
             {
                 throw new TorchUnusableException(error ?? "this machine has no device to train on");
             }
 
             var time = TimeSpan.FromSeconds(seconds);
-            return await new CheckDevice(results, trial.HasStep, terminal, cancel).RunAsync(slots, (gpu, stop) =>
-                StepMeasurement.Run(trial, spec.Resources, time, slots.First(slot => slot.Gpu == gpu), stop)
+            return await new CheckDevice(results, TrainingWay.Of(trial).Runtime, terminal, cancel).RunAsync(
+                slots,
+                (gpu, stop) =>
+                    StepMeasurement.Run(trial, spec.Resources, time, slots.First(slot => slot.Gpu == gpu), stop)
             );
         }
         catch (Exception e) when (Invocation.IsExpected(e))

@@ -68,7 +68,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             );
         }
 
-        file = PythonStepFields.HasStep(file.Spec) ? await CheckStepsAsync(file) : file;
+        file = TrainingWay.Of(file.Spec) == TrainingWay.Python ? await CheckStepsAsync(file) : file;
         return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
     }
 
@@ -76,10 +76,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <param name="file">A sweep without errors.</param>
     public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
     {
-        var trial = PythonStepFields.HasStep(file.Spec)
-            ? CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First()
-            : null;
-        if (trial is null || !PythonStepFields.HasPythonData(trial) || file.FindUntrustedCode().Any())
+        var trial = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
+        if (!PythonStepFields.HasPythonData(trial) || file.FindUntrustedCode().Any())
         {
             return file;
         }
@@ -149,8 +147,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     private async Task<SweepFile> CheckStepsAsync(SweepFile file)
     {
-        var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, forSteps: true);
-        var device = new CheckDevice(Results, forSteps: true, terminal, cancel);
+        var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, TrialRuntime.Python);
+        var device = new CheckDevice(Results, TrialRuntime.Python, terminal, cancel);
         var trials = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
         foreach (var trial in trials.ToList())
         {

@@ -63,9 +63,10 @@ internal static class StartCheck
             file = file.With(SweepSpecRules.Check(spec), []);
             var isHere = PythonStepFields.ListSteps(spec).All(one => BundleStore.Find(one.Value) is not null);
             var trials = CheckedTrials.Select(spec);
-            var descriptions = PythonStepFields.HasStep(spec)
-                ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
-                : trials.Select(trial => Describe(trial, source.Folder));
+            var descriptions =
+                TrainingWay.Of(spec) == TrainingWay.Python
+                    ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
+                    : trials.Select(trial => Describe(trial, source.Folder));
             taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
         }
     }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Trials;
@@ -7,12 +8,9 @@ using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
-using DivCo.Training.Python;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -62,19 +60,10 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             ReportEvery = 1,
             CheckpointEvery = int.MaxValue,
         };
-        if (trial.HasStep)
-        {
-            var host = PythonStepCheck.CreateHost(slot.Gpu) with
-            {
-                Loaders = ChildHost.CountLoaders(resources, isGpu: slot.Gpu is not null, devices: 1),
-                Kill = cancel,
-            };
-            return new PythonReplica(config, PythonStepCheck.OpenRows(config, trial), host, cancel);
-        }
-
-        TrialMemory.Estimate(config).ThrowIfAbove(slot.Gpu?.MemoryBytes, HostMemory.Bytes);
-        var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
-        return new BuiltInReplica(config, DatasetCatalog.Open(config, Split.Train, root), LocalDevices.PlaceOf(slot));
+        var runtime = LocalRuntime.Of(TrainingWay.Of(trial));
+        runtime.CheckMemory(config, slot.Gpu);
+        var rows = PythonStepCheck.OpenRows(config, trial);
+        return runtime.Open(slot.Gpu).CreateReplica(config, rows, resources, recording: null, cancel);
     }
 
     private static StepMeasurement Measure(
@@ -116,8 +105,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
 
         // The slowest step of a child is probably one with an audit, and these soon become rare.
         var seconds = trial.HasStep ? durations.Order().SkipLast(1).Average() : durations.Average();
-        var hostBytes =
-            Process.GetCurrentProcess().PeakWorkingSet64 + ((replica as PythonReplica)?.PeakChildBytes ?? 0);
+        var hostBytes = Process.GetCurrentProcess().PeakWorkingSet64 + replica.PeakChildBytes;
         var explanation =
             $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included";
         return new StepMeasurement(

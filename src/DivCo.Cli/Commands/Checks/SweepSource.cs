@@ -93,9 +93,10 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         var changes = FieldChanges.Parse(ListChanges(arguments));
         var namesImages = NamesImages(arguments);
         var given = (namesImages ? SweepDraft.Empty : ReadDraft(source)).Change(changes);
-        var hasStep = given.IsGiven(PythonStepFields.Path);
-        if (hasStep)
+        var runtime = TrialRuntime.Libtorch;
+        if (given.IsGiven(PythonStepFields.Path))
         {
+            runtime = TrialRuntime.Python;
             foundStep?.Invoke();
         }
 
@@ -106,7 +107,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
-        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, hasStep);
+        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, runtime);
         var task = changes.At("spec", "trial", "task") as YamlTree.Scalar;
         var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, new(task?.Text), cancel);
         var images = SweepDraft

@@ -8,6 +8,7 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data.Folders;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Gan;
 using DivCo.Training.Settings;
 
@@ -29,14 +30,14 @@ internal static class ValidateCommand
         using var snapshot = new FolderSnapshot();
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
         var device = arguments.GetValue(Arguments.OneDevice);
-        var hasStep = PythonStepFields.HasStep(written.Spec);
         var check = new PythonStepCheck(device ?? DeviceChoice.All, terminal, cancel)
         {
             IsThorough = true,
             Results = arguments.GetValue(Arguments.Results),
         };
         var tested = await check.RunAsync(written);
-        var (estimated, memory) = hasStep ? (tested, null) : EstimateMemory(tested);
+        var (estimated, memory) =
+            TrainingWay.Of(written.Spec) == TrainingWay.Python ? (tested, null) : EstimateMemory(tested);
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {
@@ -123,8 +124,8 @@ internal static class ValidateCommand
         CancellationToken cancel
     )
     {
-        var hasStep = PythonStepFields.HasStep(complete);
-        var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, hasStep);
+        var runtime = TrainingWay.Of(complete).Runtime;
+        var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, runtime);
         return SpeedAdvice.For(complete, onGpus: machine.Gpus.Count > 0, machine.Count);
     }
 

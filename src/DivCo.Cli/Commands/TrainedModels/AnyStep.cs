@@ -11,10 +11,8 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.Gan;
 using DivCo.Training.Loop;
 using DivCo.Training.Offline;
-using DivCo.Training.Python;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
@@ -93,7 +91,7 @@ internal static class AnyStep
         }
 
         var devices = await trial.ChooseDeviceAsync(spec, trained);
-        var (hardwareClass, createReplica) = await OpenDeviceAsync(trial, config, devices, recording);
+        var (hardwareClass, createReplica) = await OpenDeviceAsync(trial, spec, config, devices, recording);
         foreach (var reason in trained is null ? [] : Recomputation.CompareDevice(trained, hardwareClass))
         {
             differences.Add(reason);
@@ -217,24 +215,17 @@ internal static class AnyStep
 
     private static async Task<(string HardwareClass, Func<Dataset?, Replica> CreateReplica)> OpenDeviceAsync(
         OfflineTrial trial,
+        TrialSpec spec,
         TrainingConfig config,
         DeviceChoice devices,
         StepRecording? recording
     )
     {
-        if (config.Step is null)
-        {
-            var device = await LocalMachine.OpenDeviceAsync(devices, trial.Terminal, trial.Cancel);
-            return (device.HardwareClass, dataset => new BuiltInReplica(config, dataset!, device));
-        }
-
-        // The step's prints are in the trial's log already.
-        var host = PythonStepInference.CreateHost(devices, trial.Cancel) with
-        {
-            Loaders = ChildHost.CountLoaders(trial.Sweep.Spec.Resources ?? new(), devices.Gpus.Count > 0, devices: 1),
-            Recording = recording,
-        };
-        return (host.HardwareClass, dataset => new PythonReplica(config, dataset, host, trial.Cancel));
+        var device = await LocalMachine.OpenFirstAsync(devices, TrainingWay.Of(spec).Runtime, trial.Cancel);
+        var resources = trial.Sweep.Spec.Resources ?? new();
+        return (device.HardwareClass, dataset =>
+            device.CreateReplica(config, dataset, resources, recording, trial.Cancel)
+        );
     }
 
     /// <summary>Estimates the time for one device from the trial's last measured speed. Empty if it has none.</summary>

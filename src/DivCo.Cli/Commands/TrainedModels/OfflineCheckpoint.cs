@@ -30,8 +30,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
     private SweepFolder? Sweep { get; init; }
 
-    /// <summary>The value of <c>trial.step</c>, with the hash of the bundle. Null for a built-in task.</summary>
-    private string? StepName { get; init; }
+    /// <summary>The value of <c>trial.step</c>, with the hash of the bundle. Empty for a built-in task.</summary>
+    private string StepName { get; init; } = "";
 
     private Protocol.V1.TrialSpec? Trial { get; init; }
 
@@ -152,7 +152,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             };
             return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset })
             {
-                StepName = trial.HasStep ? trial.Step : null,
+                StepName = trial.Step,
                 Trial = trial,
             };
         }
@@ -166,7 +166,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <inheritdoc cref="BundleStore.Locate"/>
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
-        var bundle = BundleStore.Locate(StepName!, Folder, trustsCode);
+        var bundle = BundleStore.Locate(StepName, Folder, trustsCode);
         return this with { Config = Config with { Step = Config.Step! with { File = bundle } } };
     }
 

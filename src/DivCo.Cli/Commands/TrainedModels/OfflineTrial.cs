@@ -247,7 +247,7 @@ internal sealed class OfflineTrial(
 
         var named = arguments.GetValue(Arguments.OneDevice) ?? arguments.GetValue(Arguments.Devices);
         var choice = CpuInstructions.FindIn(hardwareClass) is null ? named ?? DeviceChoice.All : DeviceChoice.Cpu(1);
-        var devices = await LocalMachine.ResolveDevicesAsync(choice, terminal, cancel, forSteps: spec.HasStep);
+        var devices = await LocalMachine.ResolveDevicesAsync(choice, terminal, cancel, TrainingWay.Of(spec).Runtime);
 
         // Only divco run chooses instructions. Servers keep the default.
         if (devices.Gpus.Count == 0 && (hardwareClass is not null || connection.Folder is not null))

@@ -81,7 +81,7 @@ internal sealed class PythonStepInference : IDisposable
     /// <summary>Returns the place for a child on the first of some resolved devices.</summary>
     public static ChildHost CreateHost(DeviceChoice devices, CancellationToken cancel)
     {
-        var gpu = DeviceSlot.FindOnThisMachine(devices.Take(1), forSteps: true).Devices[0].Gpu;
+        var gpu = LocalMachine.FindFirstGpu(devices, TrialRuntime.Python);
         return new(ChildHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, Kill = cancel };
     }
 
@@ -142,7 +142,7 @@ internal sealed class PythonStepInference : IDisposable
             Inference.ReadDeviceChoice(arguments),
             terminal,
             cancel,
-            forSteps: true
+            TrialRuntime.Python
         );
         return CreateHost(devices, cancel) with { Printed = terminal.WriteRemark };
     }

@@ -4,6 +4,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -25,7 +26,9 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
             {
                 Id = use.Device.Id,
                 Silo = use.Device.Silo,
-                HardwareClass = use.Device.GetClass(hasStep: use.Device.WithoutLibtorch is not null),
+                HardwareClass = use.Device.GetClass(
+                    use.Device.WithoutLibtorch is null ? TrialRuntime.Libtorch : TrialRuntime.Python
+                ),
                 TrialId = use.TrialId ?? "",
                 ExchangeAddress = use.Device.Exchange.ToString(),
                 Model = use.Device.Model,

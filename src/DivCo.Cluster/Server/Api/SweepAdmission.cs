@@ -66,7 +66,7 @@ internal sealed class SweepAdmission(
     /// <exception cref="RpcException">No device can train the sweep.</exception>
     public async Task CheckDevices(SweepSpec spec)
     {
-        if (PythonStepFields.HasStep(spec))
+        if (TrainingWay.Of(spec) == TrainingWay.Python)
         {
             return;
         }

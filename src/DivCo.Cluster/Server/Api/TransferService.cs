@@ -98,7 +98,10 @@ internal sealed class TransferService(
         if (first.Folder != "")
         {
             // The checkpoint of a step can't generate without the step's code.
-            var own = PythonStepFields.HasStep(sweep.Spec) ? uploads.FindUsed([options.GetSweepFolder(id).Root]) : [];
+            var own =
+                TrainingWay.Of(sweep.Spec) == TrainingWay.Python
+                    ? uploads.FindUsed([options.GetSweepFolder(id).Root])
+                    : [];
             var bundles = own.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
             await Send(download.ListUploads(bundles, mayReadUploads));
             return;

@@ -74,7 +74,7 @@ internal static class EarlyStopping
             );
         }
 
-        if (spec.OnCollapse == SweepSpecRules.StopOnCollapse && !PythonStepFields.HasStep(spec))
+        if (spec.OnCollapse == SweepSpecRules.StopOnCollapse && TrainingWay.Of(spec) == TrainingWay.BuiltIn)
         {
             // The sample variance comes with the diversity, unless the generator has no latents.
             yield return new($"on_collapse: {spec.OnCollapse}", [MetricNames.Diversity], Steps: null);

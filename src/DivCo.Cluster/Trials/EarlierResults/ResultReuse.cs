@@ -82,7 +82,7 @@ internal static class ResultReuse
     )
     {
         var trial = order.Trial;
-        if (trial.HasStep && !IsSameProject(order, earlier))
+        if (NeedsProof(trial) && !IsSameProject(order, earlier))
         {
             return new(null, null);
         }
@@ -151,7 +151,7 @@ internal static class ResultReuse
             );
         }
 
-        if (trial.HasStep)
+        if (NeedsProof(trial))
         {
             same[^1] = same[^1] with { Samples = null, Evaluation = null };
             reports.RemoveAll(line => line.Kind == LineKind.Checkpoint && line.Step == step);
@@ -160,7 +160,7 @@ internal static class ResultReuse
         var own = same.FindAll(one => HasCheckpoint(trial, one.Manifest.Step));
         var isWhole =
             step == trial.Steps
-            && !trial.HasStep
+            && !NeedsProof(trial)
             && own.TrueForAll(one => IsComplete(trial, one) && earlier.Pictures.Contains(one.Manifest.Step));
         var start = HasCheckpoint(trial, step) ? null : same[^1];
         return new(
@@ -211,6 +211,9 @@ internal static class ResultReuse
 
     private static bool HasSameCode(TrialSpec one, TrialSpec other) =>
         UploadFields.HashOf(one.Step) == UploadFields.HashOf(other.Step);
+
+    /// <summary>Returns true if equal settings don't imply equal results. A Python step can read any file, so only its workers can tell.</summary>
+    public static bool NeedsProof(TrialSpec trial) => trial.HasStep;
 
     /// <summary>Returns true if a Python step may reuse a trial with the same key. Another name for the same step asks for a new training.</summary>
     private static bool IsSameProject(TrialOrder order, TrainedTrial earlier)

@@ -66,7 +66,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <summary>Compares a trial's new checkpoint with those of other trials, see <see cref="ResultReuse.FindDifference"/>.</summary>
     public string? FindDifference(TrialId id, TrialOrder order, string checkpoint)
     {
-        if (order.Trial.HasStep)
+        if (ResultReuse.NeedsProof(order.Trial))
         {
             return null; // a file that it reads may have changed
         }
@@ -223,7 +223,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
                 SweepName = entry.SweepName,
                 Owner = entry.Owner,
             };
-            found = trial.HasStep ? ReadOutlines(found) : found;
+            found = ResultReuse.NeedsProof(trial) ? ReadOutlines(found) : found;
             return found.Checkpoints.Count == 0 ? null : found;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -66,7 +67,7 @@ internal sealed class ReuseSearch(
 
         if (_search is null)
         {
-            var hardwareClass = device?.GetClass(state.Order.Trial.HasStep);
+            var hardwareClass = device?.GetClass(TrainingWay.Of(state.Order.Trial).Runtime);
             if (hardwareClass is not null && _withoutResults.Contains(hardwareClass))
             {
                 return (true, null);
@@ -150,7 +151,7 @@ internal sealed class ReuseSearch(
                 )
                 {
                     var history = await reuseIndex.ReadHistory(trial.Id);
-                    var hardwareClass = candidate.GetClass(order.Trial.HasStep);
+                    var hardwareClass = candidate.GetClass(TrainingWay.Of(order.Trial).Runtime);
                     decisions.Add(ResultReuse.Choose(order, trial, history, hardwareClass, data));
                 }
             }

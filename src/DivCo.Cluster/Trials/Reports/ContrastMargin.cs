@@ -28,7 +28,7 @@ internal static class ContrastMargin
         var margin = Of(loss, trial);
 
         // The number of negatives in a user's step is unknown.
-        if (trial.HasStep || step < FirstStep || trial.LambdaContra == 0 || !(Math.Abs(margin) < Inert))
+        if (!trial.HasNegatives || step < FirstStep || trial.LambdaContra == 0 || !(Math.Abs(margin) < Inert))
         {
             return null;
         }

@@ -71,6 +71,9 @@ internal abstract class DeviceTrial<TReplica>(
 
     public override string? Reading => _images.Reading;
 
+    /// <summary>True if even the initial weights are worth measuring.</summary>
+    protected virtual bool MayBePretrained => false;
+
     /// <summary>Null until an action needs it, and after a failure.</summary>
     protected TReplica? Replica { get; private set; }
 
@@ -148,8 +151,8 @@ internal abstract class DeviceTrial<TReplica>(
         _skips = SkipList.Truncate(_skips, Updates, Tasks.UpdatesPerStep(Ticket.Trial));
         reports.EnqueueSkips(_skips);
 
-        // Any Python step may have pretrained weights. The members of a population start from checkpoints that were just compared.
-        var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : Ticket.Trial.HasStep;
+        // The members of a population start from checkpoints that were just compared.
+        var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : MayBePretrained;
         var run = CreateRun(communicator) with
         {
             Report = report =>

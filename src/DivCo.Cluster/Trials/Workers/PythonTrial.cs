@@ -4,6 +4,7 @@ using DivCo.Collectives;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 using DivCo.Training.Python;
@@ -40,6 +41,8 @@ internal sealed class PythonTrial(
     /// ever without anybody's blame.
     /// </summary>
     private CancellationToken _dismissed;
+
+    protected override bool MayBePretrained => true;
 
     public override bool MustRetire => _fault is not null;
 

@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 
 namespace DivCo.Training.Settings;
 

@@ -344,7 +344,7 @@ public sealed record TrainingConfig
         Choice.CheckNames(trial);
         var networks = TrainedNetworks.Of(trial);
         var named = trial.Optimizers.Keys.Union(networks.Defaults.Optimizers.Keys);
-        return TrialSettings.Read<TrainingConfig>(trial) with
+        var shared = TrialSettings.Read<TrainingConfig>(trial) with
         {
             Spec = trial,
             Step = PythonStepConfig.Parse(trial, locate),
@@ -353,11 +353,19 @@ public sealed record TrainingConfig
             Dataset = DatasetConfig.Parse(trial),
             Model = TrialSettings.Read<ModelConfig>(trial),
             Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
+        };
+        if (shared.Step is not null)
+        {
+            return shared;
+        }
+
+        return shared with
+        {
             Optimizers = named
-                .Where(name => !trial.HasStep && networks.Starts.ContainsKey(name))
+                .Where(networks.Starts.ContainsKey)
                 .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
-            Paired = trial is { Task: Tasks.Paired, HasStep: false } ? TrialSettings.Read<PairedConfig>(trial) : null,
-            Unpaired = trial is { Task: Tasks.Unpaired, HasStep: false } ? UnpairedConfig.Parse(trial) : null,
+            Paired = trial.Task == Tasks.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
+            Unpaired = trial.Task == Tasks.Unpaired ? UnpairedConfig.Parse(trial) : null,
         };
     }
 

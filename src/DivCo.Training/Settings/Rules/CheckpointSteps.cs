@@ -34,7 +34,7 @@ public static class CheckpointSteps
 
     /// <summary>Returns true if a spec without its defaults leaves the choice to a check of its Python step.</summary>
     public static bool DependOnStep(SweepSpec given) =>
-        PythonStepFields.HasStep(given) && !new FieldValues(given).IsSet(Path);
+        TrainingWay.Of(given) == TrainingWay.Python && !new FieldValues(given).IsSet(Path);
 
     /// <summary>Returns a copy of a spec with this value, if its steps <see cref="DependOnStep"/>. Otherwise returns the spec.</summary>
     public static SweepSpec Fill(SweepSpec given, int? every)
@@ -56,7 +56,7 @@ public static class CheckpointSteps
     /// <param name="passes">How often one sample passes through the networks. Null if that wasn't counted.</param>
     public static int Choose(SweepSpec given, int? passes = null)
     {
-        passes ??= PythonStepFields.HasStep(given) ? AssumedPasses : 1;
+        passes ??= TrainingWay.Of(given).PassesPerSample;
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
         var cost = space.Corners.Max(trial => EstimateCost(trial, passes.Value));
         var every = (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Most);

@@ -21,9 +21,8 @@ internal static class CombinationRules
             CheckKeptCheckpoints(spec, space),
         }
             .OfType<Violation>()
-            .Concat(OptimizerFields.Check(space))
             .Concat(DatasetRules.Check(space))
-            .Concat(TaskRules.Check(space))
+            .Concat(TaskRules.CheckImageValues(space))
             .Concat(EvaluationRules.Check(spec, space));
 
     public static IEnumerable<Violation> Warn(SweepSpec spec)
@@ -72,14 +71,6 @@ internal static class CombinationRules
             yield return new(
                 "parameters.precision",
                 "without CUDA graphs, trials in float32 and the other trials of a server take turns on its GPUs, and take up to twice as long; use cuda_graphs: true, or one server for each trial (--processes)"
-            );
-        }
-
-        if (spec.Resources.Route == SweepSpecRules.DirectRoute && !PythonStepFields.HasStep(spec))
-        {
-            yield return new(
-                "resources.route",
-                "is only used with trial.step, because built-in tasks copy between the GPUs of a server anyway; remove it"
             );
         }
 

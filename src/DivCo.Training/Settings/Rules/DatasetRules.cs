@@ -135,7 +135,7 @@ internal static class DatasetRules
             from trial in space.Corners
             let set = KnownDataset.Of(trial)
             where set is not null
-            let most = set.Images / Tasks.ImagesPerCondition(trial)
+            let most = set.Images / TrainingWay.Of(trial).CountImagesPerCondition(trial)
             let batch = trial.BatchSize
             where batch > most && TrialFields.Get("batch_size").Rule.Allows(Value.ForNumber(batch))
             select new Violation(

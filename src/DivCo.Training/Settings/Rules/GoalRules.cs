@@ -28,8 +28,7 @@ public static class GoalRules
     ];
 
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
-        CheckReported(spec, space)
-            .Concat(CheckMetrics(spec))
+        CheckMetrics(spec)
             .Concat(CheckSearchedWeights(spec))
             .Concat(CheckRungs(spec, space))
             .Concat(CheckRepeats(spec))
@@ -124,10 +123,11 @@ public static class GoalRules
                 + "give the step a method measure, and name one of its results as metric (in Python: goal)"
         );
 
-    private static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
+    /// <summary>Checks that a built-in task reports the metrics of its goals.</summary>
+    internal static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
         from entry in MetricsOf(spec)
         from loss in _reported
-        where loss.Metric == entry.Name && !PythonStepFields.HasStep(spec) && !space.Corners.Any(loss.IsIn)
+        where loss.Metric == entry.Name && !space.Corners.Any(loss.IsIn)
         select new Violation(
             entry.Field,
             $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.ImageDistance}"

@@ -39,16 +39,9 @@ public static class KnownMetrics
         return [.. All.Where(given.Contains), .. given.Except(All).Order(StringComparer.Ordinal)];
     }
 
-    /// <summary>Describes a metric of a sweep. A user's step gives its own meaning to its losses, even if they have the usual names.</summary>
+    /// <summary>Describes a metric of a sweep.</summary>
     public static string Describe(string metric, SweepSpec? sweep) =>
-        sweep switch
-        {
-            null => Describe(metric),
-            _ when PythonStepFields.IsMeasured(sweep, metric) => "a metric of the step's method measure",
-            _ when PythonStepFields.HasStep(sweep) && metric.StartsWith(LossPrefix, StringComparison.Ordinal) =>
-                "a loss of the step, on one batch",
-            _ => Describe(metric),
-        };
+        sweep is null ? Describe(metric) : TrainingWay.Of(sweep).DescribeMetric(metric);
 
     /// <summary>Describes a metric in words. Empty if the metric is unknown.</summary>
     public static string Describe(string metric) =>

@@ -47,7 +47,6 @@ public static class OptimizerFields
     internal static IEnumerable<Violation> Check(FieldValues space) =>
         (
             from trial in space.Corners
-            where !trial.HasStep
             from found in TrainedNetworks.Of(trial).Check(trial)
             select new Violation(space.FieldOf(found.Path), found.Error)
         ).DistinctBy(violation => violation.Field);

@@ -47,9 +47,6 @@ public static class PythonStepFields
         "task",
     ];
 
-    /// <summary>Returns true if the trials of a sweep have their own step.</summary>
-    public static bool HasStep(SweepSpec spec) => spec.Trial?.HasStep == true || spec.Parameters.ContainsKey(Path);
-
     /// <summary>Returns true if a field of a spec names a step, such as <c>parameters.step.values[0]</c>.</summary>
     public static bool IsStepField(string field) =>
         field == $"trial.{Path}" || field.StartsWith($"parameters.{Path}.", StringComparison.Ordinal);
@@ -70,10 +67,6 @@ public static class PythonStepFields
         && name.Length <= MetricNames.LossPrefix.Length + (2 * MaxNameLength) + 1
         && !name.Any(char.IsControl);
 
-    /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
-    public static bool IsMeasured(SweepSpec spec, string metric) =>
-        HasStep(spec) && !MetricNames.IsReserved(metric) && !KnownMetrics.All.Contains(metric);
-
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
 
@@ -92,8 +85,8 @@ public static class PythonStepFields
         return "belongs to DivCo's step, but this trial has its own; remove it. A step's own settings are below arguments, weights, numbers and optimizers";
     }
 
-    /// <summary>Checks the fields of a step, as far as that's possible without its file.</summary>
-    internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
+    /// <summary>Checks the names in the groups of a step.</summary>
+    internal static IEnumerable<Violation> CheckNames(SweepSpec spec)
     {
         var named = ParameterPath
             .In(spec)
@@ -113,35 +106,6 @@ public static class PythonStepFields
                     $"'{Violation.Shorten(name)}' is not a valid name; use 1 to {MaxNameLength} characters, without control characters"
                 );
             }
-        }
-
-        if (space.Corners.Any(trial => trial is { Task: Tasks.Tensors, HasStep: false }))
-        {
-            yield return new(
-                $"trial.{Path}",
-                "is missing; only your own step can train on named tensors: name it, such as train.py:Step, or pass step= to divco.run"
-            );
-        }
-
-        if (!HasStep(spec))
-        {
-            yield break;
-        }
-
-        if (!spec.Metric.HasGoal && !OwnMetricRules.NamesIn(spec).Contains(spec.Metric.Name))
-        {
-            yield return new(
-                "metric.goal",
-                $"is needed for the step's own metric {Violation.Shorten(spec.Metric.Name)}; add goal: minimize or goal: maximize"
-            );
-        }
-
-        foreach (var (shorthand, path) in Shorthands.Where(pair => space.IsSet(pair.Key) && space.IsSet(pair.Value)))
-        {
-            yield return new(
-                space.FieldOf(shorthand),
-                $"is another name for {path}, which is set too; remove one of them"
-            );
         }
     }
 }

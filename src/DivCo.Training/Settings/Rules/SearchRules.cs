@@ -54,9 +54,7 @@ internal static class SearchRules
 
     /// <summary>Checks the name of a metric. Those of an own step are checked later, with its file.</summary>
     internal static Violation? CheckMetric(string field, string name, SweepSpec spec) =>
-        PythonStepFields.HasStep(spec) && PythonStepFields.IsMetric(name)
-            ? null
-            : OneOf(field, name, OwnMetricRules.MetricsIn(spec));
+        TrainingWay.Of(spec).MayReportUnlisted(name) ? null : OneOf(field, name, OwnMetricRules.MetricsIn(spec));
 
     internal static Violation? OneOf(string field, string value, IReadOnlyList<string> allowed)
     {

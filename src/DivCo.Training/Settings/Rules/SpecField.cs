@@ -32,6 +32,5 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     internal bool BelongsToOtherWay(TrialSpec trial) => IsReplacedIn(trial) && !OptimizerFields.Contains(Path);
 
     /// <summary>Returns true if the field is replaced by the trial's own step, or by its Dataset. The field then has no default.</summary>
-    internal bool IsReplacedIn(TrialSpec trial) =>
-        trial.HasStep && (!PythonStepFields.IsShared(Path) || PythonStepFields.IsSetByDataset(Path, trial));
+    internal bool IsReplacedIn(TrialSpec trial) => TrainingWay.Of(trial).Replaces(Path, trial);
 }

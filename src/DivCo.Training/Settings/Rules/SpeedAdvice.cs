@@ -28,9 +28,7 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
     public static IReadOnlyList<SpeedAdvice> For(SweepSpec complete, bool onGpus, int devices = 1)
     {
         var advice = new List<SpeedAdvice>();
-
-        // A user's step is saved for one size of its shards.
-        var shards = PythonStepFields.HasStep(complete) ? null : ShardsFor(complete, onGpus);
+        var shards = TrainingWay.Of(complete).AdviseShards(complete, onGpus);
 
         // Fewer shards would take devices from a trial that may grow.
         var least = complete.Resources.Grow ? Math.Min(devices, complete.Trial.Shards?.Data ?? 1) : 1;

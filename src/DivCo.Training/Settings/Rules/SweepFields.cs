@@ -383,8 +383,7 @@ public static class SweepFields
         metric.Name switch
         {
             _ when metric.HasGoal => metric.Goal,
-            var name when OwnMetricRules.NamesIn(spec).Contains(name) || PythonStepFields.IsMeasured(spec, name) =>
-                null,
+            var name when OwnMetricRules.NamesIn(spec).Contains(name) || TrainingWay.Of(spec).IsMeasured(name) => null,
             var name when MetricNames.IsMaximized(name) => SweepSpecRules.Maximize,
             _ => SweepSpecRules.Minimize,
         };

@@ -53,8 +53,9 @@ public static class SweepSpecRules
             .. ParameterRules.Check(complete),
             .. TrialRules.Check(complete),
             .. TrialDefaults.FindUnused(complete, space),
-            .. PythonStepFields.Check(complete, space),
+            .. PythonStepFields.CheckNames(complete),
             .. CombinationRules.Check(complete, space),
+            .. TrainingWay.Of(complete).Check(complete, space),
             .. OwnMetricRules.Check(complete),
             .. StartFields.Check(complete, space),
         ];
@@ -94,8 +95,11 @@ public static class SweepSpecRules
         select new Violation($"parameters.{Violation.Shorten(parameter.Key)}", error);
 
     /// <summary>Returns warnings about settings that can run but are probably a mistake.</summary>
-    public static IReadOnlyList<Violation> Warnings(SweepSpec spec) =>
-        [.. CombinationRules.Warn(SweepDefaults.Apply(spec))];
+    public static IReadOnlyList<Violation> Warnings(SweepSpec spec)
+    {
+        var complete = SweepDefaults.Apply(spec);
+        return [.. CombinationRules.Warn(complete), .. TrainingWay.Of(complete).Warn(complete)];
+    }
 
     private static string? FindDrawnError(string path, Value value) =>
         path switch

@@ -12,24 +12,30 @@ internal static class TaskRules
     /// <summary>The most values of an image. The 50 images of an evaluation's batch must fit into one array.</summary>
     private const int MaxValues = 1 << 25;
 
+    /// <summary>Checks that the settings fit the built-in networks.</summary>
     public static IEnumerable<Violation> Check(FieldValues space) =>
         space
-            .Corners.Where(trial => !trial.HasStep)
-            .SelectMany(Check)
-            .Concat(CheckSizes(space).Take(1))
+            .Corners.SelectMany(Check)
             .Distinct()
-            .Select(error => new Violation(space.FieldOf(error.Path), error.Text));
+            .Select(error => new Violation(space.FieldOf(error.Path), error.Text))
+            .Concat(CheckSizes(space, FindMisfit).Take(1));
 
-    private static IEnumerable<(string Path, string Text)> CheckSizes(FieldValues space) =>
+    /// <summary>Checks the number of values in an image, which is limited for any networks.</summary>
+    public static IEnumerable<Violation> CheckImageValues(FieldValues space) => CheckSizes(space, FindExcess).Take(1);
+
+    private static IEnumerable<Violation> CheckSizes(
+        FieldValues space,
+        Func<TrialSpec, ImageSize, string?> findError
+    ) =>
         from trial in space.Corners
         where trial.Task != Tasks.Tensors
         from value in space.Integers(Size).Select(side => Value.ForNumber(side)).Append(trial.Model.ImageSize)
         where TrialRules.FindError(Size, value) is null
-        let error = FindSizeError(trial, ImageSize.Of(value))
+        let error = findError(trial, ImageSize.Of(value))
         where error is not null
-        select (Size, error);
+        select new Violation(space.FieldOf(Size), error);
 
-    private static string? FindSizeError(TrialSpec trial, ImageSize size)
+    private static string? FindExcess(TrialSpec trial, ImageSize size)
     {
         var channels = Math.Max(trial.Model.Channels, trial.Model.InputChannels);
         if ((long)channels * size.Pixels > MaxValues && !TrialRules.Check(new SweepSpec { Trial = trial }).Any())
@@ -37,6 +43,11 @@ internal static class TaskRules
             return $"{size.Setting} is too large for {channels} channels; use at most {MaxValues / channels} pixels, or at most {MaxValues / size.Pixels} channels";
         }
 
+        return null;
+    }
+
+    private static string? FindMisfit(TrialSpec trial, ImageSize size)
+    {
         // The patch discriminators need 24 pixels. DRIT reduces images to a quarter of their height and width, and needs 4 x 4 pixels there.
         var (least, multiple) = trial.Task switch
         {
@@ -46,7 +57,7 @@ internal static class TaskRules
         };
         ImageSize[] nearest = [Round(Math.Floor), Round(Math.Ceiling)];
         var sides = multiple > 1 ? $", and multiples of {multiple}" : "";
-        return nearest[0] == size || trial.HasStep
+        return nearest[0] == size
             ? null
             : $"{size.Setting} doesn't fit the built-in networks of task {trial.Task}, whose height and width must be at least {least}{sides}; "
                 + $"use {string.Join(" or ", nearest.Distinct().Select(one => one.Setting))}";

@@ -26,28 +26,9 @@ public static class VarietyAdvice
             return null;
         }
 
+        var isRandom = best.Metrics.ContainsKey(MetricNames.SampleVariance);
+        var advice = TrainingWay.Of(sweep.Spec).AdviseVariety(sweep.Spec, best, isRandom);
         return $"the samples of {best.Id} vary far too little for their error, if an input has several right answers: its {MetricNames.SpreadRatio} is {ratio:0.00}, and the right variety gives 1. "
-            + $"For more variety, {ChooseDial(sweep.Spec, best)}. With one right answer, as in denoising, this is no fault";
-    }
-
-    private static string ChooseDial(SweepSpec spec, Trial trial)
-    {
-        var isRandom = trial.Metrics.ContainsKey(MetricNames.SampleVariance);
-        if (PythonStepFields.HasStep(spec))
-        {
-            return isRandom
-                ? "add DivCo's contrastive term or raise its weight, or lower the weight of a term that compares samples with their targets"
-                : "give the generator a random latent";
-        }
-
-        if (!isRandom)
-        {
-            return "set model.latent_dim: 8 and objective: divco";
-        }
-
-        var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
-        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
-            ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
-            : "set objective: divco, and search lambda_contra";
+            + $"For more variety, {advice}. With one right answer, as in denoising, this is no fault";
     }
 }

@@ -1,0 +1,30 @@
+using System.Diagnostics;
+using DivCo.Cluster.ChildProcesses;
+using DivCo.Cluster.Hardware;
+using DivCo.Protocol.V1;
+using DivCo.Training.Gan;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
+using DivCo.Training.Torch;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <summary>The libtorch of this process, which trains the built-in tasks.</summary>
+internal sealed class LocalLibtorch : LocalRuntime
+{
+    public override bool OccupiesIdleGpus => true;
+
+    public override string? FindProblem() => TorchInstallation.FindProblem();
+
+    public override void CheckMemory(TrainingConfig config, Gpu? gpu) =>
+        TrialMemory.Estimate(config).ThrowIfAbove(gpu?.MemoryBytes, HostMemory.Bytes);
+
+    public override Task<string?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
+        GpuTest.RunAsync(gpu, limit, cancel);
+
+    public override OpenedDevice Open(Gpu? gpu)
+    {
+        var device = gpu?.Open() ?? ComputeDevice.Cpu;
+        return new(device.HardwareClass, (config, dataset, _, _, _) => new BuiltInReplica(config, dataset!, device));
+    }
+}

@@ -1,0 +1,51 @@
+using System.Diagnostics;
+using DivCo.Cluster.ChildProcesses;
+using DivCo.Cluster.Hardware;
+using DivCo.Protocol.V1;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <summary>The user's Python, whose children train a step.</summary>
+internal sealed class LocalPython : LocalRuntime
+{
+    public override bool OccupiesIdleGpus => false;
+
+    public override void PrepareServer(ProcessStartInfo start)
+    {
+        start.ArgumentList.Add("--steps-only");
+        ForkServer.Prepare(CpuInstructions.Wanted)?.Lend(start);
+    }
+
+    public override Task<string?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
+        Task.Run(() => GpuTest.RunInPython(gpu, limit, cancel), cancel);
+
+    public override OpenedDevice Open(Gpu? gpu)
+    {
+        var hardwareClass = ChildHardware.DescribeClass(gpu?.Hardware);
+        return new(hardwareClass, Create);
+
+        Replica Create(
+            TrainingConfig config,
+            Dataset? dataset,
+            Resources resources,
+            StepRecording? recording,
+            CancellationToken cancel
+        )
+        {
+            var host = new ChildHost(hardwareClass)
+            {
+                Gpu = gpu?.Id,
+                Loaders = ChildHost.CountLoaders(resources, isGpu: gpu is not null, devices: 1),
+                Recording = recording,
+                Kill = cancel,
+            };
+            return new PythonReplica(config, dataset, host, cancel);
+        }
+    }
+}

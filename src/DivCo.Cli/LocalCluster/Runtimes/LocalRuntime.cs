@@ -1,0 +1,36 @@
+using System.Diagnostics;
+using DivCo.Cluster.ChildProcesses;
+using DivCo.Cluster.Hardware;
+using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <summary>A <see cref="TrialRuntime"/> on this machine, for commands that start servers or compute steps themselves.</summary>
+internal abstract class LocalRuntime
+{
+    /// <summary>True if a server takes memory even on GPUs that it doesn't use. It then gets only as many as its sweep needs.</summary>
+    public abstract bool OccupiesIdleGpus { get; }
+
+    public static LocalRuntime Of(TrialRuntime runtime) =>
+        runtime == TrialRuntime.Python ? new LocalPython() : new LocalLibtorch();
+
+    public static LocalRuntime Of(TrainingWay way) => Of(way.Runtime);
+
+    /// <summary>Returns why servers couldn't train with this runtime. Null if no reason is known.</summary>
+    public virtual string? FindProblem() => null;
+
+    /// <summary>Completes the command that starts a server.</summary>
+    public virtual void PrepareServer(ProcessStartInfo start) { }
+
+    /// <summary>Refuses a trial that is known not to fit into memory.</summary>
+    /// <param name="gpu">Null for the CPU.</param>
+    public virtual void CheckMemory(TrainingConfig config, Gpu? gpu) { }
+
+    /// <summary>Tests a GPU in another process. Returns the failure, or null if the GPU works.</summary>
+    public abstract Task<string?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel);
+
+    /// <summary>Opens a device. This process may keep some of a GPU's memory afterwards.</summary>
+    /// <param name="gpu">Null for the CPU.</param>
+    public abstract OpenedDevice Open(Gpu? gpu);
+}

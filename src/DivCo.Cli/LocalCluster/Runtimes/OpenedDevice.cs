@@ -1,0 +1,21 @@
+using DivCo.Protocol.V1;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Loop;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <summary>Creates the initial state of a trial.</summary>
+/// <param name="dataset">Null if a Python step has its own Dataset.</param>
+/// <param name="recording">Gets the messages of a child. Null to keep none.</param>
+internal delegate Replica ReplicaFactory(
+    TrainingConfig config,
+    Dataset? dataset,
+    Resources resources,
+    StepRecording? recording,
+    CancellationToken cancel
+);
+
+/// <summary>A device on which a command can train without a server.</summary>
+internal sealed record OpenedDevice(string HardwareClass, ReplicaFactory CreateReplica);

@@ -1,0 +1,103 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>The rules for DivCo's own GANs, whose networks, losses and updates follow from a trial's settings.</summary>
+internal sealed class BuiltInWay : TrainingWay
+{
+    public override TrialRuntime Runtime => TrialRuntime.Libtorch;
+
+    public override string NetworkSize => "trial.model.width";
+
+    internal override int PassesPerSample => 1;
+
+    /// <remarks>BicycleGAN and DRIT show a second image to a discriminator.</remarks>
+    public override int CountImagesPerCondition(TrialSpec trial) =>
+        FieldConditions.IsBicycleGan(trial) || trial.Task == Tasks.Unpaired ? 2 : 1;
+
+    public override int CountUnpairedRows(IEnumerable<int> domains) => domains.Min();
+
+    public override bool IsMeasured(string metric) => false;
+
+    public override string DescribeMetric(string metric) => KnownMetrics.Describe(metric);
+
+    public override string[] ChooseColumns(IEnumerable<string> reported, string[] losses)
+    {
+        var gaps = reported.Intersect([MetricNames.RealismGap, MetricNames.FitGap, MetricNames.SpreadRatio]).ToList();
+        var terms = KnownMetrics.DiversityTerms.Intersect(reported);
+
+        // Until the first checkpoint, only the losses have values.
+        return gaps.Count > 0
+            ? [.. gaps, MetricNames.Diversity, .. losses, .. terms]
+            : [.. losses, .. terms, MetricNames.Diversity];
+    }
+
+    public override string NameMethod(TrialSpec trial) => trial.Objective;
+
+    public override string DescribeRetry(string cause) =>
+        $"continues with the activations of one shard at a time and without CUDA graphs ({cause}); "
+        + "to start that way, set resources: {activation_memory: one_shard, cuda_graphs: false}";
+
+    internal override int CountUpdates(TrialSpec trial) =>
+        trial.Task switch
+        {
+            // A single update trains discriminators, encoder and generator.
+            Tasks.Paired when !FieldConditions.IsTrainedInTurns(trial) => 1,
+            Tasks.Unpaired when trial.Reconstruction == "cycle" => 2,
+            // The content discriminator's updates come first. Three more follow: for the image discriminators, for the translation, and for
+            // its diversity.
+            Tasks.Unpaired => trial.ContentUpdates + 3,
+            // The discriminator's updates come first, then the generator's.
+            _ => (trial.HasDiscriminatorUpdates ? trial.DiscriminatorUpdates : 1) + 1,
+        };
+
+    internal override bool Replaces(string path, TrialSpec trial) => false;
+
+    internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space) =>
+        [
+            .. GoalRules.CheckReported(complete, space),
+            .. CheckData(space),
+            .. OptimizerFields.Check(space),
+            .. TaskRules.Check(space),
+        ];
+
+    internal override IEnumerable<Violation> Warn(SweepSpec complete)
+    {
+        if (complete.Resources.Route == SweepSpecRules.DirectRoute)
+        {
+            yield return new(
+                "resources.route",
+                "is only used with trial.step, because built-in tasks copy between the GPUs of a server anyway; remove it"
+            );
+        }
+    }
+
+    internal override bool MayReportUnlisted(string metric) => false;
+
+    internal override int? AdviseShards(SweepSpec complete, bool onGpus) => SpeedAdvice.ShardsFor(complete, onGpus);
+
+    internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom)
+    {
+        if (!isRandom)
+        {
+            return "set model.latent_dim: 8 and objective: divco";
+        }
+
+        var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
+        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
+            ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
+            : "set objective: divco, and search lambda_contra";
+    }
+
+    private static IEnumerable<Violation> CheckData(FieldValues space)
+    {
+        if (space.Corners.Any(trial => trial.Task == Tasks.Tensors))
+        {
+            yield return new(
+                $"trial.{PythonStepFields.Path}",
+                "is missing; only your own step can train on named tensors: name it, such as train.py:Step, or pass step= to divco.run"
+            );
+        }
+    }
+}

@@ -1,0 +1,85 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>The rules for a user's step, as far as they are known without its code. A child checks the rest.</summary>
+internal sealed class PythonWay : TrainingWay
+{
+    public override TrialRuntime Runtime => TrialRuntime.Python;
+
+    public override string NetworkSize => "the size of the step's networks";
+
+    internal override int PassesPerSample => CheckpointSteps.AssumedPasses;
+
+    public override int CountImagesPerCondition(TrialSpec trial) => 1;
+
+    /// <remarks>The images of the smaller domain repeat.</remarks>
+    public override int CountUnpairedRows(IEnumerable<int> domains) => domains.Max();
+
+    public override bool IsMeasured(string metric) =>
+        !MetricNames.IsReserved(metric) && !KnownMetrics.All.Contains(metric);
+
+    /// <remarks>A step gives its own meaning to its losses, even if they have the usual names.</remarks>
+    public override string DescribeMetric(string metric) =>
+        metric switch
+        {
+            _ when IsMeasured(metric) => "a metric of the step's method measure",
+            _ when metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) =>
+                "a loss of the step, on one batch",
+            _ => KnownMetrics.Describe(metric),
+        };
+
+    public override string[] ChooseColumns(IEnumerable<string> reported, string[] losses)
+    {
+        var shown = reported.Where(name =>
+            name is not (MetricNames.SamplesPerS or MetricNames.SkippedUpdates) && !MetricNames.IsError(name)
+        );
+        return [.. shown.OrderBy(MetricNames.IsLoss)];
+    }
+
+    public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Step).Name);
+
+    public override string DescribeRetry(string cause) => $"continues in a new Python after a lack of memory ({cause})";
+
+    /// <remarks>Only the step's code knows its updates. So workers count as if it had the most, and skip the numbers of those that don't run.</remarks>
+    internal override int CountUpdates(TrialSpec trial) => PythonStepFields.MaxUpdates;
+
+    internal override bool Replaces(string path, TrialSpec trial) =>
+        !PythonStepFields.IsShared(path) || PythonStepFields.IsSetByDataset(path, trial);
+
+    internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space)
+    {
+        if (!complete.Metric.HasGoal && !OwnMetricRules.NamesIn(complete).Contains(complete.Metric.Name))
+        {
+            yield return new(
+                "metric.goal",
+                $"is needed for the step's own metric {Violation.Shorten(complete.Metric.Name)}; add goal: minimize or goal: maximize"
+            );
+        }
+
+        foreach (
+            var (shorthand, path) in PythonStepFields.Shorthands.Where(pair =>
+                space.IsSet(pair.Key) && space.IsSet(pair.Value)
+            )
+        )
+        {
+            yield return new(
+                space.FieldOf(shorthand),
+                $"is another name for {path}, which is set too; remove one of them"
+            );
+        }
+    }
+
+    internal override IEnumerable<Violation> Warn(SweepSpec complete) => [];
+
+    internal override bool MayReportUnlisted(string metric) => PythonStepFields.IsMetric(metric);
+
+    /// <remarks>A step's code may depend on the size of its shards.</remarks>
+    internal override int? AdviseShards(SweepSpec complete, bool onGpus) => null;
+
+    internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom) =>
+        isRandom
+            ? "add DivCo's contrastive term or raise its weight, or lower the weight of a term that compares samples with their targets"
+            : "give the generator a random latent";
+}

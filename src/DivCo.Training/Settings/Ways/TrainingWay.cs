@@ -1,0 +1,72 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>
+/// The rules and the advice in which a built-in task and a Python step differ. Shared code calls these members instead of asking which of the two it
+/// has. All trials of a sweep have the same way.
+/// </summary>
+public abstract class TrainingWay
+{
+    public static TrainingWay BuiltIn { get; } = new BuiltInWay();
+
+    public static TrainingWay Python { get; } = new PythonWay();
+
+    public abstract TrialRuntime Runtime { get; }
+
+    /// <summary>The name that messages use for the size of the networks.</summary>
+    public abstract string NetworkSize { get; }
+
+    /// <summary>How often one sample passes through the networks, unless that was counted.</summary>
+    internal abstract int PassesPerSample { get; }
+
+    public static TrainingWay Of(TrialSpec? trial) => trial is { HasStep: true } ? Python : BuiltIn;
+
+    public static TrainingWay Of(SweepSpec spec) =>
+        spec.Parameters.ContainsKey(PythonStepFields.Path) ? Python : Of(spec.Trial);
+
+    /// <summary>Returns the number of real images that a step takes for each condition.</summary>
+    public abstract int CountImagesPerCondition(TrialSpec trial);
+
+    /// <summary>Returns the number of rows that an epoch has, if the two domains have these numbers of images.</summary>
+    public abstract int CountUnpairedRows(IEnumerable<int> domains);
+
+    /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
+    public abstract bool IsMeasured(string metric);
+
+    /// <summary>Describes a metric in words. Empty if the metric is unknown.</summary>
+    public abstract string DescribeMetric(string metric);
+
+    /// <summary>Returns the metrics for the columns of a table, the most important first.</summary>
+    /// <param name="losses">The losses to show for a built-in task, besides its diversity terms.</param>
+    public abstract string[] ChooseColumns(IEnumerable<string> reported, string[] losses);
+
+    /// <summary>Returns a word for what a trial trains: its objective, or its step's file.</summary>
+    public abstract string NameMethod(TrialSpec trial);
+
+    /// <summary>Returns the remark for a trial that continues after its first lack of memory.</summary>
+    public abstract string DescribeRetry(string cause);
+
+    /// <inheritdoc cref="Tasks.UpdatesPerStep"/>
+    internal abstract int CountUpdates(TrialSpec trial);
+
+    /// <summary>Returns true if the user's code takes the place of a field below <c>trial</c>. The field then has no default.</summary>
+    internal abstract bool Replaces(string path, TrialSpec trial);
+
+    /// <summary>Returns the violations of the rules that only this way has.</summary>
+    internal abstract IEnumerable<Violation> Check(SweepSpec complete, FieldValues space);
+
+    /// <summary>Returns the warnings that only this way has.</summary>
+    internal abstract IEnumerable<Violation> Warn(SweepSpec complete);
+
+    /// <summary>Returns true if trials may report a metric of this name, although no list has it.</summary>
+    internal abstract bool MayReportUnlisted(string metric);
+
+    /// <summary>Returns the number of shards that would be fastest. Null to leave it to the user.</summary>
+    internal abstract int? AdviseShards(SweepSpec complete, bool onGpus);
+
+    /// <summary>Returns the change that would make a trial's samples vary more.</summary>
+    /// <param name="isRandom">False if the generator has no latents.</param>
+    internal abstract string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom);
+}
