@@ -39,14 +39,12 @@ internal static unsafe partial class OneDnnCaches
             _ = nn.functional.conv2d(ones(2, 1, 5, 7), ones(1, 1, 2, 3));
         }
 
-        var search = new Search();
-        _ = VisitLibraries(&SearchLibrary, &search);
-        if (search.Found != 1)
+        if (SearchLibrary() is not [var description])
         {
             return false;
         }
 
-        Write(new Span<uint>(search.Description, WordsBeforeIdentity));
+        Write(new Span<uint>((uint*)description, WordsBeforeIdentity));
         return true;
     }
 
@@ -107,49 +105,54 @@ internal static unsafe partial class OneDnnCaches
     private static bool IsFilled(ReadOnlySpan<uint> words, int count) =>
         !words[..count].Contains(0u) && !words[count..].ContainsAnyExcept(0u);
 
-    /// <summary>Searches the writable memory of libtorch_cpu.so. This callback runs once for each loaded library.</summary>
-    /// <returns>0, to continue with the next library.</returns>
-    [UnmanagedCallersOnly]
-    private static int SearchLibrary(Library* library, nuint size, Search* search)
+    /// <summary>Returns the address of each description in the writable memory of libtorch_cpu.so.</summary>
+    /// <remarks>Don't use <c>dl_iterate_phdr</c>: its callback would run .NET under a lock of the loader that .NET's other threads need too.</remarks>
+    private static List<nint> SearchLibrary()
     {
         const uint loaded = 1,
             writable = 2;
-        if (!MemoryMarshal.CreateReadOnlySpanFromNullTerminated(library->Name).EndsWith("/libtorch_cpu.so"u8))
+        SymbolInfo symbol;
+        if (DescribeSymbol(LibTorch.Symbol("_ZN2at13globalContextEv"), &symbol) == 0)
         {
-            return 0;
+            return [];
         }
 
+        var header = (Header*)symbol.Library;
+        var segments = new ReadOnlySpan<Segment>(symbol.Library + header->SegmentsOffset, header->SegmentCount);
         var identity = Identify((uint)X86Base.CpuId(1, 0).Eax);
-        foreach (ref readonly var segment in new ReadOnlySpan<Segment>(library->Segments, library->SegmentCount))
+        List<nint> descriptions = [];
+        foreach (ref readonly var segment in segments)
         {
             if (segment.Type == loaded && (segment.Flags & writable) != 0)
             {
-                var start = (uint*)(library->Address + segment.Address);
+                var start = (uint*)(symbol.Library + segment.Address);
                 var found = Find(new ReadOnlySpan<uint>(start, (int)(segment.Size / sizeof(uint))), identity);
-                search->Found += found.Count;
-                search->Description = found.Count > 0 ? start + found[0] : search->Description;
+                descriptions.AddRange(found.Select(word => (nint)(start + word)));
             }
         }
 
-        return 0;
+        return descriptions;
     }
 
-    [LibraryImport("libc", EntryPoint = "dl_iterate_phdr")]
-    private static partial int VisitLibraries(delegate* unmanaged<Library*, nuint, Search*, int> visit, Search* search);
+    [LibraryImport("libc", EntryPoint = "dladdr")]
+    private static partial int DescribeSymbol(nint address, SymbolInfo* symbol);
 
-    private struct Search
+    /// <summary><c>Dl_info</c> in dlfcn.h.</summary>
+    [StructLayout(LayoutKind.Explicit, Size = 32)]
+    private readonly struct SymbolInfo
     {
-        public int Found;
-        public uint* Description;
+        [FieldOffset(8)]
+        public readonly byte* Library;
     }
 
-    /// <summary>The beginning of <c>dl_phdr_info</c> in link.h.</summary>
-    [StructLayout(LayoutKind.Sequential)]
-    private readonly struct Library
+    /// <summary><c>Elf64_Ehdr</c> in elf.h.</summary>
+    [StructLayout(LayoutKind.Explicit)]
+    private readonly struct Header
     {
-        public readonly nuint Address;
-        public readonly byte* Name;
-        public readonly Segment* Segments;
+        [FieldOffset(32)]
+        public readonly nuint SegmentsOffset;
+
+        [FieldOffset(56)]
         public readonly ushort SegmentCount;
     }
 
