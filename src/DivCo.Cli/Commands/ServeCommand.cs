@@ -6,6 +6,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Server;
+using DivCo.Cluster.Supervision;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.Commands;
@@ -47,8 +48,9 @@ internal static class ServeCommand
             }
         }
 
+        using var progress = new StartProgress("looking for its devices, folders and ports");
         var options = ServerCommand.Resolve(ServerCommand.Configure(arguments), isForHere: true);
-        return (ExitCode)await Server.Run(options, cancel);
+        return (ExitCode)await Server.Run(options, progress, cancel);
     }
 
     /// <summary>Runs the server in a child process, and starts it again whenever its exit code asks for that, or it no longer answers.</summary>

@@ -190,7 +190,7 @@ internal sealed class ServerGroup : IAsyncDisposable
         using var process = ServerProcess.Start(server);
         try
         {
-            _addresses[server.Name] = await process.WaitUntilReadyAsync(starting.Token);
+            _addresses[server.Name] = await process.WaitUntilReadyAsync(_log, starting.Token);
             firstReady.TrySetResult();
             return await process.WaitForExitAsync(_stopping.Token);
         }

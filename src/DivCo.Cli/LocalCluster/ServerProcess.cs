@@ -5,6 +5,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
+using DivCo.Cluster.Supervision;
 using DivCo.Protocol;
 using DivCo.Training.Hardware;
 
@@ -96,11 +97,13 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
     }
 
     /// <summary>Waits until the server has joined the cluster and is ready.</summary>
+    /// <param name="report">Gets the lines in which the server names a slow phase of its start.</param>
     /// <returns>The address of its API. For a server without an API, that of its admin port.</returns>
     /// <exception cref="ServerEndedException">The server exited, or wasn't ready in time. The message contains the last lines of its log.</exception>
-    public async Task<Uri> WaitUntilReadyAsync(CancellationToken cancel)
+    public async Task<Uri> WaitUntilReadyAsync(Action<string> report, CancellationToken cancel)
     {
         var start = Stopwatch.GetTimestamp();
+        HashSet<string> reported = [];
         while (Stopwatch.GetElapsedTime(start) < ReadyTimeout)
         {
             if (process.HasExited)
@@ -117,6 +120,12 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
                 return ready?.Api
                     ?? ready?.Admin
                     ?? throw new InvalidDataException($"{options.ReadyFile} has no address");
+            }
+
+            var slowPhases = ReadLastLogLines().Where(line => line.StartsWith(StartProgress.Prefix, StringComparison.Ordinal));
+            foreach (var line in slowPhases.Where(reported.Add))
+            {
+                report($"server {options.Name} is {line}");
             }
 
             await Task.Delay(Poll, cancel);
@@ -153,31 +162,24 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
 
     private ServerEndedException CreateEndedException(string what, int exitCode)
     {
-        var lastLines = ReadLastLogLines();
-        return new($"{what}; log: {options.LogFile}{(lastLines.Length > 0 ? "\n" + lastLines : "")}", exitCode);
+        var lastLines = string.Concat(ReadLastLogLines().Select(line => $"\n  {line}"));
+        return new($"{what}; log: {options.LogFile}{lastLines}", exitCode);
     }
 
-    /// <summary>Returns the last lines that this process wrote to the log, indented for an error message.</summary>
-    private string ReadLastLogLines()
+    /// <summary>Returns the last lines that this process wrote to the log.</summary>
+    private string[] ReadLastLogLines()
     {
         const int MaxLines = 12;
         const int MaxBytes = 8192;
         if (!File.Exists(options.LogFile))
         {
-            return "";
+            return [];
         }
 
         using var log = new FileStream(options.LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
         log.Position = Math.Max(Math.Min(logStart, log.Length), log.Length - MaxBytes);
         using var reader = new StreamReader(log, Encoding.UTF8);
-        return string.Join(
-            '\n',
-            reader
-                .ReadToEnd()
-                .Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .TakeLast(MaxLines)
-                .Select(line => "  " + line)
-        );
+        return [.. reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries).TakeLast(MaxLines)];
     }
 }
 

@@ -17,6 +17,8 @@ namespace DivCo.Cluster.Server;
 /// <summary>The composition root: assembles a server process and runs it.</summary>
 internal static class Server
 {
+    private const string CreatingServices = "creating its services";
+
     private static readonly TimeSpan _joinTimeout = TimeSpan.FromMinutes(1);
 
     /// <summary>Time that a starting server waits for Redis. The startup probe in Kubernetes allows five minutes.</summary>
@@ -27,11 +29,11 @@ internal static class Server
     /// gives the reason. 1 after any other error, which is printed with its stack trace. <see cref="ServerExitCode.OrderlyRestart"/>
     /// after a clean stop that asks for a new process.
     /// </returns>
-    public static async Task<int> Run(ServerOptions options, CancellationToken cancellation)
+    public static async Task<int> Run(ServerOptions options, StartProgress progress, CancellationToken cancellation)
     {
         try
         {
-            var restart = await Serve(options, cancellation);
+            var restart = await Serve(options, progress, cancellation);
             return cancellation.IsCancellationRequested ? 0 : restart.Finish();
         }
         catch (Exception e) when (FindEnvironmentError(e) is { } reason)
@@ -47,12 +49,13 @@ internal static class Server
     }
 
     /// <returns>The object that knows whether the server has stopped for a restart.</returns>
-    private static async Task<ServerRestart> Serve(ServerOptions options, CancellationToken cancellation)
+    private static async Task<ServerRestart> Serve(ServerOptions options, StartProgress progress, CancellationToken cancellation)
     {
         // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
         using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));
         ChildEnvironment.Configure(options.Settings.Python, options.PythonUser);
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
+        progress.Begin($"opening the records in {DescribeStorage(options)}");
         var warnings = options.Redis is { } redis
             ? await RedisCheck.Wait(
                 redis,
@@ -87,9 +90,11 @@ internal static class Server
         }
 
         var key = await LoadKey(options, records);
-        var loading = LoadLibTorch(options);
-        await using var app = Build(options, certificates, key, records);
+        progress.Begin(CreatingServices);
+        var loading = LoadLibTorch(options, progress);
+        await using var app = Build(options, certificates, key, records, progress);
         await loading;
+        progress.Begin("joining the cluster");
         earlyStop.Dispose();
         try
         {
@@ -103,6 +108,7 @@ internal static class Server
 
         if (options.Role != ServerRole.Gateway)
         {
+            progress.Begin("announcing its devices");
             await app.Services.GetRequiredService<DeviceAnnouncer>().Announced.WaitAsync(_joinTimeout, cancellation);
         }
         else
@@ -110,6 +116,7 @@ internal static class Server
             await CheckClusterVersion(app, cancellation);
         }
 
+        progress.Begin("saving its address and its key for clients");
         app.Services.GetRequiredService<StartupCheck>().MarkStarted();
         if (options.Role != ServerRole.Silo && key.SaveForClients(options.ApiPort) is { } reason)
         {
@@ -121,16 +128,19 @@ internal static class Server
         }
 
         ReadyFile.Write(options);
+        progress.Dispose();
         LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Data)]);
         await app.WaitForShutdownAsync(cancellation);
         return app.Services.GetRequiredService<ServerRestart>();
     }
 
-    private static async Task LoadLibTorch(ServerOptions options)
+    private static async Task LoadLibTorch(ServerOptions options, StartProgress progress)
     {
         if (options is { Devices.Count: > 0, Simulation: null, WithoutLibtorch: null })
         {
+            progress.Begin($"loading {TorchInstallation.Current}");
             await TorchRuntime.InitialiseAsync();
+            progress.Begin(CreatingServices);
         }
     }
 
@@ -172,6 +182,9 @@ internal static class Server
         }
     }
 
+    private static string DescribeStorage(ServerOptions options) =>
+        options.OpensRecords ? options.Data : options.Leader?.ToString() ?? "Redis";
+
     private static void LogStart(ILogger log, ServerOptions options, IReadOnlyList<string> warnings)
     {
         log.LogInformation(
@@ -180,7 +193,7 @@ internal static class Server
             options.Role,
             options.Role == ServerRole.Silo ? "elsewhere" : options.ApiAddress,
             options.Devices.Count,
-            options.OpensRecords ? options.Data : options.Leader?.ToString() ?? "Redis",
+            DescribeStorage(options),
             options.Results
         );
         if (options.Simulation is { } simulation)
@@ -242,7 +255,8 @@ internal static class Server
         ServerOptions options,
         ServerCertificates? certificates,
         ClusterKey key,
-        RedisRecords? records
+        RedisRecords? records,
+        StartProgress progress
     )
     {
         // The server has no settings files. Watching for them would need inotify, whose limit other programs may have used up.
@@ -261,6 +275,7 @@ internal static class Server
         );
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(key);
+        builder.Services.AddSingleton(progress);
         builder.Services.AddSingleton<ServerRestart>();
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(new CertificatesInUse(certificates, options.Redis, TimeProvider.System));

@@ -70,7 +70,7 @@ public sealed class StartRefusalTests
         Assert.Equal(2, await second.WaitForExit());
         Assert.Mentions(second.Errors.Text, "--name north:", "already running");
         Assert.Mentions(second.Errors.Text, "another name");
-        Assert.Single(second.Errors.Lines);
+        Assert.Single(second.Errors.Lines, IsError);
         Assert.Single(scenario.Processes.Servers());
         Assert.False(first.Process.HasExited);
         (await scenario.Run("list")).MustSucceed();
@@ -81,7 +81,7 @@ public sealed class StartRefusalTests
         var server = Start(scenario, "north", "--redis", endpoints, "--redis-password-file", password);
         Assert.Equal(2, await server.WaitForExit());
         Assert.All(reasons, reason => Assert.Contains(reason, server.Errors.Text, StringComparison.Ordinal));
-        Assert.Single(server.Errors.Lines);
+        Assert.Single(server.Errors.Lines, IsError);
         TestContext.Current.TestOutputHelper?.WriteLine(server.Errors.Text);
     }
 
@@ -186,4 +186,7 @@ public sealed class StartRefusalTests
             }
         }
     }
+
+    /// <summary>On a busy machine, a server also names the slow phases of its start.</summary>
+    private static bool IsError(string line) => !line.StartsWith("still starting", StringComparison.Ordinal);
 }

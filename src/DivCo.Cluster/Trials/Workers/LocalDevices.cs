@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Supervision;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
@@ -15,6 +16,7 @@ internal sealed class LocalDevices : IDisposable
     public LocalDevices(
         ServerOptions options,
         Func<LocalDevice, Device, TrainingSession> openSession,
+        StartProgress progress,
         TimeProvider time,
         ILogger<LocalDevices> log
     )
@@ -25,11 +27,13 @@ internal sealed class LocalDevices : IDisposable
             .. options.Devices.Select(slot => new LocalDevice(slot, incarnation, options, openSession, time, log)),
         ];
         _byId = Members.ToDictionary(member => member.Device.Id);
-        var refusals = Members.Select(member => member.Start()).ToList();
+        var refusals = Members.Select(Start).ToList();
         if (refusals.Count > 0 && !refusals.Contains(null))
         {
             throw new TorchUnusableException(string.Join('\n', refusals));
         }
+
+        string? Start(LocalDevice member) => progress.Run($"testing {member.Gpu?.ToString() ?? "the processor"}", member.Start);
     }
 
     public IReadOnlyList<LocalDevice> Members { get; }

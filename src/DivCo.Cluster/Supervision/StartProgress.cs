@@ -1,0 +1,78 @@
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using System.Text;
+
+namespace DivCo.Cluster.Supervision;
+
+/// <summary>The current phase of a server's start. A phase that takes 5 s is named on standard error, and again whenever its time has doubled.</summary>
+/// <remarks>
+/// While a library loads, the dynamic loader's lock blocks the first call of every native function, and so the console and the logger too.
+/// That's why this class has its own thread, and makes each of its calls once beforehand.
+/// </remarks>
+internal sealed class StartProgress : IDisposable
+{
+    /// <summary>The start of each line. <c>divco run</c> shows these lines of a server's log.</summary>
+    public const string Prefix = "still starting: ";
+
+    private const int StandardError = 2;
+    private const int FirstReportSeconds = 5;
+    private static readonly TimeSpan _period = TimeSpan.FromSeconds(0.5);
+
+    private readonly TaskCompletionSource _ended = new();
+    private volatile Phase _phase;
+
+    /// <inheritdoc cref="Begin" path="/param"/>
+    public StartProgress(string activity)
+    {
+        _phase = new(activity);
+        _ = Write(StandardError, _phase.FormatLine(), count: 0);
+        new Thread(Watch) { Name = "start progress", IsBackground = true }.Start();
+    }
+
+    /// <summary>Ends the current phase, and begins the next.</summary>
+    /// <param name="activity">For example, "testing cuda:0".</param>
+    public void Begin(string activity) => _phase = new(activity);
+
+    /// <summary>Interrupts the current phase for another one.</summary>
+    public T Run<T>(string activity, Func<T> work)
+    {
+        var interrupted = _phase.Activity;
+        Begin(activity);
+        var result = work();
+        Begin(interrupted);
+        return result;
+    }
+
+    public void Dispose() => _ended.TrySetResult();
+
+    [DllImport("libc", EntryPoint = "write")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static extern nint Write(int file, byte[] bytes, nint count);
+
+    private void Watch()
+    {
+        while (Task.WaitAny([_ended.Task], _period) < 0)
+        {
+            var phase = _phase;
+            if (phase.Seconds >= phase.NextReportSeconds)
+            {
+                phase.NextReportSeconds = 2 * phase.Seconds;
+                var line = phase.FormatLine();
+                _ = Write(StandardError, line, line.Length);
+            }
+        }
+    }
+
+    private sealed class Phase(string activity)
+    {
+        private readonly long _start = Stopwatch.GetTimestamp();
+
+        public string Activity => activity;
+
+        public int Seconds => (int)Stopwatch.GetElapsedTime(_start).TotalSeconds;
+
+        public int NextReportSeconds { get; set; } = FirstReportSeconds;
+
+        public byte[] FormatLine() => Encoding.UTF8.GetBytes($"{Prefix}{activity}, for {Seconds} s\n");
+    }
+}
