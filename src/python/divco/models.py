@@ -109,6 +109,8 @@ class ModulatedUNet(nn.Module):
     The first level has `width` feature maps. Each deeper one has twice as many, up to 8 `width`.
     """
 
+    tiling = {"multiple": 1, "largest": 1024}
+
     def __init__(
         self,
         image_size: ImageSize = 32,
@@ -175,6 +177,8 @@ class PatchDiscriminator(nn.Module):
 class Translator(nn.Sequential):
     """A residual generator like CycleGAN's, without latents. Height and width must be multiples of 4."""
 
+    tiling = {"multiple": 4, "largest": 1024}
+
     def __init__(self, channels: int = 3, width: int = 32, blocks: int = 4) -> None:
         def normed(inputs: int, side: int = 3, stride: int = 1) -> nn.Module:
             layer = nn.Conv2d(inputs, width, side, stride, side // 2, bias=False)
@@ -191,6 +195,8 @@ class Translator(nn.Sequential):
 
 class Upscaler(nn.Module):
     """Residual blocks without norms (Lim et al., 2017). They add detail to a bicubic enlargement by `scale`."""
+
+    tiling = {"multiple": 1, "largest": 1024}
 
     def __init__(self, scale: int = 2, channels: int = 3, width: int = 32, blocks: int = 4) -> None:
         super().__init__()
@@ -215,6 +221,7 @@ class Encoder(nn.Sequential):
             self.extend([nn.Conv2d(width, width, 4, 2, 1), _plain_block(width)])
         self.append(nn.Conv2d(width, code_dim, 1))
         self.apply(_keep_variance)
+        self.tiling = {"multiple": 2**halvings, "largest": 512}
 
 
 class Decoder(nn.Sequential):
@@ -366,6 +373,8 @@ class WaveGenerator(nn.Sequential):
 
     The hop is the product of the even `factors`. It starts with `width` feature maps, and each factor halves them.
     """
+
+    tiling = {"multiple": 1, "largest": 1 << 21, "of": "wave"}
 
     def __init__(self, bands: int = 80, width: int = 128, factors: Sequence[int] = (8, 8, 4)) -> None:
         super().__init__(nn.Conv1d(bands, width, 7, padding=3))

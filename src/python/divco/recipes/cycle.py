@@ -13,7 +13,7 @@ from divco.recipes.arguments import (
     draw_latents,
 )
 from divco.recipes.gan import Gan
-from divco.recipes.recipe import Batch, Tensors
+from divco.recipes.recipe import Batch, Tensors, find_tiling
 
 
 class Cycle(Gan):
@@ -67,6 +67,7 @@ class Cycle(Gan):
                 raise ValueError("latent_head: two domains need two layers, as latent_head=(for_a, for_b)")
             heads = nn.ModuleDict(dict(zip("ab", latent_head)))
         super().__init__(latent_dim, adversarial, latent_head=heads, **options)
+        self.tiling = self.tiling or find_tiling(a_to_b, b_to_a)
         self.G = nn.ModuleDict({"a_to_b": a_to_b, "b_to_a": b_to_a})
         self.D = nn.ModuleDict({"a": discriminator_a, "b": discriminator_b})
         self.pools = nn.ModuleDict()

@@ -13,7 +13,7 @@ from divco.recipes.arguments import (
     draw_latents,
 )
 from divco.recipes.gan import Gan
-from divco.recipes.recipe import Batch, Tensors
+from divco.recipes.recipe import Batch, Tensors, find_tiling
 
 
 class Pairs(Gan):
@@ -46,6 +46,7 @@ class Pairs(Gan):
         **options: Any,
     ) -> None:
         super().__init__(latent_dim, adversarial, **options)
+        self.tiling = self.tiling or find_tiling(generator)
         self.G = generator
         self.D = discriminator
         self.psnr = PSNR()

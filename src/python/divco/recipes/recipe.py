@@ -24,12 +24,14 @@ class Recipe(nn.Module):
 
     Attributes:
         network_inputs: The names of each network's inputs, for messages.
+        tiling: The sizes that `sample` takes; see docs/full-size.md. By default, those that the generator declares.
 
     Raises:
         ValueError: `calls` names no network.
     """
 
     network_inputs: Mapping[str, Sequence[str]] = {}
+    tiling: Mapping[str, Any] | None = None
     weights: dict[str, float]
     optimizers: dict[str, dict[str, Any]]
 
@@ -96,6 +98,12 @@ class Recipe(nn.Module):
         names = list(self.network_inputs.get(name, ()))
         names += [f"input_{position}" for position in range(len(names), len(inputs))]  # a subclass may give more
         return Misfit(self.__class__.__name__, name, network, method, dict(zip(names, inputs)), name in self.calls)
+
+
+def find_tiling(*networks: nn.Module) -> Mapping[str, Any] | None:
+    """Returns the attribute `tiling` of networks. None unless all have the same."""
+    first, *others = (getattr(network, "tiling", None) for network in networks)
+    return first if all(other == first for other in others) else None
 
 
 def has_features(result: object) -> bool:

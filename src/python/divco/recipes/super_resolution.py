@@ -10,7 +10,7 @@ from divco.recipes.arguments import (
     Losses,
     OwnLosses,
 )
-from divco.recipes.recipe import Batch, Calls, Recipe, Tensors
+from divco.recipes.recipe import Batch, Calls, Recipe, Tensors, find_tiling
 
 
 class SuperResolution(Recipe):
@@ -37,6 +37,7 @@ class SuperResolution(Recipe):
         calls: Calls | None = None,
     ) -> None:
         super().__init__(calls, absent=["D"] if discriminator is None else [])
+        self.tiling = self.tiling or find_tiling(generator)
         self.G = generator
         self.D = discriminator
         self.losses = OwnLosses(losses, taken=["l1"])

@@ -10,7 +10,7 @@ from divco.recipes.arguments import (
     Losses,
     OwnLosses,
 )
-from divco.recipes.recipe import Batch, Calls, Recipe, Tensors
+from divco.recipes.recipe import Batch, Calls, Recipe, Tensors, find_tiling
 
 
 class Tokenizer(Recipe):
@@ -41,6 +41,7 @@ class Tokenizer(Recipe):
         calls: Calls | None = None,
     ) -> None:
         super().__init__(calls, absent=["D"] if discriminator is None else [])
+        self.tiling = self.tiling or find_tiling(encoder)
         self.encoder = encoder
         self.decoder = decoder
         self.D = discriminator

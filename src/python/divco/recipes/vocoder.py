@@ -14,7 +14,7 @@ from divco.recipes.arguments import (
     Losses,
     OwnLosses,
 )
-from divco.recipes.recipe import Batch, Calls, Recipe, Tensors
+from divco.recipes.recipe import Batch, Calls, Recipe, Tensors, find_tiling
 
 
 class Vocoder(Recipe):
@@ -50,6 +50,7 @@ class Vocoder(Recipe):
         calls: Calls | None = None,
     ) -> None:
         super().__init__(calls, absent=["D"] if discriminator is None else [])
+        self.tiling = self.tiling or find_tiling(generator)
         self.G = generator
         self.D = discriminator
         self.sample_rate = {"wave": sample_rate}
