@@ -6,6 +6,7 @@ It writes the held-out clips, made from their spectrograms, into the folder voco
 """
 
 import pathlib
+import random
 import sys
 import wave
 
@@ -20,11 +21,22 @@ def create_step(sample_rate):
     return recipes.Vocoder(models.WaveGenerator(), models.PeriodDiscriminator(), sample_rate=sample_rate)
 
 
-def read_clip(path):
-    """Returns a row with the file's name and its wave. Short clips are filled with silence."""
-    with wave.open(str(path)) as file:
-        content = file.readframes(file.getnframes()).ljust(2 * CROP, b"\0")
-    return {"wave": torch.frombuffer(bytearray(content), dtype=torch.int16)[None] / 32768, "file": path.name}
+class Clips(torch.utils.data.Dataset):
+    """Random crops of WAV files, or their whole waves. Short clips are filled with silence."""
+
+    def __init__(self, files, are_whole):
+        self.files = files
+        self.are_whole = are_whole
+
+    def __len__(self):
+        return len(self.files)
+
+    def __getitem__(self, index):
+        with wave.open(str(self.files[index])) as file:
+            length = file.getnframes() if self.are_whole else min(CROP, file.getnframes())
+            file.setpos(random.randint(0, file.getnframes() - length))
+            content = file.readframes(length).ljust(2 * CROP, b"\0")
+        return {"wave": torch.frombuffer(bytearray(content), dtype=torch.int16)[None] / 32768}
 
 
 if __name__ == "__main__":
@@ -34,6 +46,6 @@ if __name__ == "__main__":
     steps = int(sys.argv[2]) if sys.argv[2:] else 10_000
     with wave.open(str(paths[0])) as first:
         arguments = {"sample_rate": first.getframerate()}
-    divco.write_tensor_pack("clips", [read_clip(path) for path in paths], crop={"wave": CROP}, held_out=10)
-    sweep = divco.run("clips", step=create_step, arguments=arguments, steps=steps, batch_size=8)
+    clips = divco.Data(Clips(paths[10:], are_whole=False), held_out=Clips(paths[:10], are_whole=True))
+    sweep = divco.run(clips, step=create_step, arguments=arguments, steps=steps, batch_size=8)
     sweep.generate("vocoded", condition="all")

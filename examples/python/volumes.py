@@ -1,5 +1,7 @@
 """Translates noisy synthetic scans of three tissues to another contrast. It takes about a minute on one core."""
 
+import random
+
 import divco
 import torch
 from torch import nn
@@ -10,6 +12,7 @@ class VolumeTranslation(nn.Module):
     weights = {"adv": 0.01}
     optimizers = {"G": {"lr": 5e-3, "beta1": 0.9, "warmup": 20, "schedule": "cosine"}}
     goal = {"error": "minimize"}
+    tiling = {"multiple": 1, "largest": 128}
 
     def __init__(self):
         super().__init__()
@@ -37,6 +40,22 @@ class VolumeTranslation(nn.Module):
         return self.D(torch.cat([batch["t1"], volume], 1))
 
 
+class Crops(torch.utils.data.Dataset):
+    """The same random cube of 16 voxels from both contrasts of a scan, mirrored at random."""
+
+    def __init__(self, scans):
+        self.scans = scans
+
+    def __len__(self):
+        return len(self.scans)
+
+    def __getitem__(self, index):
+        scan = self.scans[index]
+        z, y, x = (random.randint(0, side - 16) for side in scan["t1"].shape[1:])
+        mirrored = [axis for axis in (1, 2, 3) if random.random() < 0.5]
+        return {name: volume[:, z : z + 16, y : y + 16, x : x + 16].flip(mirrored) for name, volume in scan.items()}
+
+
 def draw_scan():
     tissues = F.interpolate(torch.randn(1, 3, 4, 4, 4), 24, mode="trilinear").argmax(1)
     noisy = torch.tensor([-0.7, 0, 0.7])[tissues] + 0.15 * torch.randn(tissues.shape)
@@ -45,9 +64,8 @@ def draw_scan():
 
 if __name__ == "__main__":
     torch.manual_seed(0)
-    crop = dict.fromkeys(["t1", "t2"], (16, 16, 16))
-    mirror = dict.fromkeys(crop, (-3, -2, -1))
-    divco.write_tensor_pack("scans", [draw_scan() for _ in range(100)], crop=crop, mirror=mirror, held_out=10)
-    best = divco.run("scans", step=VolumeTranslation, steps=600, batch_size=8).best
+    scans = [draw_scan() for _ in range(100)]
+    data = divco.Data(Crops(scans[10:]), held_out=scans[:10])
+    best = divco.run(data, step=VolumeTranslation, steps=600, batch_size=8).best
     best.picture().save("volumes.png")
     print(best)

@@ -70,12 +70,18 @@ CASES = {
 }
 
 
-def prepare(create, batch_size, draw_row):
-    """Writes divco's data. Returns the trial's fields, and a function that makes the same step in PyTorch."""
+def create_with_data(case):
+    create, _, draw_row = CASES[case]
     step = create()
-    rows = [draw_row(row) for row in range(64)]
-    batch = torch.utils.data.default_collate(rows[:batch_size])
-    divco.write_tensor_pack("rows", rows, held_out=1)
+    step.load_data = lambda: divco.Data([draw_row(row) for row in range(63)], held_out=[draw_row(63)])
+    return step
+
+
+def prepare(case):
+    """Returns the trial's fields, and a function that makes the same step in PyTorch."""
+    create, batch_size, draw_row = CASES[case]
+    step = create()
+    batch = torch.utils.data.default_collate([draw_row(row) for row in range(batch_size)])
     optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network in (step.G, step.D)}
     has_average = "average" in getattr(step, "optimizers", {}).get("G", {})
     averages = [weight.detach().clone() for weight in step.G.parameters()]
@@ -90,7 +96,8 @@ def prepare(create, batch_size, draw_row):
             with torch.no_grad():
                 torch._foreach_lerp_(averages, list(step.G.parameters()), 0.001)
 
-    return ["task=tensors", f"step={os.path.abspath(__file__)}:{create.__name__}", f"batch_size={batch_size}"], train
+    target = f"{os.path.abspath(__file__)}:create_with_data"
+    return [f"step={target}", f"arguments.case={case}", f"batch_size={batch_size}"], train
 
 
 def measure_eager(train, steps):
@@ -106,7 +113,7 @@ class Run:
     def __init__(self, fields):
         common = ["shards.data=1", "steps=10000", "report_every=1", "metric.name=loss_g"]
         changes = [f"--set={field}" for field in [*fields, *common]]
-        sweep = "{name: steps, dataset: {name: image-folder, path: rows}}"
+        sweep = "{name: steps, dataset: {name: python}}"
         command = [find_program(), "run", sweep, "--devices", "cpu:1", *changes]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
 
@@ -178,7 +185,7 @@ def main(name, rounds=3):
     torch.set_num_threads(1)
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
         os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
-        fields, train = prepare(*CASES[name])
+        fields, train = prepare(name)
         every = INTERVAL if name == "own" else 10000
         run = Run([*fields, f"checkpoint.every={every}"])
         try:

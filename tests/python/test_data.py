@@ -1,4 +1,4 @@
-"""Trains steps on packs of tensors, on a Dataset and on pairs of two sizes: on this machine, and sent to a server."""
+"""Trains steps on a Dataset and on pairs of two sizes: on this machine, and sent to a server."""
 
 import pathlib
 
@@ -56,12 +56,6 @@ class TestData:
         assert one["checkpoint"]["weights_sha256"] == other["checkpoint"]["weights_sha256"]
         assert one["checkpoint"]["metrics"]["loss_fit"] < 1e-4
         assert other["checkpoint"]["metrics"]["error"] < 1e-4
-
-    def test_volumes_of_different_sizes(self, remote_server):
-        rows = ((small, enlarge(small, 3)) for small in (torch.randn(1, 3 + i, 5, 4) for i in range(10)))
-        crop = {"input": (2, 2, 2), "target": (6, 6, 6)}
-        divco.write_tensor_pack("volumes", rows, crop=crop, mirror=dict.fromkeys(crop, (1, 3)), held_out=0.2)
-        self.check(remote_server, "volumes", nn.ConvTranspose3d)
 
     def test_dataset(self, remote_server):
         small = torch.randn(20, 1, 8)

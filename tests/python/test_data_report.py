@@ -5,7 +5,6 @@ import io
 import os
 import pathlib
 import re
-import warnings
 
 import data_steps
 import divco
@@ -44,46 +43,23 @@ def refuse(kind, function, *arguments, **options):
 
 
 class TestOddRows:
-    def test_all_short_clips_are_named_by_their_files(self):
-        def clip(number):
-            frames = 20 if number % 30 == 29 else 40
-            return {"wave": np.zeros(256 * frames, np.int16), "mel": np.zeros((80, frames)), "file": f"{number}.wav"}
-
-        crop = {"wave": 8192, "mel": 32}
-        with warnings.catch_warnings():
-            warnings.simplefilter("error")  # the name isn't left out
-            error = refuse(ValueError, divco.write_tensor_pack, "x.pack", map(clip, range(100)), crop=crop)
-        assert_mentions(error, "3 rows", "row 29 (29.wav)", "row 59 (59.wav)", "row 89 (89.wav)")
-        assert os.listdir() == []
-
     def test_rows_that_a_dataset_cannot_read_are_named_with_the_other_bad_rows(self):
-        clips = data_steps.write_clips("clips", 6)
-        for number, text in {0: "noise", 2: "nan", 4: "0.5"}.items():
-            pathlib.Path(clips.files[number]).write_text(text)
-        os.remove(clips.files[5])
-        error = refuse(ValueError, divco.write_tensor_pack, "x.pack", clips)
-        assert_mentions(error, "4 rows", "0000.txt", "0002.txt", "NaN", "0004.txt", "0005.txt", "FileNotFoundError")
+        class Images(data_steps.Clips):
+            def __getitem__(self, index):
+                return super().__getitem__(index)["wave"]
+
+        files = data_steps.write_clips("clips", 6).files
+        images = Images("clips")
+        for number, text in {0: "noise", 2: "nan"}.items():
+            pathlib.Path(files[number]).write_text(text)
+        os.remove(files[5])
+        error = refuse(ValueError, divco.write_pack, "x.pack", images)
+        assert_mentions(error, "3 rows", "0000.txt", "0002.txt", "NaN", "0005.txt", "FileNotFoundError")
 
     def test_all_bad_images_are_named(self):
         images = [np.zeros((4, 4)), np.full((4, 4), np.nan), np.zeros(4)]
         error = refuse(ValueError, divco.write_pack, "x.pack", images, row_names=["a.tif", "b.tif", "c.tif"])
         assert_mentions(error, "2 rows", "images[1] (b.tif)", "images[2] (c.tif)")
-
-    def test_rows_of_another_form_get_advice(self):
-        for row, advice in [
-            ({"audio": {"array": np.zeros(100), "sampling_rate": 16000}}, "move the arrays"),
-            ({"image": PIL.Image.new("RGB", (8, 8))}, "pil_to_tensor"),
-            ([{"image": np.zeros((1, 8, 8, 8))}] * 4, "list of 4 rows"),
-        ]:
-            assert_mentions(refuse(ValueError, divco.write_tensor_pack, "x.pack", [row]), advice)
-
-    def test_a_split_that_has_equal_rows_on_both_sides_warns(self):
-        rows = [{"x": [float(number)]} for number in range(10)]
-        with pytest.warns(UserWarning, match="both sides"):
-            divco.write_tensor_pack("repeated", rows * 10, held_out=0.1)
-        with warnings.catch_warnings():
-            warnings.simplefilter("error")
-            divco.write_tensor_pack("different", rows, held_out=0.2)
 
 
 class TestSurvey:
@@ -142,11 +118,11 @@ class TestReport:
         assert sweep.state == "succeeded"
         assert_mentions(shown, "12 rows to train on", "image [1, 16, 16] float32 from", "2 held-out rows are also")
 
-    def test_a_pack_of_bytes_is_refused_with_its_range(self):
-        rows = [{"image": image} for image in torch.randint(256, (12, 1, 16, 16), dtype=torch.uint8)]
-        divco.write_tensor_pack("bytes.pack", rows)
-        error = refuse(divco.InputError, run, "bytes.pack", step=create_tokenizer())
-        assert_mentions(error, 'range={"image": (0, 255)}')
+    def test_a_pack_of_floats_up_to_255_is_refused_with_its_range(self):
+        divco.write_pack("levels.pack", 255 * torch.rand(12, 1, 16, 16))
+        source = {"dataset": {"name": "image-folder", "path": "levels.pack"}, "model": {"channels": 1}}
+        error = refuse(divco.InputError, run, source, step=create_tokenizer())
+        assert_mentions(error, "dataset.range: [0, 255]")
 
     def test_all_unreadable_rows_of_a_dataset_are_refused_at_once(self):
         clips = data_steps.write_clips("clips", 40)

@@ -1,5 +1,6 @@
 """Tests metrics and `divco generate` on whole photos, clips and volumes."""
 
+import ast
 import pathlib
 import re
 
@@ -9,6 +10,9 @@ import PIL.Image
 import pytest
 import torch
 from divco import _program, models, recipes
+from divco._child.evaluation.tiling import read_tiling
+from divco._child.training.step import Step
+from divco._core.errors import StepError
 from test_step_results import command, read_image, run
 from torch import nn
 from torch.nn import functional as F
@@ -25,6 +29,7 @@ class Regression(nn.Module):
     def __init__(self, network):
         super().__init__()
         self.G = network
+        self.tiling = getattr(network, "tiling", None)
 
     @divco.update("G")
     def g(self, batch):
@@ -40,6 +45,8 @@ class Regression(nn.Module):
 class Strided(nn.Module):
     """Takes multiples of 4 along 1 to 3 axes, and reaches 6 values. With a factor of 2, its result is half as large."""
 
+    tiling = {"multiple": 4, "largest": 128}
+
     def __init__(self, axes, shrink=1):
         super().__init__()
         down = getattr(nn, f"Conv{axes}d")
@@ -53,6 +60,8 @@ class Strided(nn.Module):
 
 class Singer(nn.Module):
     """Makes 12 values from a frame of x and 3 values of pitch. It takes any length, but has a stride of 2."""
+
+    tiling = {"multiple": 1, "largest": 600, "of": "pitch"}
 
     def __init__(self):
         super().__init__()
@@ -75,16 +84,9 @@ class Positioned(nn.Module):
         return self.layer(x) * torch.ones(16, 16, device=x.device)
 
 
-class Attending(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.layer = nn.MultiheadAttention(1, 1, batch_first=True)
-
-    def forward(self, x):
-        return self.layer(x.mT, x.mT, x.mT, need_weights=False)[0].mT
-
-
 class Measuring(nn.Module):
+    tiling = Strided.tiling
+
     def __init__(self):
         super().__init__()
         self.G = Strided(axes=1)
@@ -99,6 +101,8 @@ class Measuring(nn.Module):
 
 class Copying(nn.Module):
     """Returns its inputs as their translations."""
+
+    tiling = {"multiple": 1, "largest": 128}
 
     def __init__(self, sources):
         super().__init__()
@@ -218,37 +222,34 @@ class TestTiles:
         torch.testing.assert_close(found, expected, atol=1e-6, rtol=0)
 
     def test_a_strided_network_with_a_smaller_result(self):
-        rows = [{"x": torch.randn(1, 2 * side, 38), "y": torch.randn(1, side, 19)} for side in (8, 9, 20, 35, 13, 15)]
-        crop = {"x": (16, 16), "y": (8, 8)}
-        divco.write_tensor_pack("maps/train.pack", rows, crop=crop)
-        divco.write_tensor_pack("maps/test.pack", rows[3:], crop=crop)
+        def create(height, width):
+            return {"x": torch.randn(1, 2 * height, 2 * width), "y": torch.randn(1, height, width)}
+
+        rows = [create(35, 27) | {"file": "../north/map 7.tif"}, create(13, 19) | {"file": "south.tif"}]
         network = Strided(axes=2, shrink=2)
-        best = train("maps", network)
+        best = train(divco.Data([create(8, 8) for _ in range(4)], held_out=rows), network)
 
         def translate(x):
             return network(mirror(x, 4)[None])[0, :, : (x.shape[1] + 1) // 2, : (x.shape[2] + 1) // 2]
 
-        assert best.value == pytest.approx(np.mean([F.mse_loss(translate(r["x"]), r["y"]) for r in rows[3:]]), abs=5e-6)
-        x = torch.randn(1, 71, 53)
-        divco.write_tensor_pack("new.pack", [{"x": x, "file": "../north/map 7.tif"}], crop={"x": (2, 2)})
-        found, printed = generate(best, "out", "--input", "new.pack", "--tile", "24", "32", "--overlap", "6")
+        assert best.value == pytest.approx(np.mean([F.mse_loss(translate(r["x"]), r["y"]) for r in rows]), abs=5e-6)
+        x = rows[0]["x"]
+        found, printed = generate(best, "out", "--condition", "0", "--tile", "24", "32", "--overlap", "6")
         assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, translate(x))
         assert [file.name for file in pathlib.Path("out/y").iterdir()] == ["map 7.npy"]
-        found, _ = generate(best, "seams", "--input", "new.pack", "--tile", "24", "--overlap", "0")
+        found, _ = generate(best, "seams", "--condition", "0", "--tile", "24", "--overlap", "0")
         assert (found - translate(x)).abs().max() > 1e-3
         with pytest.raises(ValueError, match="--overlap 12.*at most 10"):
-            best.generate(input="new.pack", tile=24, overlap=12)
+            best.generate(tile=24, overlap=12)
 
     def test_sound_from_two_inputs_with_different_rates(self):
         def create(frames):
             return {"x": torch.randn(4, frames), "pitch": torch.randn(1, 3 * frames), "y": torch.randn(1, 12 * frames)}
 
         rows = [create(frames) for frames in (101, 10, 37, 64)]
-        for name in ("train", "test"):
-            divco.write_tensor_pack(f"clips/{name}.pack", rows, crop={"x": 10, "pitch": 30, "y": 120})
         network = Singer()
-        best = train("clips", network)
+        best = train(divco.Data([create(10) for _ in range(4)], held_out=rows), network)
         results = [network(row["x"][None], row["pitch"][None])[0] for row in rows]
         assert best.value == pytest.approx(np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, rows)]), abs=5e-6)
         found, printed = generate(best, "out", "--condition", "0", "--tile", "17", "--overlap", "2")
@@ -268,7 +269,7 @@ class TestTiles:
         assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, results[0])
 
-    def test_a_network_that_takes_only_its_training_size(self):
+    def test_a_step_that_declares_nothing_gets_tiles_of_its_training_size(self):
         def create(*size):
             return {"x": torch.randn(1, *size), "y": torch.randn(1, *size)}
 
@@ -278,7 +279,7 @@ class TestTiles:
         expected = network.layer(whole["x"])
         assert best.value == pytest.approx(F.mse_loss(expected, whole["y"]).item(), abs=5e-6)
         found, printed = generate(best, "out")
-        assert re.search("16 x 16.*fails on a larger row", printed)
+        assert re.search("16 x 16.*tiling = ", printed)
         self.assert_equal(found, expected)
 
     def test_a_step_without_samples_measures_whole_rows_of_the_sizes_that_it_takes(self):
@@ -286,12 +287,84 @@ class TestTiles:
         best = run(divco.Data(rows[:4], held_out=rows[4:]), Measuring(), **ONCE).best
         assert best.metrics["length"] == (40 + 64) / 2
 
-    def test_attention_gets_tiles_of_the_training_size(self):
-        rows = [{"x": torch.randn(1, 100), "y": torch.randn(1, 100)} for _ in range(8)]
-        divco.write_tensor_pack("clips", rows, crop={"x": 16, "y": 16}, held_out=2)
-        found, printed = generate(train("clips", Attending()), "out")
-        assert re.search("up to 16 .*attention", printed)
-        assert found.shape == (1, 100)
+    def test_a_wrong_multiple_is_refused_with_a_line_that_works(self):
+        rows = [{"x": torch.randn(1, length), "y": torch.randn(1, length)} for length in (16, 16, 16, 16, 301)]
+        data = divco.Data(rows[:4], held_out=rows[4:])
+        network = Strided(axes=1)
+        network.tiling = {"multiple": 2, "largest": 64}
+        with pytest.raises(divco.InputError, match="(?s)input of 18.*tiling = .*self.inner") as refusal:
+            train(data, network)
+
+        network.tiling = ast.literal_eval(re.search("tiling = ({.*?})", str(refusal.value))[1])
+        found, printed = generate(train(data, network), "out")
+        assert "tiles of up to 128" in printed
+        self.assert_equal(found, network(mirror(rows[4]["x"], 16))[:, :301])
+
+    def test_a_measure_that_fails_on_a_whole_row_is_told_its_size(self):
+        rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43)]
+        step = Measuring()
+        step.tiling = {"multiple": 1, "largest": 64}
+        with pytest.raises((divco.InputError, RuntimeError), match="measure.* 43.*tiling = "):
+            run(divco.Data(rows[:4], held_out=rows[4:]), step, **ONCE).best.metrics["length"]
+
+
+def create_pairs(recipe=recipes.Pairs):
+    return recipe(models.ModulatedUNet(16, width=2), models.PatchDiscriminator(width=2), latent_dim=8)
+
+
+def create_cycle(back=None):
+    there = models.Translator(width=2, blocks=1)
+    return recipes.Cycle(there, back or there, nn.Conv2d(3, 1, 1), nn.Conv2d(3, 1, 1), (3, 16, 16))
+
+
+def create_tokenizer():
+    return recipes.Tokenizer(models.Encoder(width=2, halvings=3), models.Decoder(width=2, halvings=3))
+
+
+def create_vocoder():
+    return recipes.Vocoder(models.WaveGenerator(8, 8, (4, 4)), sample_rate=8000, bands=8, window=64, hop=16)
+
+
+class TestDeclarations:
+    def read(self, step):
+        return read_tiling(Step(step, "cpu", shards=1, precision="float32"))
+
+    @pytest.mark.parametrize("create", [create_pairs, create_cycle, create_upscaler, create_tokenizer, create_vocoder])
+    def test_recipes_with_our_models_take_the_multiples_that_they_declare(self, create):
+        step = create().eval()
+        [multiple] = self.read(step)["multiple"]
+        factor = 2 if create is create_upscaler else 1
+        for length in range(16, 33, multiple):
+            batch = dict.fromkeys(["input", "a", "b", "image"], torch.zeros(1, 3, 16, length))
+            samples = step.sample(batch | {"wave": torch.zeros(1, 1, length)})
+            assert {sample.shape[-1] for sample in samples.values()} == {factor * length}
+
+    def test_a_subclass_of_a_recipe_overrides_its_generator(self):
+        class Own(recipes.Pairs):
+            tiling = {"multiple": (2, 8), "largest": 64}
+
+        assert self.read(create_pairs(Own)) == {"multiple": [2, 8], "largest": [64], "of": None}
+
+    def test_both_generators_of_a_cycle_must_declare_their_sizes(self):
+        assert create_cycle(back=nn.Conv2d(3, 3, 1)).tiling is None
+
+    @pytest.mark.parametrize(
+        ("tiling", "named"),
+        [
+            (True, "True"),
+            ({"multiple": 8}, "largest"),
+            ({"multiple": 8, "largest": 64, "overlap": 4}, "overlap"),
+            ({"multiple": 0, "largest": 64}, "multiple.*found 0"),
+            ({"multiple": 8, "largest": 64.5}, "largest.*64.5"),
+            ({"multiple": 64, "largest": 8}, "largest.*64.*8"),
+            ({"multiple": 8, "largest": 64, "of": 0}, "of.*0"),
+        ],
+    )
+    def test_a_wrong_declaration_is_refused(self, tiling, named):
+        step = Measuring()
+        step.tiling = tiling
+        with pytest.raises(StepError, match=f"Measuring.tiling.*{named}"):
+            self.read(step)
 
 
 @pytest.mark.long

@@ -157,14 +157,11 @@ class TestScores:
 
 
 class TestLabels:
-    @pytest.mark.parametrize("kind", ["images", "tensors", "Dataset"])
+    @pytest.mark.parametrize("kind", ["images", "Dataset"])
     def test_the_wrong_class_gets_a_bad_fit_wherever_the_labels_come_from(self, kind):
         training, test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
-        rows = [{"image": image, "label": label} for image, label in training]
-        divco.write_tensor_pack("tensors", rows, held_out=40)
         sources = {
             "images": (write_classes("classes"), {"model": {"channels": 1, **SIZE}}),
-            "tensors": ("tensors", {}),
             "Dataset": (divco.Data(training, held_out=test), {}),
         }
         source, settings = sources[kind]

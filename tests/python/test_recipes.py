@@ -1,7 +1,5 @@
 """Trains the recipes and published GANs with divco and in plain PyTorch."""
 
-import tempfile
-
 import divco
 import plain_loop
 import pytest
@@ -132,14 +130,10 @@ class TestComparison:
     def test_it_trains_as_in_pytorch(self, create):
         torch.manual_seed(0)
         _, rows = create()
-        with tempfile.TemporaryDirectory() as folder:
-            source = f"{folder}/rows.pack"
-            divco.write_tensor_pack(
-                source, [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)]
-            )
-            steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
-            settings = {"steps": steps, "batch_size": 8, "workers": (2,), "goal": "loss_g"}
-            found = step_peer.compare(lambda: create()[0], source, rows=rows, **settings)
+        source = [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)]
+        steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
+        settings = {"steps": steps, "batch_size": 8, "workers": (2,), "goal": "loss_g"}
+        found = step_peer.compare(lambda: create()[0], source, rows=rows, **settings)
         print(f"{found.errors}; sensitivity: {found.sensitivity}")
         for error, own in zip(found.errors, found.sensitivity):
             assert error < max(1e-4, 10 * own)

@@ -319,8 +319,7 @@ class TestCommands:
 
     def test_tensors(self):
         clips = [{"mel": torch.randn(20, 30), "wave": torch.randn(1, 480)} for _ in range(12)]
-        divco.write_tensor_pack("voices", clips, held_out=4)
-        best = run("voices", Vocoder()).best
+        best = run(divco.Data(clips[4:], held_out=clips[:4]), Vocoder()).best
         assert PIL.Image.open(io.BytesIO(best.picture().png)).format == "PNG"
 
         expected = {"error": best.value, "stderr/error": best.metrics["stderr/error"], "measured_rows": 4}
@@ -328,17 +327,14 @@ class TestCommands:
         with pytest.raises(ValueError, match="recall.*image"):
             _program.call("evaluate", best.id, "--metrics", "recall")
 
-        mel = torch.randn(1, 20, 30)
-        divco.write_tensor_pack("new.pack", [{"mel": mel[0]}])
-        best.generate("out", input="new.pack")
+        best.generate("out")
         trained = Vocoder()
         best.load_into(trained)
-        for name, expected in trained.sample({"mel": mel}).items():
+        for name, expected in trained.sample({"mel": clips[0]["mel"][None]}).items():
             torch.testing.assert_close(torch.tensor(np.load(f"out/{name}/0000.npy")), expected[0])
 
-        divco.write_tensor_pack("other.pack", [{"wave": torch.randn(1, 480)}])
-        with pytest.raises(RuntimeError, match="no 'mel'.*wave"):
-            best.generate(input="other.pack")
+        with pytest.raises(ValueError, match="--input.*WAV.*load_into"):
+            best.generate(input="mel.npy")
 
     def test_a_dataset_with_labels_and_an_adapter(self):
         torch.save(torch.randn(192, 192), "base.pt")

@@ -122,7 +122,8 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
                     ?? throw new InvalidDataException($"{options.ReadyFile} has no address");
             }
 
-            var slowPhases = ReadLastLogLines().Where(line => line.StartsWith(StartProgress.Prefix, StringComparison.Ordinal));
+            var slowPhases = ReadLastLogLines()
+                .Where(line => line.StartsWith(StartProgress.Prefix, StringComparison.Ordinal));
             foreach (var line in slowPhases.Where(reported.Add))
             {
                 report($"server {options.Name} is {line}");

@@ -49,7 +49,11 @@ internal static class Server
     }
 
     /// <returns>The object that knows whether the server has stopped for a restart.</returns>
-    private static async Task<ServerRestart> Serve(ServerOptions options, StartProgress progress, CancellationToken cancellation)
+    private static async Task<ServerRestart> Serve(
+        ServerOptions options,
+        StartProgress progress,
+        CancellationToken cancellation
+    )
     {
         // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
         using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));

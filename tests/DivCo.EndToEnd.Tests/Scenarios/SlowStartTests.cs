@@ -39,6 +39,8 @@ public sealed class SlowStartTests
         return Deadline.Until($"a line with '{activity}'", () => Task.FromResult(Find()), instead: process.ToString);
 
         string? Find() =>
-            process.Output.Lines.Concat(process.Errors.Lines).FirstOrDefault(line => line.Contains(activity, StringComparison.Ordinal));
+            process
+                .Output.Lines.Concat(process.Errors.Lines)
+                .FirstOrDefault(line => line.Contains(activity, StringComparison.Ordinal));
     }
 }

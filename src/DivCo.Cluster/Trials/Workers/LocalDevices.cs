@@ -33,7 +33,8 @@ internal sealed class LocalDevices : IDisposable
             throw new TorchUnusableException(string.Join('\n', refusals));
         }
 
-        string? Start(LocalDevice member) => progress.Run($"testing {member.Gpu?.ToString() ?? "the processor"}", member.Start);
+        string? Start(LocalDevice member) =>
+            progress.Run($"testing {member.Gpu?.ToString() ?? "the processor"}", member.Start);
     }
 
     public IReadOnlyList<LocalDevice> Members { get; }

@@ -159,6 +159,34 @@ public sealed class PythonPackTests : IDisposable
         Assert.Equal(40, FolderReport.Open(request, withPixels: true).Report.Count);
     }
 
+    [Fact]
+    public void Rows_keep_their_names_on_one_line()
+    {
+        TestPython.Run(
+            _folder.Path,
+            """
+            import divco, numpy as np
+            divco.write_pack("named.pack", np.zeros((2, 4, 4), "uint8"), row_names=["first.tif", "sec\nond.tif"])
+            """
+        );
+        Assert.Equal(@"sec\nond.tif", DatasetCatalog.Open(Request("named", 1)).NameRow(0, 1));
+    }
+
+    [Theory]
+    [InlineData(256, false)]
+    [InlineData(2048, true)]
+    public void Images_that_are_much_larger_than_the_model_get_a_warning(int side, bool hasWarning)
+    {
+        TestPython.Run(
+            _folder.Path,
+            $"""
+            import divco, numpy as np
+            divco.write_pack("large.pack", np.zeros((1, {side}, {side}), "uint8"))
+            """
+        );
+        Assert.Equal(hasWarning, DataSurvey.FindLongRows(DatasetCatalog.Open(Request("large", 1))) is not null);
+    }
+
     private DatasetRequest Request(string name, int channels) =>
         new("image-folder", Split.Train, 4, channels, null) { Path = _folder.File($"{name}.pack") };
 }
