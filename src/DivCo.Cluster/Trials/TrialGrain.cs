@@ -1,7 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using TrialEvent = DivCo.Protocol.V1.TrialEvent;
 using TrialSkip = DivCo.Protocol.V1.TrialSkip;
@@ -282,7 +281,7 @@ internal sealed class TrialGrain(
             var state = State;
             var view = await _environment.Observe(State, found);
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
-            if (decision.Cause == QuorumCause.Refused && PythonStepData.IsBadRow(decision.State.Reason))
+            if (decision.Cause == QuorumCause.Refused && decision.State.HasBadRow)
             {
                 // The worker has saved its last good step without a report. Users need that checkpoint even if the trial never goes on.
                 await ReadFolder();

@@ -305,9 +305,14 @@ internal static class TrialLifecycle
         var member =
             quorum.State.Members.Count > 0 ? view.FindReport(quorum.State.Members[0], quorum.State.Epoch)?.Phase : null;
         var next = ApplyQuorum(state, quorum, member);
-        if (next.Phase == TrialPhase.Failed && state.Quorum.Members.Any(HasDiverged))
+        if (next.Phase == TrialPhase.Failed)
         {
-            next = next with { HasDiverged = true };
+            var reports = state.Quorum.Members.Select(worker => view.FindReport(worker, state.Quorum.Epoch)).ToList();
+            next = next with
+            {
+                HasDiverged = reports.Exists(report => report is { HasDiverged: true }),
+                HasBadRow = reports.Exists(report => report is { HasBadRow: true }),
+            };
         }
 
         if (
@@ -333,8 +338,6 @@ internal static class TrialLifecycle
             Obstacle = quorum.Obstacle,
             IsWaiting = quorum.IsShort || quorum.Reading is not null,
         };
-
-        bool HasDiverged(Device worker) => view.FindReport(worker, state.Quorum.Epoch)?.HasDiverged == true;
     }
 
     public static TrialState AssignLease(TrialState state, Lease lease) =>

@@ -44,6 +44,9 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.HasDiverged"/>
     public bool HasDiverged { get; init; }
 
+    /// <inheritdoc cref="TrialState.HasBadRow"/>
+    public bool HasBadRow { get; init; }
+
     /// <inheritdoc cref="LatestMetrics.Start"/>
     public Dictionary<string, double>? StartMetrics { get; init; }
 
@@ -93,6 +96,7 @@ public sealed record TrialReport(
             HasProblem = status.HasProblem,
             Conflict = status.Conflict,
             HasDiverged = state.HasDiverged,
+            HasBadRow = state.HasBadRow,
             StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
             Reused = state.Reused,

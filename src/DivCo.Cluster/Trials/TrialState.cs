@@ -17,6 +17,9 @@ public sealed record TrialState
     /// <summary>True if this run has failed, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
+    /// <summary>True if this run has failed at a row that its step's Dataset can't give.</summary>
+    public bool HasBadRow { get; init; }
+
     public Lease? Lease { get; init; }
 
     /// <summary>The workers that train the trial, and the training state from which they started.</summary>

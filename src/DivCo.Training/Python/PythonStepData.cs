@@ -20,9 +20,6 @@ public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Wa
         return string.Join('\n', lines);
     }
 
-    /// <summary>Returns true if a trial's reason comes from <see cref="DescribeBadRow"/>.</summary>
-    public static bool IsBadRow(string reason) => reason.Contains(BadRowAdvice, StringComparison.Ordinal);
-
     /// <summary>Checks the own Dataset of a trial's step in a new child, which trains nothing.</summary>
     /// <inheritdoc cref="Check(PythonStep, TrainingConfig, Dataset?, SurveyLimit?)" path="/exception"/>
     public static PythonStepData Check(TrainingConfig config, ChildHost host, CancellationToken cancel)

@@ -96,10 +96,7 @@ public sealed class FittingTableTests
 
     /// <summary>A collapsed trial may train to its end, and then its state is succeeded.</summary>
     [Theory]
-    [InlineData(
-        State.Succeeded,
-        "finished 200 steps; mode collapse at step 120: images of one class are nearly identical"
-    )]
+    [InlineData(State.Succeeded, "finished 200 steps; collapsed at step 120: images of one class are nearly identical")]
     [InlineData(State.Running, "")]
     public void A_collapse_is_reported_while_the_trial_runs_and_afterwards(State state, string reason)
     {
@@ -108,11 +105,7 @@ public sealed class FittingTableTests
         trial.State = state;
         trial.Reason = reason;
         trial.Devices.Add("north/cpu0");
-        trial.Collapse = new Collapse
-        {
-            Step = 120,
-            Reason = $"{CollapseText.ModeCollapse}images of one class are nearly identical",
-        };
+        trial.Collapse = new Collapse { Step = 120, Reason = "images of one class are nearly identical" };
         var live = new StringWriter();
         var summary = new StringWriter();
         var console = AnsiConsole.Create(
@@ -122,7 +115,7 @@ public sealed class FittingTableTests
         console.Write(SweepTables.RenderProgress(sweep, 200, height: 24));
         new Terminal(summary, TextWriter.Null, live: false).WriteSummary(sweep);
 
-        const string Text = "mode collapse at step 120: images of one class are nearly identical";
+        const string Text = "collapsed at step 120: images of one class are nearly identical";
         Assert.Contains($"{trial.Id}: {Text}", live.ToString(), StringComparison.Ordinal);
         Assert.Matches($"{trial.Id}  {Display.Format(state)} *{Text}", summary.ToString());
     }

@@ -202,12 +202,17 @@ public sealed class TrialLifecycleTests
     }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void Only_a_divergence_of_its_worker_makes_a_failed_trial_a_diverged_one(bool hasDiverged)
+    [InlineData(nameof(QuorumExit.Refused), false, false)]
+    [InlineData(nameof(QuorumExit.Diverged), true, false)]
+    [InlineData(nameof(QuorumExit.BadRow), false, true)]
+    public void Only_the_exit_of_its_worker_decides_why_a_trial_has_failed(
+        string exit,
+        bool hasDiverged,
+        bool hasBadRow
+    )
     {
         var worker = new QuorumParticipant("a/cpu0", "1") { Promised = 1, Phase = QuorumMemberPhase.Running };
-        worker = worker.AfterExit(hasDiverged ? QuorumExit.Diverged : QuorumExit.Refused, held: null, "why");
+        worker = worker.AfterExit(Enum.Parse<QuorumExit>(exit), held: null, "why");
         var reports = new Dictionary<string, ReceivedReport> { ["a/cpu0"] = new(worker.Report, default) };
         var quorum = new QuorumView(
             _lease.Devices,
@@ -226,8 +231,9 @@ public sealed class TrialLifecycleTests
 
         var next = TrialLifecycle.Next(state, new TrialView(_lease, "", quorum, default), QuorumTimeouts.Default).State;
 
-        Assert.Equal((TrialPhase.Failed, hasDiverged), (next.Phase, next.HasDiverged));
+        Assert.Equal((TrialPhase.Failed, hasDiverged, hasBadRow), (next.Phase, next.HasDiverged, next.HasBadRow));
         Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasDiverged);
+        Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasBadRow);
     }
 
     [Fact]

@@ -4,7 +4,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Python;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -65,8 +64,7 @@ internal static class MendedData
     }
 
     private static bool HasBadRow(Sweep sweep) =>
-        sweep.Status.State != State.Succeeded
-        && sweep.Status.Trials.Any(trial => trial.State == State.Failed && PythonStepData.IsBadRow(trial.Reason));
+        sweep.Status.State != State.Succeeded && sweep.Status.Trials.Any(trial => trial.HasBadRow);
 
     private static string Explain(string id, IReadOnlyList<string> files)
     {

@@ -1,5 +1,4 @@
 using System.Globalization;
-using DivCo.Protocol;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
@@ -62,12 +61,12 @@ internal static class CollapseRule
 
         if (All(metricValues => metricValues.Variance < SameImage))
         {
-            return $"{CollapseText.ModeCollapse}images of one {condition} are nearly identical: sample variance {Show(last.Variance)}; a healthy trial has at least {Show(SameImage)}";
+            return $"images of one {condition} are nearly identical (mode collapse): sample variance {Show(last.Variance)}; a healthy trial has at least {Show(SameImage)}";
         }
 
         if (All(metricValues => metricValues.Variance < LostVariance * watch.BestVariance))
         {
-            return $"{CollapseText.ModeCollapse}images of one {condition} became nearly identical: sample variance {Show(last.Variance)}, down from {Show(watch.BestVariance)}";
+            return $"images of one {condition} became nearly identical (mode collapse): sample variance {Show(last.Variance)}, down from {Show(watch.BestVariance)}";
         }
 
         if (watch.BestMargin >= ClearMargin && All(metricValues => metricValues.Margin < NoMargin))

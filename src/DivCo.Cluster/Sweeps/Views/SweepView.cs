@@ -144,6 +144,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             TrialHash = trial.Report.TrialHash ?? TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial)),
             Deleted = trial.IsDeleted,
             Diverged = trial.HasDiverged,
+            HasBadRow = trial.Phase == TrialPhase.Failed && trial.Report.HasBadRow,
             FirstSkip = trial.Report.FirstSkip ?? "",
             Reused = trial.Report.Reused is { } reused
                 ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }

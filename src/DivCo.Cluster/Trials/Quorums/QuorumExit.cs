@@ -27,6 +27,9 @@ internal enum QuorumExit
     /// <summary>Like <see cref="Refused"/>, because the trial has skipped too many updates or its state isn't finite.</summary>
     Diverged,
 
+    /// <summary>Like <see cref="Refused"/>, because a step's Dataset can't give a row. The worker has tried to save its last good step.</summary>
+    BadRow,
+
     /// <summary>Any other failure. The worker's state is discarded.</summary>
     Failed,
 }

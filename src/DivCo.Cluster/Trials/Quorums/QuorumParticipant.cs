@@ -28,10 +28,14 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
     /// <summary>True if the thread last stopped because the training had diverged.</summary>
     public bool HasDiverged { get; init; }
 
+    /// <summary>True if the thread last stopped at a row that a step's Dataset can't give.</summary>
+    public bool HasBadRow { get; init; }
+
     public QuorumReport Report =>
         new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason)
         {
             HasDiverged = HasDiverged && Phase == QuorumMemberPhase.Refused,
+            HasBadRow = HasBadRow && Phase == QuorumMemberPhase.Refused,
         };
 
     /// <summary>True if a thread is using the device, to train or to receive a state.</summary>
@@ -102,11 +106,12 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             );
         }
 
+        var isRefusal = exit is QuorumExit.Refused or QuorumExit.Diverged or QuorumExit.BadRow;
         var phase = (Phase, exit) switch
         {
             (QuorumMemberPhase.Halting, _) => QuorumMemberPhase.Halted,
             (_, QuorumExit.Failed) => QuorumMemberPhase.Failed,
-            (_, QuorumExit.Refused or QuorumExit.Diverged) => QuorumMemberPhase.Refused,
+            _ when isRefusal => QuorumMemberPhase.Refused,
             (QuorumMemberPhase.Syncing, QuorumExit.Received) => Assignment!.StartsWithoutGo
                 ? QuorumMemberPhase.Running
                 : QuorumMemberPhase.Ready,
@@ -117,8 +122,9 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         return this with
         {
             Phase = phase,
-            Commit = exit is QuorumExit.Failed or QuorumExit.Refused or QuorumExit.Diverged ? null : held,
+            Commit = exit == QuorumExit.Failed || isRefusal ? null : held,
             HasDiverged = exit == QuorumExit.Diverged,
+            HasBadRow = exit == QuorumExit.BadRow,
             LostPeer = phase == QuorumMemberPhase.PeerLost ? lostPeer : null,
             Reason = reason,
         };

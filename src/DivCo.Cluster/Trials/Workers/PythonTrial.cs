@@ -192,7 +192,7 @@ internal sealed class PythonTrial(
         switch (failure)
         {
             case ChildException { IsBadRow: true } badRow:
-                return (QuorumExit.Refused, PythonStepData.DescribeBadRow(badRow));
+                return (QuorumExit.BadRow, PythonStepData.DescribeBadRow(badRow));
             case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, failure.Message);
             case ChildException { Fault: ChildFault.Shortage }:
