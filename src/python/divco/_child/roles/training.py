@@ -41,10 +41,11 @@ class Batches:
     def plan(self, batches: Iterable[messages.TrainingBatch]) -> None:
         """Lets the Dataset's loaders read these batches in this order, and forget all others."""
         if self.dataset:
-            self.dataset.rows.loaders.plan(self.dataset.to_request(batch) for batch in batches if "indexes" in batch)
+            requests = [self.dataset.to_request(batch) for batch in batches if "tensors" not in batch]
+            self.dataset.rows.loaders.plan(requests)
 
     def forget(self, batch: messages.TrainingBatch) -> None:
-        if self.dataset and "indexes" in batch:
+        if self.dataset and "tensors" not in batch:
             self.dataset.rows.loaders.forget(self.dataset.to_request(batch))
 
 
