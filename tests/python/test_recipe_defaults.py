@@ -32,6 +32,16 @@ DIFFERENCES = {
 }
 """Each default in which a recipe differs on purpose, with the reason."""
 
+WHEN_ABSENT = {
+    "augment": False,
+    "discriminator_updates": 1,
+    "discriminator_weight": 1,
+    "encoder_head": "none",
+    "lambda_l1": 0,
+    "r1": 0,
+}
+"""A complete trial leaves out what is off, and what its task can't change."""
+
 
 def create_recipe(task, **options):
     if task == "unpaired":
@@ -84,16 +94,18 @@ def complete(trial):
 
 def read_built_in(task):
     trial = describe_trial(task)
-    unused = {"discriminator_updates": 1, "discriminator_weight": 1, "encoder_head": "none", "lambda_l1": 0, "r1": 0}
-    defaults = unused | complete(trial)
+    defaults = WHEN_ABSENT | complete(trial)
     defaults["latent_dim"] = defaults["model"]["latent_dim"]
     defaults["lambda_ms"] = complete(trial | {"objective": "mode_seeking"})["lambda_ms"]
     defaults["lambda_z"] = complete(trial | {"objective": "latent_regression"})["lambda_z"]
+    optimizer = {"average": 0} | defaults["optimizer"]
     for network in "GDE":
-        defaults |= {f"{network}.{name}": value for name, value in defaults["optimizer"].items()}
+        defaults |= {f"{network}.{name}": value for name, value in optimizer.items()}
     if task == "unpaired":  # its networks have their own rates, which only a training shows
         best = divco.run({"trial": trial}, steps=1, report_every=1, devices="cpu:1", progress=False).best
-        defaults |= {f"{network}.lr": best.metrics[f"lr/{network}"] for network in "GDE"}
+        reported = {}
+        _program.call("history", best.id, "--results=results", on_result=lambda one: reported.update(one["metrics"]))
+        defaults |= {f"{network}.lr": reported[f"lr/{network}"] for network in "GDE"}
     return defaults
 
 
