@@ -12,23 +12,17 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("sweeps/fashion-tau/4")]
     [InlineData("compare?trials=fashion-tau/4,fashion-tau/7,first/0")]
     [InlineData("devices")]
-    public async Task A_page_fits_the_screen_is_accessible_and_has_no_errors(string path)
-    {
-        await using var page = await Open(path);
+    public Task A_page_fits_the_screen_is_accessible_and_has_no_errors(string path) =>
+        AssertFaultless(path, 1280, ColorScheme.Light);
 
-        foreach (var (width, theme) in new[] { (1280, ColorScheme.Light), (360, ColorScheme.Dark) })
-        {
-            await page.Page.SetViewportSizeAsync(width, 800);
-            await page.Page.EmulateMediaAsync(new() { ColorScheme = theme });
-            Assert.Empty(await page.Faults());
-            Assert.False(await page.IsWiderThanTheScreen(), $"{path} is wider than {width} px");
-        }
-
-        // The browser logs every response with an error status. An error page itself has such a status.
-        Assert.DoesNotContain(page.ConsoleMessages, text =>
-            !text.Contains("the server responded with a status of 40", StringComparison.Ordinal)
-        );
-    }
+    [Theory]
+    [InlineData("")]
+    [InlineData("sweeps/fashion-tau")]
+    [InlineData("sweeps/fashion-tau/4")]
+    [InlineData("compare?trials=fashion-tau/4,fashion-tau/7,first/0")]
+    [InlineData("devices")]
+    [Trait("speed", "long")]
+    public Task A_page_also_works_on_a_phone_in_dark_mode(string path) => AssertFaultless(path, 360, ColorScheme.Dark);
 
     [Theory]
     [InlineData("sweeps/fashion-tau/5")]
@@ -38,8 +32,11 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("sweeps/nobody-knows")]
     [InlineData("login")]
     [Trait("speed", "long")]
-    public Task The_other_pages_fit_the_screen_are_accessible_and_have_no_errors(string path) =>
-        A_page_fits_the_screen_is_accessible_and_has_no_errors(path);
+    public async Task The_other_pages_fit_the_screen_are_accessible_and_have_no_errors(string path)
+    {
+        await A_page_fits_the_screen_is_accessible_and_has_no_errors(path);
+        await A_page_also_works_on_a_phone_in_dark_mode(path);
+    }
 
     [Fact]
     public async Task A_sweep_says_who_submitted_it_and_where_its_time_went()
@@ -225,5 +222,19 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
                 );
             }
         }
+    }
+
+    private async Task AssertFaultless(string path, int width, ColorScheme theme)
+    {
+        await using var page = await Open(path);
+        await page.Page.SetViewportSizeAsync(width, 800);
+        await page.Page.EmulateMediaAsync(new() { ColorScheme = theme });
+        Assert.Empty(await page.Faults());
+        Assert.False(await page.IsWiderThanTheScreen(), $"{path} is wider than {width} px");
+
+        // The browser logs every response with an error status. An error page itself has such a status.
+        Assert.DoesNotContain(page.ConsoleMessages, text =>
+            !text.Contains("the server responded with a status of 40", StringComparison.Ordinal)
+        );
     }
 }

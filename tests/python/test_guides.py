@@ -56,9 +56,11 @@ class Guide:
                 image = PIL.Image.fromarray(random.integers(256, size=(32, 32, 3), dtype=numpy.uint8))
                 image.save(self.folder / "photos" / name / f"{number}.jpg")
 
-    def follow(self, page, until=None):
-        """Runs a page's code up to a heading. A block of Python continues the earlier ones."""
+    def follow(self, page, since=None, until=None):
+        """Runs a page's code between two headings. A block of Python continues the earlier ones."""
         text = (REPOSITORY / page).read_text()
+        if since:
+            text = text[text.index(f"\n## {since}") :]
         if until:
             text = text[: text.index(f"\n## {until}")]
         python = ""
@@ -82,11 +84,17 @@ class Guide:
         assert [pattern for pattern in patterns if not any(self.folder.glob(pattern))] == []
 
 
-@pytest.mark.slow
 class TestReadme(Guide):
+    @pytest.mark.slow
     def test_quick_start(self):
-        self.follow("README.md", until="Install")
-        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "results/dials/trials/7", "best.png")
+        self.follow("README.md", until="Your own step")
+        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "results/dials/trials/7")
+
+    @pytest.mark.long
+    def test_own_step(self):
+        """In CI, WithoutLibtorchTests runs this script with the newest PyTorch."""
+        self.follow("README.md", since="Your own step", until="Install")
+        self.assert_written("best.png")
 
 
 @pytest.mark.long

@@ -1,7 +1,6 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Real servers train the steps of tests/python/killed_steps.py, while children, loaders and servers are killed.</summary>
-[Trait("speed", "long")]
 public sealed class StepKillTests
 {
     /// <summary>Step 12 has all four updates. A user's step counts as 16 updates.</summary>
@@ -10,10 +9,30 @@ public sealed class StepKillTests
     /// <summary>The files in which the step records its kills.</summary>
     private static readonly string[] _kills = ["killed-loader", "killed-child", "killed-in-exchange"];
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Any_workers_give_the_hash_of_one_although_children_loaders_and_servers_are_killed(bool onGpus)
+    [Fact]
+    public Task Any_workers_give_the_hash_of_one_although_children_loaders_and_servers_are_killed() =>
+        CompareWithOneWorker(onGpus: false);
+
+    [Fact]
+    [Trait("speed", "long")]
+    public Task Kills_leave_the_hash_unchanged_on_GPUs_too() => CompareWithOneWorker(onGpus: true);
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_hanging_child_and_its_loaders_end_with_their_killed_server()
+    {
+        await using var scenario = CreateScenario();
+        var server = await scenario.Server("only", options: "--allow-code");
+        await Submit(scenario, "Hanging", "workers: 1, loaders: 2", kills: false);
+        var sign = Path.Combine(scenario.Folder, "hangs");
+        await Deadline.Until("the step to hang", () => File.Exists(sign), Deadline.Training);
+        Assert.Equal(3, ListChildren(scenario).Count);
+
+        await server.Kill();
+        await WaitForEndOfChildren(scenario);
+    }
+
+    private static async Task CompareWithOneWorker(bool onGpus)
     {
         await using var scenario = CreateScenario();
         if (onGpus)
@@ -46,20 +65,6 @@ public sealed class StepKillTests
             var sweep = await Submit(scenario, "Killed", resources, kills);
             return Hashes.From(await sweep.WaitForSuccess());
         }
-    }
-
-    [Fact]
-    public async Task A_hanging_child_and_its_loaders_end_with_their_killed_server()
-    {
-        await using var scenario = CreateScenario();
-        var server = await scenario.Server("only", options: "--allow-code");
-        await Submit(scenario, "Hanging", "workers: 1, loaders: 2", kills: false);
-        var sign = Path.Combine(scenario.Folder, "hangs");
-        await Deadline.Until("the step to hang", () => File.Exists(sign), Deadline.Training);
-        Assert.Equal(3, ListChildren(scenario).Count);
-
-        await server.Kill();
-        await WaitForEndOfChildren(scenario);
     }
 
     private static Scenario CreateScenario()
