@@ -1,12 +1,16 @@
 """Runs a test program for tests/run, and records each test method as soon as it ends, so that a later run can skip it.
 
     results.py run FILE SOURCES finish|repeat COMMAND...   runs the tests that FILE lacks; `repeat` adds its failed ones
+    results.py skip FILE REASON                            records that a program can't run on this machine
     results.py slowest FOLDER                              prints the 20 costliest classes, and the 20 slowest tests
     results.py failures FOLDER                             prints the failed tests
     results.py count FOLDER SOURCES                        prints the counts, and fails unless all tests have passed
 
 SOURCES is a hash of the repository's files. FILE has one JSON object on each line: a test method, an error outside the
-tests, or the program's regular end.
+tests, or the program's regular end. COMMAND starts a test program of xUnit, or `python -m pytest`.
+
+Many tests provoke errors, which servers and libraries log to the console. So a program's own output goes into a log
+beside FILE, whose end is only printed after a failure.
 """
 
 import json
@@ -18,6 +22,7 @@ from pathlib import Path
 from processor_time import ProcessorTime
 
 OUTCOMES = {"test-passed": "passed", "test-failed": "failed", "test-skipped": "skipped"}
+SHOWN_LOG_LINES = 100
 
 
 def read(file):
@@ -58,16 +63,51 @@ def describe_failure(message):
     return "\n".join(parts)
 
 
-def parse(lines, time):
-    """Yields records from the lines of xUnit's JSON reporter. Prints failures, skipped tests and all other output."""
-    names = {}
-    tests = defaultdict(list)
+def read_messages(lines, log):
+    """Yields the messages of a JSON reporter, and writes all other output to the log."""
     for line in lines:
         text, start, rest = line.partition('{"$type":')
-        print(text, end="", flush=True)
-        if not start:
-            continue
-        message, _ = json.JSONDecoder().raw_decode(start + rest)
+        print(text, end="", file=log, flush=True)
+        if start:
+            message, _ = json.JSONDecoder().raw_decode(start + rest)
+            yield message
+
+
+def print_outcome(test, output=""):
+    if test["outcome"] == "failed":
+        print(f"{test['name']} [FAIL]\n{test['text']}\n{output}", flush=True)
+    elif test["outcome"] == "skipped":
+        print(f"{test['name']} [SKIP] {test['text']}", flush=True)
+
+
+def print_log(file):
+    if lines := file.read_text(errors="replace").splitlines():
+        print(f"The end of {file}:", *lines[-SHOWN_LOG_LINES:], sep="\n", flush=True)
+
+
+def create_record(test_class, method, tests, time):
+    return {"class": test_class, "method": method, "tests": tests, "processor_seconds": time.take(test_class)}
+
+
+def parse_pytest(messages, time):
+    """Yields records from the messages of json_reporter.py. Each case counts as a method."""
+    for message in messages:
+        if message["$type"] == "starting":
+            time.begin(message["test_class"])
+        elif message["$type"] == "result":
+            test = message["test"]
+            time.end(message["test_class"])
+            print_outcome(test, message["output"])
+            yield create_record(message["test_class"], test["name"], [test], time)
+        elif message["$type"] == "end":
+            yield {"end": True}
+
+
+def parse_xunit(messages, time):
+    """Yields records from the messages of xUnit's JSON reporter."""
+    names = {}
+    tests = defaultdict(list)
+    for message in messages:
         kind = message["$type"]
         method = message.get("TestMethodUniqueID")
         if kind == "test-class-starting":
@@ -84,19 +124,31 @@ def parse(lines, time):
             test = {"name": name, "outcome": OUTCOMES[kind], "seconds": message["ExecutionTime"]}
             if kind == "test-failed":
                 test["text"] = describe_failure(message)
-                print(f"{name} [FAIL]\n{test['text']}\n{message.get('Output', '')}", flush=True)
             elif kind == "test-skipped":
-                print(f"{name} [SKIP] {message['Reason']}", flush=True)
+                test["text"] = message["Reason"]
+            print_outcome(test, message.get("Output", ""))
             tests[method].append(test)
         elif kind == "test-method-finished":
-            seconds = time.take(names[message["TestClassUniqueID"]])
-            yield {"method": names[method], "tests": tests.pop(method, []), "processor_seconds": seconds}
+            yield create_record(names[message["TestClassUniqueID"]], names[method], tests.pop(method, []), time)
         elif "ExceptionTypes" in message:
             error = {"name": kind, "text": describe_failure(message)}
             print(f"{kind}\n{error['text']}", flush=True)
             yield {"error": error}
         elif kind == "test-assembly-finished":
             yield {"end": True}
+
+
+def add_reporter(command, ended):
+    """Returns a command that reports in JSON and leaves out the ended methods, and the parser of its messages."""
+    if "pytest" in command:
+        options = ["-o", "pythonpath=tests/python", "-p", "json_reporter", "--continue-on-collection-errors"]
+        options += ["-qq", "--no-summary"]
+        return [*command, *options, *(f"--ended={method}" for method in ended)], parse_pytest
+
+    options = ["-reporter", "json", "-noAutoReporters"]
+    for method in ended:
+        options += ["-method-", method]
+    return [*command, *options], parse_xunit
 
 
 def run(file, sources, mode, *command):
@@ -106,16 +158,17 @@ def run(file, sources, mode, *command):
     if any("end" in record for record in records):
         return 0
 
-    command = [*command, "-reporter", "json", "-noAutoReporters"]
-    for record in records:
-        if "method" in record:
-            command += ["-method-", record["method"]]
-
+    command, parse = add_reporter(command, [record["method"] for record in records if "method" in record])
     has_ended = False
     new_records = []
-    program = subprocess.Popen(command, stdout=subprocess.PIPE, encoding="utf-8", errors="replace")
-    with program, file.open("a", buffering=1) as output, ProcessorTime(program.pid) as time:
-        for record in parse(program.stdout, time):
+    log_file = file.with_suffix(".log")
+    with (
+        log_file.open("w") as log,
+        file.open("a", buffering=1) as output,
+        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, encoding="utf-8", errors="replace") as program,
+        ProcessorTime(program.pid) as time,
+    ):
+        for record in parse(read_messages(program.stdout, log), time):
             has_ended = "end" in record
             if has_ended:
                 break  # A process that a test has left behind may keep the pipe open.
@@ -123,6 +176,8 @@ def run(file, sources, mode, *command):
             print(json.dumps({**record, "sources": sources}), file=output)
 
         status = program.wait()
+        if status != 0 or not has_ended:
+            print_log(log_file)
         expected_status = int(bool(list_failures(new_records)))
         if not has_ended or status != expected_status:
             print(f"{file.stem} ended unexpectedly with exit code {status}", file=sys.stderr)
@@ -133,12 +188,18 @@ def run(file, sources, mode, *command):
     return 0
 
 
+def skip(file, reason):
+    test = {"name": Path(file).stem, "outcome": "skipped", "seconds": 0, "text": reason}
+    print_outcome(test)
+    Path(file).write_text(json.dumps({"tests": [test], "end": True}) + "\n")
+
+
 def slowest(folder):
     records = read_folder(folder)
     classes = Counter()
     for record in records:
         if "method" in record:
-            classes[record["method"].rpartition(".")[0]] += record["processor_seconds"]
+            classes[record["class"]] += record["processor_seconds"]
     print("The classes with the most processor time:")
     for name, seconds in classes.most_common(20):
         print(f"{seconds:6.1f} s  {name.removeprefix('DivCo.')}")
@@ -172,5 +233,5 @@ def count(folder, sources):
 
 
 if __name__ == "__main__":
-    commands = {"run": run, "slowest": slowest, "failures": failures, "count": count}
+    commands = {"run": run, "skip": skip, "slowest": slowest, "failures": failures, "count": count}
     sys.exit(commands[sys.argv[1]](*sys.argv[2:]))

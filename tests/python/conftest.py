@@ -52,11 +52,23 @@ def pytest_runtest_setup(item):
     if item.get_closest_marker("null_gpu"):
         if not hasattr(ctypes.CDLL(None), "nullgpu_counters"):
             pytest.skip("needs PyTorch for CUDA on a null GPU; see tests/null-gpu/README.md")
-    elif item.get_closest_marker("slow") or item.get_closest_marker("long"):
+    elif not is_quick(item):
         try:
             find_program()
         except FileNotFoundError:
             pytest.skip("needs the program; run dotnet build src/DivCo.Cli -c Release")
+
+
+def is_quick(item):
+    return not item.get_closest_marker("slow") and not item.get_closest_marker("long")
+
+
+@pytest.fixture(autouse=True)
+def no_program_in_quick_tests(request, preserved_process, monkeypatch):
+    """Otherwise, a quick test could pass only because an earlier build is lying around."""
+    if is_quick(request.node):
+        message = "this test needs the program, so mark it as slow or long"
+        monkeypatch.setattr("divco._program.find_program", lambda: pytest.fail(message))
 
 
 @pytest.fixture(autouse=True)

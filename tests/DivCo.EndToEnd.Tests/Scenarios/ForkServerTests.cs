@@ -60,14 +60,6 @@ public sealed class ForkServerTests
         Assert.Mentions(failed.Output + failed.Errors, "signal 11", "train.py");
     }
 
-    [Fact]
-    public async Task A_fork_server_refuses_strangers_and_gives_no_child_old_packages()
-    {
-        TestPython.Require("torch");
-        await using var scenario = new Scenario();
-        await PythonTestFile.Run(scenario, "test_forks.py", "Forks");
-    }
-
     private static Scenario CreateScenario(int trials)
     {
         TestPython.Require("torch");

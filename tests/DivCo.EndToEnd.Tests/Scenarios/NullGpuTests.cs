@@ -26,15 +26,4 @@ public sealed class NullGpuTests
         Assert.Equal(code, await scenario.Start("python", "python3", ["-c", Script, variable]).WaitForExit());
         Assert.Equal(visible, Assert.Single(scenario.GpuLog.Events).Text);
     }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task PyTorch_replays_graphs_and_its_races_are_found()
-    {
-        Assert.SkipWhen(NullGpus.Python is null, "needs PyTorch for CUDA; see tests/null-gpu/README.md");
-        await using var scenario = new Scenario();
-        scenario.UseNullGpus(4);
-        var python = scenario.Start("python", NullGpus.Python, [Path.Combine(NullGpus.Folder, "test_pytorch.py")]);
-        Assert.True(await python.WaitForExit(Deadline.Training) == 0, $"{python}");
-    }
 }

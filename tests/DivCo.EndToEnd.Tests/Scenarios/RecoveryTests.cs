@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Checkpoints by the clock, and samples on all workers. Also runs the classes of tests/python/test_checkpoints.py.</summary>
+/// <summary>Checkpoints by the clock, and samples on all workers.</summary>
 public sealed class RecoveryTests
 {
     [Fact]
@@ -30,16 +30,5 @@ public sealed class RecoveryTests
         Assert.True(epochs[0] < epochs[^1], "the first steps were repeated");
         Assert.Equal([59, 60], (await sweep.ListCheckpoints()).Select(checkpoint => checkpoint.Step));
         await Deadline.Until("the deletion of the others", () => CheckpointFiles.Names(scenario, "clock").Count() == 2);
-    }
-
-    [Theory]
-    [Trait("speed", "long")]
-    [InlineData("Workers")]
-    [InlineData("Clock")]
-    public async Task Results_of_Python_steps_depend_on_neither_the_workers_nor_the_clock(string tests)
-    {
-        TestPython.Require("pandas");
-        await using var scenario = new Scenario();
-        await PythonTestFile.Run(scenario, "test_checkpoints.py", tests);
     }
 }

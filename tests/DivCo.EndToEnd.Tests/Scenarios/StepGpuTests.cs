@@ -7,20 +7,6 @@ public sealed class StepGpuTests
     private const int Steps = 24;
     private const string InBf16 = "precision: bf16";
 
-    [Theory]
-    [InlineData("test_replacements.py", "OnGpu")]
-    [InlineData("test_child_gpu.py", "Faults")]
-    [InlineData("test_skips.py", "OnGpu")]
-    [InlineData("test_budgets.py", "OnGpu")]
-    public async Task The_child_alone_passes(string file, string tests)
-    {
-        await using var scenario = CreateScenario(gpus: 1);
-        scenario.Environment["PYTHONPATH"] = Installation.PythonPath;
-        var path = Path.Combine(Installation.Repository, "tests/python", file);
-        var python = scenario.Start("python", NullGpus.Python!, [path, tests]);
-        Assert.True(await python.WaitForExit(Deadline.Training) == 0, $"{python}");
-    }
-
     [Fact]
     public async Task One_two_and_three_GPUs_give_one_hash_also_after_a_killed_child()
     {
