@@ -119,7 +119,7 @@ class TestReport:
         assert_mentions(shown, "12 rows to train on", "image [1, 16, 16] float32 from", "2 held-out rows are also")
 
     def test_a_pack_of_floats_up_to_255_is_refused_with_its_range(self):
-        divco.write_pack("levels.pack", 255 * torch.rand(12, 1, 16, 16))
+        divco.write_pack("levels.pack", 255 * torch.rand(12, 1, 32, 32))
         source = {"dataset": {"name": "image-folder", "path": "levels.pack"}, "model": {"channels": 1}}
         error = refuse(divco.InputError, run, source, step=create_tokenizer())
         assert_mentions(error, "dataset.range: [0, 255]")
