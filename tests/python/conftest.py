@@ -15,14 +15,13 @@ sys.path.insert(0, PACKAGE_ROOT)
 import workspace  # noqa: E402
 from divco._program import find_program  # noqa: E402
 
+KERNEL_VARIABLES = {"ATEN_CPU_CAPABILITY": "avx2", "MKL_CBWR": "AVX2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
+
 
 def pytest_configure():
     for name in ("DIVCO_SERVER", "DIVCO_TOKEN", "DIVCO_CA", "SLURM_JOB_ID"):
         os.environ.pop(name, None)
-    os.environ.update(PYTHONPATH=PACKAGE_ROOT, OMP_NUM_THREADS="1", DIVCO_CPU_INSTRUCTIONS="avx2")
-
-    # Plain loops need the program's kernels: AVX-512 would change CycleGAN's gradients by 2.5e-4 within two steps.
-    os.environ.update(ATEN_CPU_CAPABILITY="avx2", MKL_CBWR="AVX2", ONEDNN_MAX_CPU_ISA="AVX2")
+    os.environ.update(KERNEL_VARIABLES, PYTHONPATH=PACKAGE_ROOT, OMP_NUM_THREADS="1", DIVCO_CPU_INSTRUCTIONS="avx2")
 
 
 def require_packages(*names):
@@ -61,6 +60,21 @@ def pytest_runtest_setup(item):
 
 def is_quick(item):
     return not item.get_closest_marker("slow") and not item.get_closest_marker("long")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def kernels_of_the_program():
+    """Gives plain loops the program's kernels: AVX-512 would change CycleGAN's gradients by 2.5e-4 within two steps.
+
+    Each library reads its variable at its first use. The variables must go afterwards, or the program warns of them.
+    """
+    import torch
+
+    torch.backends.cpu.get_cpu_capability()
+    torch.ones(64, 64) @ torch.ones(64, 64)
+    torch.conv2d(torch.ones(16, 8, 32, 32), torch.ones(8, 8, 5, 5))
+    for name in KERNEL_VARIABLES:
+        del os.environ[name]
 
 
 @pytest.fixture(autouse=True)

@@ -35,14 +35,24 @@ def enter():
 
 
 def kill_marked(value):
-    """Kills the processes whose mark has a value. Returns their number."""
+    """Kills the processes whose mark has a value. Returns their number, plus those whose mark can't be read yet."""
     count = 0
     for process in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError):
-            if f"{MARK}={value}\0".encode() in pathlib.Path(f"/proc/{process}/environ").read_bytes():
+            variables = pathlib.Path(f"/proc/{process}/environ").read_bytes()
+            if f"{MARK}={value}\0".encode() in variables:
                 os.kill(int(process), signal.SIGKILL)
                 count += 1
+            elif not variables and was_in_exec(process):
+                count += 1
     return count
+
+
+def was_in_exec(process):
+    """Returns True if a process's environment only seemed empty, as it does while the kernel loads a new program."""
+    fields = pathlib.Path(f"/proc/{process}/stat").read_bytes().rpartition(b")")[2].split()
+    memory_bytes, code_start, environment_start, environment_end = (int(fields[index]) for index in (20, 23, 47, 48))
+    return memory_bytes > 0 and (code_start == 0 or environment_end > environment_start)
 
 
 @contextlib.contextmanager
