@@ -8,7 +8,6 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;

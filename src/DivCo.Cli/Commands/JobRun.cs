@@ -9,7 +9,6 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
-using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

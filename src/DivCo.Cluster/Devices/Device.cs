@@ -1,4 +1,3 @@
-using DivCo.Training.Gan;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Devices;

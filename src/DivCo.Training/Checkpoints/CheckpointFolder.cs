@@ -1,6 +1,5 @@
 using System.Text;
 using DivCo.Protocol;
-using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Checkpoints;
 

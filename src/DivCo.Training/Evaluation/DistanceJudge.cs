@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Sampling;

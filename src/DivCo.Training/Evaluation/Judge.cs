@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Loop;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;

@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Python;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Sampling;
 using DivCo.Training.Torch;

@@ -1,5 +1,4 @@
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;

@@ -1,7 +1,6 @@
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;

@@ -4,7 +4,6 @@ using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 using DivCo.Training.Python;
 

@@ -3,8 +3,6 @@ using System.IO.Hashing;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Protocol;
-using DivCo.Training.Loop;
-using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Pictures;
 

@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Loop;
 using SkiaSharp;
 
 namespace DivCo.Training.Pictures;

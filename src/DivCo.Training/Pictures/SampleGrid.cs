@@ -1,7 +1,6 @@
 using System.Numerics;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Sampling;
 using SkiaSharp;
 
 namespace DivCo.Training.Pictures;

@@ -1,6 +1,5 @@
 using System.Numerics;
 using DivCo.Protocol;
-using DivCo.Training.Sampling;
 using MathNet.Numerics.IntegralTransforms;
 
 namespace DivCo.Training.Pictures;

@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Sampling;
 using SkiaSharp;
 
 namespace DivCo.Training.Pictures;

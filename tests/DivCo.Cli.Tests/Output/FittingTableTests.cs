@@ -1,5 +1,4 @@
 using DivCo.Cli.Output;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Spectre.Console;
 

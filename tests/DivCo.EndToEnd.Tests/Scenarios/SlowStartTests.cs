@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>A start that is stuck in one phase names that phase.</summary>

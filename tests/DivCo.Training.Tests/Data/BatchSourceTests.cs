@@ -3,7 +3,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Pictures;
 using DivCo.Training.Tests.Data.Folders;
-using DivCo.Training.Tests.Gan.Paired;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data;

@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using DivCo.Protocol;
 using DivCo.Training.Children;
-using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;

@@ -1,6 +1,5 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
 using DivCo.Training.Gan;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;

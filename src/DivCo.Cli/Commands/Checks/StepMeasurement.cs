@@ -2,7 +2,6 @@ using System.Diagnostics;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
-using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;

@@ -8,7 +8,6 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Diagnosis;
 using DivCo.Training.Gan;
 using DivCo.Training.Settings;
 

@@ -3,7 +3,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Training.Data;
-using DivCo.Training.Gan;
 using DivCo.Training.Pictures;
 using DivCo.Training.Python;
 using DivCo.Training.Sampling;

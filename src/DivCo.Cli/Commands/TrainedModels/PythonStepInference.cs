@@ -2,7 +2,6 @@ using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Data;

@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol.V1;
 using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;

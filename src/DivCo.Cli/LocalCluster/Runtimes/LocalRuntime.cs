@@ -1,7 +1,5 @@
 using System.Diagnostics;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.LocalCluster;

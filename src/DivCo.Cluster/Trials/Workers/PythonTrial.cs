@@ -4,7 +4,6 @@ using DivCo.Collectives;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 using DivCo.Training.Python;

@@ -1,4 +1,3 @@
-using DivCo.Training.Loop;
 using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;

@@ -1,6 +1,5 @@
 using DivCo.Collectives.Shards;
 using DivCo.Training.RandomNumbers;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 

@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Training.RandomNumbers;
-using DivCo.Training.Sampling;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;

@@ -3,7 +3,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Tests.Gan.Paired;
 using Sdcb.SimdCodecs.Png;

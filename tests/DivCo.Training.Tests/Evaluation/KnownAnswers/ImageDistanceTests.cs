@@ -2,7 +2,6 @@ using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
 using MathNet.Numerics.Statistics;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;

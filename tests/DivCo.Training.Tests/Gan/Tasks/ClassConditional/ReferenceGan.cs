@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Gan;
-using DivCo.Training.Gan.Unpaired;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Settings;
 using TorchSharp;

@@ -1,5 +1,4 @@
 using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Gan;
 using DivCo.Training.Gan.Paired;
 using DivCo.Training.RandomNumbers;

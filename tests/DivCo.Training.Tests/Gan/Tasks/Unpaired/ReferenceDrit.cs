@@ -1,11 +1,7 @@
 using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Gan;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Loop;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Settings;
-using DivCo.Training.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 
