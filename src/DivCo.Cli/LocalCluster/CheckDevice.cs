@@ -1,6 +1,5 @@
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
@@ -69,9 +68,9 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
                 var failure = await LocalRuntime.Of(runtime).TestAsync(gpu, limit, stop);
 
                 // Other failures prove nothing: the check may hold all memory of the GPU.
-                if (failure == GpuTest.DescribeHang(gpu, limit))
+                if (failure is { HasHung: true })
                 {
-                    return failure;
+                    return failure.Message;
                 }
             }
         }

@@ -13,14 +13,14 @@ internal static class GpuTest
     public const string Command = "test-gpu";
 
     /// <summary>Returns why a GPU can't be used. Null if it works.</summary>
-    public static async Task<string?> RunAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel)
+    public static async Task<GpuTestFailure?> RunAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(limit);
         try
         {
             var result = await ChildProcess.RunAsync([Command, $"{gpu.Number}"], [], deadline.Token, gpu.Id);
-            return result.ExitCode == 0 ? null : DescribeFailure(gpu, result);
+            return result.ExitCode == 0 ? null : new(DescribeFailure(gpu, result));
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
@@ -28,18 +28,20 @@ internal static class GpuTest
         }
         catch (Win32Exception e)
         {
-            return $"the test of {gpu} didn't start: {e.Message}";
+            return new($"the test of {gpu} didn't start: {e.Message}");
         }
     }
 
     /// <summary>Like <see cref="RunAsync"/>, but with the PyTorch of users' steps instead of libtorch.</summary>
-    public static string? RunInPython(Gpu gpu, TimeSpan limit, CancellationToken cancel)
+    public static GpuTestFailure? RunInPython(Gpu gpu, TimeSpan limit, CancellationToken cancel)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(limit);
         try
         {
-            return ChildGpuTest.Run(gpu.Id, deadline.Token) is { } failure ? $"{gpu} failed its test: {failure}" : null;
+            return ChildGpuTest.Run(gpu.Id, deadline.Token) is { } failure
+                ? new($"{gpu} failed its test: {failure}")
+                : null;
         }
         catch (OperationCanceledException) when (!cancel.IsCancellationRequested)
         {
@@ -62,8 +64,8 @@ internal static class GpuTest
         _ = (gpu with { Number = number }).Open();
     }
 
-    public static string DescribeHang(Gpu gpu, TimeSpan limit) =>
-        $"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi";
+    private static GpuTestFailure DescribeHang(Gpu gpu, TimeSpan limit) =>
+        new($"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi", HasHung: true);
 
     private static string DescribeFailure(Gpu gpu, ChildResult result)
     {

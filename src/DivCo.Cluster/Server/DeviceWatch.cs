@@ -73,6 +73,6 @@ internal sealed class DeviceWatch(
 
     private string? TestInChild(Gpu gpu) =>
         options.WithoutLibtorch is null
-            ? GpuTest.RunAsync(gpu, options.Patience, lifetime.ApplicationStopping).GetAwaiter().GetResult()
-            : GpuTest.RunInPython(gpu, options.Patience, lifetime.ApplicationStopping);
+            ? GpuTest.RunAsync(gpu, options.Patience, lifetime.ApplicationStopping).GetAwaiter().GetResult()?.Message
+            : GpuTest.RunInPython(gpu, options.Patience, lifetime.ApplicationStopping)?.Message;
 }

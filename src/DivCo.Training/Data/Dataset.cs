@@ -69,7 +69,10 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
 
     /// <summary>Returns the name of a row for users: its file below the data set's folder, its name in a pack, or otherwise its number, as in "row 1844".</summary>
     /// <param name="stream">0, except for domain B.</param>
-    internal virtual string NameRow(int stream, int index) => Packed?.FindFile(index) ?? $"row {index}";
+    internal virtual string NameRow(int stream, int index) => FindFile(stream, index) ?? $"row {index}";
+
+    /// <summary>Like <see cref="NameRow"/>, but null if the row has only its number.</summary>
+    internal virtual string? FindFile(int stream, int index) => Packed?.FindFile(index);
 
     /// <summary>Returns the tensors of a row that training crops at their own scale, without that crop. Resized images aren't among them.</summary>
     /// <param name="index">A row of the <see cref="BatchSource"/>.</param>

@@ -195,22 +195,19 @@ public sealed class DataRows
     private string NameRow(int index) =>
         Dataset switch
         {
-            null => _askName!(index),
+            null => FindFile(index) is { } file ? $"row {index} ({file})" : $"row {index}",
             ImageDomains domains =>
                 $"{domains.NameRow(0, index % domains.CountA)} + {domains.NameRow(1, index % domains.CountB)}",
             _ => Dataset.NameRow(0, index),
         };
 
     /// <summary>Returns a row's name without its number. Null if the number is all that it has.</summary>
-    private string? FindFile(int index)
-    {
-        var name = NameRow(index);
-        var numbered = $"row {index} (";
-        if (name.StartsWith(numbered, StringComparison.Ordinal) && name.EndsWith(')'))
+    private string? FindFile(int index) =>
+        Dataset switch
         {
-            return name[numbered.Length..^1];
-        }
-
-        return name.StartsWith("row ", StringComparison.Ordinal) ? null : name;
-    }
+            null => _askName!(index) is { Length: > 0 } name ? name : null,
+            ImageDomains domains when domains.FindFile(0, index % domains.CountA) is not null => NameRow(index),
+            ImageDomains => null,
+            _ => Dataset.FindFile(0, index),
+        };
 }

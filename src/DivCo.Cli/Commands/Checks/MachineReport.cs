@@ -27,7 +27,7 @@ internal static class MachineReport
         {
             // This machine can train on GPUs. Still report problems that affect only some of them.
             var failures = await Task.WhenAll(driver.Gpus.Select(gpu => GpuTest.RunAsync(gpu, _timeout, cancel)));
-            obstacles.AddRange(failures.OfType<string>());
+            obstacles.AddRange(failures.OfType<GpuTestFailure>().Select(failure => failure.Message));
             code = obstacles.Count > 0 ? ExitCode.Failed : code;
         }
 

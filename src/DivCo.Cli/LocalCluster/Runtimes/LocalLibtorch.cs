@@ -17,7 +17,7 @@ internal sealed class LocalLibtorch : LocalRuntime
     public override void CheckMemory(TrainingConfig config, Gpu? gpu) =>
         TrialMemory.Estimate(config).ThrowIfAbove(gpu?.MemoryBytes, HostMemory.Bytes);
 
-    public override Task<string?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
+    public override Task<GpuTestFailure?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
         GpuTest.RunAsync(gpu, limit, cancel);
 
     public override OpenedDevice Open(Gpu? gpu)

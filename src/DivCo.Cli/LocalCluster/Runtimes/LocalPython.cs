@@ -22,7 +22,7 @@ internal sealed class LocalPython : LocalRuntime
         ForkServer.Prepare(CpuInstructions.Wanted)?.Lend(start);
     }
 
-    public override Task<string?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
+    public override Task<GpuTestFailure?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
         Task.Run(() => GpuTest.RunInPython(gpu, limit, cancel), cancel);
 
     public override OpenedDevice Open(Gpu? gpu)

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Training.Settings;
 
@@ -26,7 +27,7 @@ internal abstract class LocalRuntime
     public virtual void CheckMemory(TrainingConfig config, Gpu? gpu) { }
 
     /// <summary>Tests a GPU in another process. Returns the failure, or null if the GPU works.</summary>
-    public abstract Task<string?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel);
+    public abstract Task<GpuTestFailure?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel);
 
     /// <summary>Opens a device. This process may keep some of a GPU's memory afterwards.</summary>
     /// <param name="gpu">Null for the CPU.</param>

@@ -19,7 +19,7 @@ internal static class DatasetRole
     /// <summary>Returns the names of the rows in some batches. Reads rows only while there is time.</summary>
     public sealed record NameRows(IReadOnlyList<DatasetBatch> Batches, double Seconds) : ChildRequest<List<string>>;
 
-    /// <summary>Returns the name of one row.</summary>
+    /// <summary>Returns the name of one row, such as its file, without its number. Empty if it has none.</summary>
     public sealed record NameRow(int Index, bool IsHeldOut) : ChildRequest<string>;
 
     /// <summary>Writes tensors of some rows. Each row is read alone, so rows may differ in their shapes.</summary>

@@ -265,7 +265,9 @@ internal sealed class PackedImages(
         private protected override PackedImages Packed => images;
 
         internal override string NameRow(int stream, int index) =>
-            images.FindFile(_samples[stream][index]) ?? $"row {index} of {DomainNames[stream]}";
+            FindFile(stream, index) ?? $"row {index} of {DomainNames[stream]}";
+
+        internal override string? FindFile(int stream, int index) => images.FindFile(_samples[stream][index]);
 
         internal override IEnumerable<WholeTensor> ListWhole(int index) =>
             images

@@ -2,6 +2,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Hardware;
 using DivCo.Training.Pictures;
+using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Tests.Gan.Paired;
 
@@ -157,6 +158,20 @@ public sealed class PythonPackTests : IDisposable
             InputChannels = 1,
         };
         Assert.Equal(40, FolderReport.Open(request, withPixels: true).Report.Count);
+    }
+
+    [Fact]
+    public void Results_are_named_after_files_that_begin_like_a_row_without_a_name()
+    {
+        TestPython.Run(
+            _folder.Path,
+            """
+            import divco, numpy as np
+            divco.write_pack("boats.pack", np.zeros((2, 4, 4), "uint8"), row_names=["row boat.tif", "ferry.tif"])
+            """
+        );
+        var rows = new DataRows(DatasetCatalog.Open(Request("boats", 1)));
+        Assert.EndsWith("boat", rows.NameResults([0, 1])[0], StringComparison.Ordinal);
     }
 
     [Fact]

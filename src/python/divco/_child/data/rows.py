@@ -83,6 +83,11 @@ class Rows:
 
     def name(self, request: Request, may_read: bool) -> list[str]:
         """Returns a name for each row of a batch, such as "row 29 (cat/7.png)", or only "row 29"."""
+        names = self.find_names(request, may_read)
+        return [describe_row(index, name) for (index, _), name in zip(request.rows, names)]
+
+    def find_names(self, request: Request, may_read: bool) -> Sequence[str | None]:
+        """Returns the file or the id of each row of a batch. None for a row that has neither."""
         indexes = [index for index, _ in request.rows]
         names: Sequence[str | None] = [None] * len(indexes)
         with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
@@ -93,7 +98,7 @@ class Rows:
                 self.loaders.forget(request)
                 self._may_have_names = found is not None or request.is_held_out
                 names = found or names
-        return list(map(describe_row, indexes, names))
+        return names
 
     def get_dataset(self, is_held_out: bool) -> Any:
         return self._data.held_out if is_held_out else self._data.train

@@ -40,7 +40,7 @@ class OwnDataset(messages.DatasetRole):
         return [name for request in requests for name in self.rows.name(request, may_read=time.monotonic() < end)]
 
     def name_row(self, *, index: int, is_held_out: bool) -> str:
-        return self.rows.name(Request(((index, 0),), is_held_out=is_held_out), may_read=True)[0]
+        return self.rows.find_names(Request(((index, 0),), is_held_out=is_held_out), may_read=True)[0] or ""
 
     def read_rows(
         self, *, results_file: int, indexes: list[int], is_held_out: bool, names: list[str] | None
