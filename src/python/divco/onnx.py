@@ -31,7 +31,7 @@ import torch
 from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
-from divco._client.borrowing import borrow
+from divco._client.restoring_modules import borrow
 from divco._client.weights import load_export
 from divco._core.batch import create_batch
 from divco._core.tensors import TYPES

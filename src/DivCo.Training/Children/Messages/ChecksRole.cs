@@ -1,6 +1,6 @@
 namespace DivCo.Training.Children;
 
-/// <summary>The messages that try a step, and leave its state as it is. <c>divco/_child/roles/checks.py</c> answers them.</summary>
+/// <summary>The messages that try a step, and leave its state as it is. <c>divco/_child/handlers/checks.py</c> answers them.</summary>
 internal static class ChecksRole
 {
     /// <summary>Rehearses each update once, before the training. The child learns the names of the terms from it.</summary>

@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
 
-/// <summary>The messages about a step's own Dataset. <c>divco/_child/roles/dataset.py</c> answers them.</summary>
+/// <summary>The messages about a step's own Dataset. <c>divco/_child/handlers/dataset.py</c> answers them.</summary>
 internal static class DatasetRole
 {
     /// <summary>Describes a sample of the rows. It stops at the first of the two limits.</summary>

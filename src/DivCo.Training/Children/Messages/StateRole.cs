@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
 
-/// <summary>The messages that save and replace the state, as the two files of a checkpoint. <c>divco/_child/roles/state.py</c> answers them.</summary>
+/// <summary>The messages that save and replace the state, as the two files of a checkpoint. <c>divco/_child/handlers/state.py</c> answers them.</summary>
 internal static class StateRole
 {
     /// <summary>Checks the tensors of a checkpoint, which stay on the device.</summary>

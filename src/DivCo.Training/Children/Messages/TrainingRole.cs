@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 
 namespace DivCo.Training.Children;
 
-/// <summary>The messages that train a step. <c>divco/_child/roles/training.py</c> answers them.</summary>
+/// <summary>The messages that train a step. <c>divco/_child/handlers/training.py</c> answers them.</summary>
 internal static class TrainingRole
 {
     /// <summary>Adds up this worker's shards of an update, and leaves the sum of each node in a slot. The state stays the same.</summary>

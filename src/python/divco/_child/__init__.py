@@ -1,7 +1,7 @@
 """The child process that runs a user's step for one worker. The server decides, and the child computes.
 
 Read `worker.py` first. It creates the roles that answer the server's messages, which `divco._core.messages` lists.
-Those in `roles` join several of the five parts. Each part uses only the parts below it:
+Those in `handlers` join several of the five parts. Each part uses only the parts below it:
 
     checks      the audit of equal bits, the summary of a step, and the search for the origin of a NaN
     evaluation  the step's methods sample and measure, own metrics, and the networks for features

@@ -14,12 +14,12 @@ from divco._child.checks.audit import Auditor
 from divco._child.data.rows import Rows
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
 from divco._child.evaluation.sampling import Checkpoint, Session, copy_buffers
+from divco._child.handlers.checks import Checks
+from divco._child.handlers.dataset import OwnDataset
+from divco._child.handlers.state import StateFiles
+from divco._child.handlers.training import Batches, Trainer
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
-from divco._child.roles.checks import Checks
-from divco._child.roles.dataset import OwnDataset
-from divco._child.roles.state import StateFiles
-from divco._child.roles.training import Batches, Trainer
 from divco._child.training import construction
 from divco._child.training.buffers import BufferChanges
 from divco._child.training.direct_route import Route

@@ -7,7 +7,7 @@ import torch
 from torch import Tensor, nn
 
 from divco._core.errors import add_note
-from divco.recipes.misfits import Misfit, is_probability
+from divco.recipes.mismatch_errors import Misfit, is_probability
 
 Batch = Mapping[str, Tensor]
 Tensors = dict[str, Tensor]

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from divco._child.checks.nan_experiments import StateWatch
+from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.device import Device
-from divco._child.roles.dataset import OwnDataset
 from divco._child.training.direct_route import Route
 from divco._child.training.updates import Computed, Record, Training, download_records
 from divco._core import messages, tensors

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from torch import Tensor
 
 from divco._child.checks.audit import Auditor
-from divco._child.roles.training import Trainer
+from divco._child.handlers.training import Trainer
 from divco._child.training.state import Source, State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import require

@@ -12,8 +12,8 @@ from divco._child.checks.audit import Auditor, Plan
 from divco._child.checks.nan_experiments import StateWatch, examine_shard
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.step_summary import Summary
+from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
-from divco._child.roles.training import Trainer
 from divco._child.training.state import State
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, require, summarize
