@@ -79,6 +79,14 @@ class TestWarnings:
     def test_a_plain_step_gets_none(self):
         assert Trial(ordinary_steps.Logs).probed["warnings"] == []
 
+    def test_a_loss_that_freezes_a_part_of_a_trained_network(self):
+        class Step(Base):
+            def __init__(self):
+                super().__init__()
+                self.perceptual = divco.losses.Perceptual(self.G[0])
+
+        self.assert_warns(Step, "perceptual", "G.0", "deepcopy")
+
     def test_a_schedule_that_ends_before_the_trial(self):
         class Step(Base):
             total_steps = 9

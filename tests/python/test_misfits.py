@@ -157,12 +157,32 @@ class TestResults:
         assert "contra" in train_classes(contrastive=losses.Contrastive(), features="last")
 
     @pytest.mark.parametrize(
-        ("finish", "expected"), [(torch.detach, "no gradient"), (lambda x: x.mean((1, 2, 3)), r"found \[12\]")]
+        ("finish", "expected"),
+        [
+            (torch.detach, "no gradient"),
+            (lambda x: x.mean((1, 2, 3)), r"found \[12\]"),
+            (lambda x: x.mean((2, 3)), r"found \[12, 1\]"),
+        ],
     )
     def test_an_encoder_must_return_features_with_gradients(self, finish, expected):
         calls = {"encoder": lambda encoder, images: finish(encoder(images))}
         with pytest.raises(ValueError, match=expected):
             train_classes(contrastive=losses.Contrastive(), encoder=nn.Identity(), calls=calls)
+
+    def test_the_probabilities_of_classes_are_no_features(self):
+        D = Discriminator(lambda x: (x, x.flatten(1).softmax(1)))
+        with pytest.raises(ValueError, match=r"features: .*probabilities.*\['last'\]"):
+            train_classes(D=D, contrastive=losses.Contrastive())
+        assert "contra" in train_classes(D=D, contrastive=losses.Contrastive(), features="last")
+
+
+def test_only_the_contrastive_term_is_computed_without_dropout():
+    modes = []
+    dropout = nn.Dropout()
+    dropout.register_forward_pre_hook(lambda layer, inputs: modes.append((len(inputs[0]), layer.training)))
+    train_classes(Generator(dropout), contrastive=losses.Contrastive(), features="last")
+    assert modes == [(2, True), (2, True), (12, False)]
+    assert dropout.training
 
 
 class TestLastSigmoid:

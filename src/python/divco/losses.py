@@ -75,7 +75,8 @@ class Contrastive(nn.Module):
 
         `latents` [rows, ...] are drawn from N(0, I), and each condition is [rows, ...].
         `features_of(latents, *conditions)` generates images, and returns a row of features for each, in any shape.
-        It's called once, with negatives + 2 rows for each query.
+        It's called once, with negatives + 2 rows for each query. Turn off dropout and other noise there, which would
+        make a positive differ from its query as much as the negatives do.
         """
         repeated = [torch.cat([condition[:: self.every]] * (self.negatives + 2)) for condition in conditions]
         return self.compare(features_of(self.augment(latents[:: self.every]), *repeated))

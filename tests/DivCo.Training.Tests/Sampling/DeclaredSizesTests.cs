@@ -57,6 +57,13 @@ public sealed class DeclaredSizesTests
     }
 
     [Fact]
+    public void The_advice_never_repeats_the_declaration()
+    {
+        var rule = CreateRule(new([16], [128], Of: null), frames => [CreateField("wave", 4 * frames)]);
+        Assert.Mentions(rule.Advice, "multiple", "16", "largest", "64");
+    }
+
+    [Fact]
     public void A_declaration_must_fit_the_data()
     {
         Assert.Mentions(Refuse(new([1, 2], [100], Of: null)), "multiple", "2", "1");

@@ -50,7 +50,7 @@ internal static class GenerateCommand
     );
     public static readonly Option<int[]> Tile = Arguments.Lengths(
         "--tile",
-        "Size of the tiles in pixels or values of the input, for all axes or for each (default: as large as the network and the memory allow)",
+        "Size of the tiles in pixels or values of the input, for all axes or for each (default: a step's tiling, or what the memory allows)",
         min: 1
     );
     public static readonly Option<int[]> Overlap = Arguments.Lengths(

@@ -29,7 +29,7 @@ internal sealed class DeclaredSizes(Tiling? tiling, RowGrid data, GridTensor inp
         var rule = new SizeRule(data, input, new(data.Crop, []), [.. Axes.Select(ReadAxis)], MostCells: long.MaxValue)
         {
             Reason = tiling is null
-                ? $"the step declares no other sizes than the training's, as {Propose()} would"
+                ? $"the step takes only the training's size, unless it has an attribute such as {Propose()}"
                 : $"the step has {tiling}",
             Advice =
                 $"declare only sizes that the step takes, such as {Propose()}, or tiling = None for only the training's size",
@@ -64,6 +64,8 @@ internal sealed class DeclaredSizes(Tiling? tiling, RowGrid data, GridTensor inp
 
         return outputs.Tensors.Count == 0 ? "no sample grows with its row" : null;
     }
+
+    private static int Read(IReadOnlyList<int> sides, int axis) => sides[Math.Min(axis, sides.Count - 1)];
 
     private void CheckAgainstData()
     {
@@ -100,14 +102,12 @@ internal sealed class DeclaredSizes(Tiling? tiling, RowGrid data, GridTensor inp
         }
 
         var valuesPerCell = (int)(Unit.GetSide(axis) / crop);
-        var multiple = CountCells(Read(tiling.Multiple), valuesPerCell);
+        var multiple = CountCells(Read(tiling.Multiple, axis), valuesPerCell);
         var least = (crop + multiple - 1) / multiple * multiple;
-        var largest = Read(tiling.Largest) / valuesPerCell;
+        var largest = Read(tiling.Largest, axis) / valuesPerCell;
         return largest < least + multiple
             ? AxisRule.CreateFixed(crop, multiple: 1)
             : new(crop, multiple, least) { Largest = largest };
-
-        int Read(IReadOnlyList<int> sides) => sides[Math.Min(axis, sides.Count - 1)];
 
         static int CountCells(int values, int perCell) =>
             values / (int)BigInteger.GreatestCommonDivisor(values, perCell);
@@ -165,7 +165,15 @@ internal sealed class DeclaredSizes(Tiling? tiling, RowGrid data, GridTensor inp
     private Tiling Propose()
     {
         List<int> sides = [.. Axes.Select(axis => (int)Unit.GetSide(axis))];
-        return new(sides, sides.ConvertAll(side => ProposedCrops * side), tiling?.Of);
+
+        // If the step has these multiples already, only a smaller tile can help.
+        var hasSuchMultiples = tiling is not null && Axes.All(axis => Read(tiling.Multiple, axis) % sides[axis] == 0);
+        return new(sides, [.. Axes.Select(axis => CountCrops(axis) * sides[axis])], tiling?.Of);
+
+        int CountCrops(int axis) =>
+            hasSuchMultiples
+                ? Math.Clamp(Read(tiling!.Largest, axis) / sides[axis] / 2, 1, ProposedCrops)
+                : ProposedCrops;
     }
 
     /// <summary>The results for a row that has <paramref name="Length"/> cells instead of <paramref name="Crop"/> along one axis.</summary>

@@ -11,6 +11,8 @@ from divco.recipes.recipe import Batch, Tensors
 
 Losses = Mapping[str, Callable[[Tensor, Tensor], Tensor]]
 
+_DROPOUTS = (nn.Dropout, nn.Dropout1d, nn.Dropout2d, nn.Dropout3d, nn.AlphaDropout, nn.FeatureAlphaDropout)
+
 
 def read_labels(batch: Batch, classes: int) -> Tensor:
     """Returns one-hot labels or attributes, [rows, classes]."""
@@ -58,6 +60,19 @@ def watch_input(network: nn.Module, layer: str) -> Iterator[list[Tensor]]:
         yield inputs
     if not inputs:
         raise ValueError(f"features: {owner} doesn't call its layer {layer!r}; name another one")
+
+
+@contextlib.contextmanager
+def without_dropout(module: nn.Module) -> Iterator[None]:
+    """Turns off a module's dropout layers in a block. Batch norm and all other layers keep their mode."""
+    active = [layer for layer in module.modules() if isinstance(layer, _DROPOUTS) and layer.training]
+    for layer in active:
+        layer.eval()
+    try:
+        yield
+    finally:
+        for layer in active:
+            layer.train()
 
 
 class OwnLosses(Frozen):

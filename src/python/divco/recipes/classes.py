@@ -7,10 +7,7 @@ import torch
 from torch import Tensor, nn
 
 import divco
-from divco.recipes.arguments import (
-    draw_latents,
-    read_labels,
-)
+from divco.recipes.arguments import draw_latents, read_labels
 from divco.recipes.gan import Gan
 from divco.recipes.recipe import Batch, Tensors
 

@@ -5,9 +5,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 import divco
-from divco.recipes.arguments import (
-    read_optional_labels,
-)
+from divco.recipes.arguments import read_optional_labels
 from divco.recipes.recipe import Batch, Calls, Recipe, Tensors
 
 

@@ -10,14 +10,9 @@ from torch.nn import functional as F
 import divco
 from divco._core.frozen import Frozen
 from divco.losses import Adversarial, Contrastive, mode_seeking, squared_gradient
-from divco.recipes.arguments import (
-    Losses,
-    OwnLosses,
-    draw_latents,
-    list_last_layers,
-    watch_input,
-)
+from divco.recipes.arguments import Losses, OwnLosses, draw_latents, list_last_layers, watch_input, without_dropout
 from divco.recipes.augmentation import diff_augment
+from divco.recipes.mismatch_errors import is_probability
 from divco.recipes.recipe import Calls, Recipe, Tensors, has_features
 
 
@@ -29,7 +24,8 @@ class Gan(Recipe):
         adversarial: "bce", "hinge" or "lsgan".
         losses: More terms of the generator, by name. Each takes generated images and real ones.
         contrastive: A `divco.losses.Contrastive`, for the term `contra`. It compares the features of images: the second
-            result of the discriminator, unless `features` or `encoder` is given.
+            result of the discriminator, unless `features` or `encoder` is given. Its own calls of the networks have
+            the dropout layers turned off.
         features: The name of a layer of the discriminator, such as "linear". Its input becomes the features.
         encoder: A network that takes images, and returns their features, [rows, ...]. It isn't trained.
         projection: A layer that the flat features pass before `contra` compares them. It isn't trained.
@@ -76,6 +72,8 @@ class Gan(Recipe):
         calls: Calls | None = None,
     ) -> None:
         super().__init__(calls, absent=["encoder"] if encoder is None else [])
+        if contrastive is not None and not isinstance(contrastive, Contrastive):
+            raise ValueError(f"contrastive: expected divco.losses.Contrastive() or None, found {contrastive!r:.60}")
         needs_features = contrastive is not None or latent_head is not None
         if latent_dim == 0 and (needs_features or mode_seeking):
             raise ValueError(
@@ -128,7 +126,7 @@ class Gan(Recipe):
         Raises ValueError if the images have a gradient and the features don't, because their terms would train nothing.
         """
         features = self._compute_features(name, images, *conditions)
-        if features.dim() < 2 or len(features) != len(images):
+        if features.shape[:1] != images.shape[:1] or features.numel() < 2 * len(images):
             raise ValueError(
                 f"features: expected [{len(images)}, ...], with several numbers for each image, "
                 f"found {list(features.shape)}; use the activations of another layer"
@@ -151,9 +149,10 @@ class Gan(Recipe):
             return inputs[-1]
 
         result = self.call(name, images, *conditions)
-        if not has_features(result):
+        if not has_features(result) or is_probability(result[1]):
+            found = "probabilities as its second result" if has_features(result) else "only logits"
             raise ValueError(
-                f"features: contrastive and latent_head need the features of images, but {name} returns only logits. "
+                f"features: contrastive and latent_head need the features of images, but {name} returns {found}. "
                 f'Name the layer whose input they are: features="NAME". The last layers of {type(network).__name__} '
                 f"are {list_last_layers(network)}. Or return (logits, features), or give encoder="
             )
@@ -198,7 +197,9 @@ class Gan(Recipe):
 
         terms = {}
         if self.contrastive is not None:
-            terms["contra"] = self.contrastive(describe, latents, conditions)
+            # With its own mask, a positive would differ from its query as much as the negatives do.
+            with without_dropout(self):
+                terms["contra"] = self.contrastive(describe, latents, conditions)
         if self.seeks_modes:
             others = draw_latents(latents, self.latent_dim)
             terms["ms"] = mode_seeking(fake, generate(others, conditions), latents, others)

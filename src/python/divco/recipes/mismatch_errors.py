@@ -10,6 +10,8 @@ from torch import Tensor, nn
 _LABEL_MAPS = "labels[:, :, None, None].expand(-1, -1, *images.shape[2:])"
 _LATENT_MAPS = "latents[:, :, None, None].expand(-1, -1, *inputs.shape[2:])"
 
+_ONE_DICTIONARY = "The functions of all networks go into one dictionary."
+
 _USUAL_ARGUMENTS: dict[tuple[str, ...], dict[str, str]] = {
     ("latents", "labels"): {
         "class numbers": "latents, labels.argmax(1)",
@@ -87,7 +89,13 @@ class Misfit:
             'or the size of a folder\'s images: divco.run(..., model={"image_size": ..., "channels": ...}).',
             f"If it takes its inputs in another form, give {self.recipe} a function that calls it, such as:",
             *(f"{self._format_calls(arguments)}  # {form}" for form, arguments in usual.items()),
+            _ONE_DICTIONARY,
         ]
+        if tuple(self.inputs) == ("inputs", "latents"):
+            lines.append(
+                "If it takes no latents, leave out latent_dim. DivCo's term needs them, so for that term, give the "
+                'first layer latent_dim more input channels, and use the line "one tensor".'
+            )
         return "\n".join(lines)
 
     def explain_result(self, result: object, expected: str) -> str:
@@ -124,7 +132,11 @@ class Misfit:
     def _refuse(self, problem: str, advice: str, *endings: str) -> str:
         arguments = "..." if self.is_adapted else ", ".join(self.inputs)
         examples = [self._format_calls(arguments, ending) for ending in endings]
-        return "\n".join([f"{self.name} returns {problem}.", self._describe_call(), f"{advice}:", *examples])
+        lines = [f"{self.name} returns {problem}.", self._describe_call(), f"{advice}:", *examples]
+        lines.append(
+            "Keep your function's present call in place of the one with dots." if self.is_adapted else _ONE_DICTIONARY
+        )
+        return "\n".join(lines)
 
     def _describe_call(self) -> str:
         inputs = ", ".join(f"{name}: {describe(value)}" for name, value in self.inputs.items())

@@ -9,9 +9,7 @@ from torch.nn import functional as F
 
 import divco
 from divco.metrics import PSNR
-from divco.recipes.arguments import (
-    draw_latents,
-)
+from divco.recipes.arguments import draw_latents
 from divco.recipes.gan import Gan
 from divco.recipes.recipe import Batch, Tensors, find_tiling
 

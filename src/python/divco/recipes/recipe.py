@@ -85,6 +85,7 @@ class Recipe(nn.Module):
         if not isinstance(logits, Tensor) or logits.numel() % len(images):
             expected = (
                 "logits for each row, or (logits, features) with several channels of features. "
+                "If you choose only the logits, features= can name a layer instead. "
                 "To train on several scales or other outputs, override its updates"
             )
             raise ValueError(self.describe_misfit(name, inputs).explain_result(result, expected))

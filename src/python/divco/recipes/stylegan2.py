@@ -8,10 +8,7 @@ from torch.nn import functional as F
 
 import divco
 from divco.losses import squared_gradient
-from divco.recipes.arguments import (
-    draw_latents,
-    read_optional_labels,
-)
+from divco.recipes.arguments import draw_latents, read_optional_labels
 from divco.recipes.augmentation import AdaptiveAugmentation
 from divco.recipes.recipe import Batch, Calls, Recipe, Tensors
 

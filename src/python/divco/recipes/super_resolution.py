@@ -6,10 +6,7 @@ from torch.nn import functional as F
 
 import divco
 from divco.metrics import PSNR, SSIM
-from divco.recipes.arguments import (
-    Losses,
-    OwnLosses,
-)
+from divco.recipes.arguments import Losses, OwnLosses
 from divco.recipes.recipe import Batch, Calls, Recipe, Tensors, find_tiling
 
 

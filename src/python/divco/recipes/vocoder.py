@@ -10,10 +10,7 @@ from torch.nn import functional as F
 
 import divco
 from divco.losses import Adversarial, FeatureMatching
-from divco.recipes.arguments import (
-    Losses,
-    OwnLosses,
-)
+from divco.recipes.arguments import Losses, OwnLosses
 from divco.recipes.recipe import Batch, Calls, Recipe, Tensors, find_tiling
 
 

@@ -12,9 +12,10 @@ from torch import Tensor, nn
 from torch.optim.lr_scheduler import OneCycleLR
 
 from divco._child.training.losses import Outcome
-from divco._child.training.step import CONSTANT, MEAN, PER_SHARD, SUMMED, find_attribute
+from divco._child.training.step import CONSTANT, MEAN, PER_SHARD, SUMMED, find_attribute, is_inside
 from divco._child.training.updates import Training
 from divco._core.errors import format_names
+from divco._core.frozen import Frozen
 
 _TORCH = os.path.dirname(torch.__file__)
 _LIGHTNING_CLOCK = ("global_step", "current_epoch")
@@ -81,6 +82,7 @@ class Summary:
 
     def list_warnings(self, training: Training, steps: int) -> list[str]:
         warnings = [*self._warnings, *self._check_weights(training), *_check_lightning(training.step.module)]
+        warnings += _check_frozen(training)
         warnings += _check_schedulers(training, steps)
         if unused := training.losses.list_unused_weights():
             warnings.append(
@@ -122,6 +124,25 @@ class Summary:
                 f"{format_names(dict.fromkeys(self._group_users))} asks for a process group. There is none, so it sees "
                 f"only the rows of its shard; list sums over all shards in summed, or {advice}"
             )
+
+
+def _check_frozen(training: Training) -> Iterator[str]:
+    """Warns of a loss or an encoder that has frozen a part of a trained network."""
+    layers = dict(training.step.module.named_modules(remove_duplicate=False))
+    trained = {
+        path: layer
+        for path, layer in layers.items()
+        if any(is_inside(path, network) for network in training.step.networks)
+    }
+    for owner_path, owner in layers.items():
+        if isinstance(owner, Frozen) and owner_path not in trained:
+            frozen = {layer for layer in owner.modules() if next(layer.parameters(), None) is not None}
+            if shared := next((path for path, layer in trained.items() if layer in frozen), None):
+                yield (
+                    f"{owner_path} has frozen {shared}, which also belongs to a trained network; "
+                    "unless you want that, give it a copy.deepcopy"
+                )
+                return
 
 
 def _lacks_bf16(device: str) -> bool:

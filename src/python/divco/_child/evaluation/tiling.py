@@ -18,7 +18,7 @@ def read_tiling(step: Step) -> messages.Tiling | None:
     field = f"{step.name}.tiling"
     if not isinstance(declared, Mapping) or set(declared) - {"of"} != {"multiple", "largest"}:
         raise StepError(
-            f'{field}: expected a dictionary like {{"multiple": 8, "largest": 512}}, found {declared!r:.60}. '
+            f'{field}: expected both keys of {{"multiple": 8, "largest": 512}}, found {declared!r:.60}. '
             "If the attribute isn't about the sizes that sample takes, rename it"
         )
     unit = declared.get("of")
