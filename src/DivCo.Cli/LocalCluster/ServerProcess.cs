@@ -179,8 +179,11 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
 
         using var log = new FileStream(options.LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
         log.Position = Math.Max(Math.Min(logStart, log.Length), log.Length - MaxBytes);
-        using var reader = new StreamReader(log, Encoding.UTF8);
-        return [.. reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries).TakeLast(MaxLines)];
+
+        // The log may be a link to a device that never ends.
+        var bytes = new byte[MaxBytes];
+        var text = Encoding.UTF8.GetString(bytes, 0, log.Read(bytes));
+        return [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries).TakeLast(MaxLines)];
     }
 }
 
