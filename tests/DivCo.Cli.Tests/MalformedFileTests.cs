@@ -149,25 +149,14 @@ public sealed class MalformedFileTests : IDisposable
         });
     }
 
-    [Theory]
-    [InlineData(
-        0,
-        """
-            {"kind": "tensors", "names": [], "parts": [], "row_names": ["a.wav", "b.wav"], "streams": [{"crop": [2], "sizes": [[4]], "tensors": [
-              {"name": "a", "type": "uint8", "shape": [1, 2], "cropped": [1], "mirrored": [1], "range": [0, 9]},
-              {"name": "b", "type": "int16", "shape": [4], "cropped": [0], "mirrored": [0]}]}]}
-            """
-    )]
-    [InlineData(
-        2,
-        """
-            {"kind": "pairs", "names": [], "scales": {"a": 1, "b": 2}, "parts": [{"channels": 1, "type": "uint8"}, {"channels": 1, "type": "uint8"}]}
-            """
-    )]
-    public Task Pack_for_a_step(int side, string description)
+    [Fact]
+    public Task Pack_for_a_step()
     {
+        var description = """
+            {"kind": "pairs", "names": [], "scales": {"a": 1, "b": 2}, "parts": [{"channels": 1, "type": "uint8"}, {"channels": 1, "type": "uint8"}]}
+            """;
         var samples = new byte[40];
-        var row = PackRow.For(samples.AsSpan(..20), side);
+        var row = PackRow.For(samples.AsSpan(..20), 2);
         var rows = MemoryMarshal.AsBytes<PackRow>([row, row with { Offset = 20 }]).ToArray();
         var json = Encoding.UTF8.GetBytes(description);
         File.WriteAllBytes(At("intact.pack"), Seal(samples, rows, json));

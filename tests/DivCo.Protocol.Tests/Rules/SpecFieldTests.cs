@@ -53,13 +53,13 @@ public sealed class SpecFieldTests
     [InlineData(""" "dataset.load_size": {"values": [8, 16]}""", "parameters.dataset.load_size")]
     public void Task_tensors_has_no_fields_for_images(string parameters, params string[] refused)
     {
-        var trial = $$"""{"task": "tensors", "step": "{{new string('0', 64)}}", "dataset": {"path": "x"} }""";
+        var trial = $$"""{"task": "tensors", "step": "{{new string('0', 64)}}" }""";
         var sweep = SweepDefaults.Apply(
             Specs.Of(
                 $$"""{"name": "f", "limits": {"max_trials": 1}, "parameters": { {{parameters}} }, "trial": {{trial}} }"""
             )
         );
-        Assert.Equal(new DatasetSpec { Name = "image-folder", Path = "x" }, sweep.Trial.Dataset);
+        Assert.Equal(new DatasetSpec { Name = "python" }, sweep.Trial.Dataset);
         Assert.Equal(refused, SweepSpecRules.Check(sweep).Select(error => error.Field));
     }
 
