@@ -4,6 +4,7 @@ using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Python;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Spec;
@@ -31,6 +32,9 @@ internal sealed record SweepFile(
 
     /// <summary>A sample of the own Dataset of the sweep's step. Null if it has none, and until a child has read it.</summary>
     public DataSurvey? DatasetSurvey { get; init; }
+
+    /// <summary>The facts by which the sweep's steps are compared with those of an earlier call. Null for a built-in task, and before the check.</summary>
+    public StepObservations? Observations { get; init; }
 
     internal const string ApiVersion = "divco/v1";
     internal const string Kind = "Sweep";
