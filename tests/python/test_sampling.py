@@ -133,7 +133,8 @@ class TestSessions:
                 samples, _ = messages.sample(measured=measured, names=names)
                 assert samples[0] == expected
 
-    def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self):
+    def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self, monkeypatch):
+        monkeypatch.setattr("divco._child.training.state.FROZEN_BYTES", 0)
         trial = stand_in.Trial(Plain).train(2)
         weights, frozen = save(trial)
         assert "late.running_mean" in frozen
@@ -170,7 +171,9 @@ class TestSessions:
                 expected = [{"text": row, "side": side, "kept": 1} for row, side in enumerate(sides)]
                 assert messages.sample()[1] == expected
 
-    def test_frozen_tensors_must_be_those_of_the_training_and_stay_so(self):
+    def test_large_frozen_tensors_must_be_those_of_the_training_and_stay_so(self, monkeypatch):
+        monkeypatch.setattr("divco._child.training.state.FROZEN_BYTES", 0)
+
         class Merging(Plain):
             def sample(self, batch):
                 self.frozen.bias.data += 1

@@ -126,7 +126,7 @@ internal sealed class PythonState : IDisposable
 
     private bool IsLast => Step >= Config.Steps;
 
-    /// <summary>Returns the checksums of the tensors that <see cref="Files"/> leave out.</summary>
+    /// <summary>Returns the checksums of the tensors that the training hasn't changed. <see cref="Files"/> may lack them.</summary>
     public IReadOnlyDictionary<string, string> ListFrozen()
     {
         _ = _listed is null ? Save() : Files;

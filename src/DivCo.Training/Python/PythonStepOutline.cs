@@ -6,7 +6,7 @@ using DivCo.Training.Children;
 namespace DivCo.Training.Python;
 
 /// <summary>The content of <c>step.json</c> in the checkpoint of a user's step. It says what the step was like, and runs no code.</summary>
-/// <param name="Frozen">The checksum of each tensor that the checkpoint leaves out, because the step's code creates it.</param>
+/// <param name="Frozen">The checksum of each tensor that the training hasn't changed. The checkpoint leaves the large ones out.</param>
 /// <param name="Keys">The keys that a tensor has in the module's state_dict. A tensor whose only key is its name isn't listed.</param>
 /// <param name="Versions">The versions of Python, PyTorch and the step's libraries.</param>
 /// <param name="Rows">The fingerprint of the step's own Dataset. Null if the server has the data.</param>

@@ -40,7 +40,7 @@ internal static class SetupRole
     /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and sets its training aside until <see cref="EndSampling"/>.</summary>
     /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
     /// <param name="Weights">The tensors in that file.</param>
-    /// <param name="Frozen">The checksums of the tensors that the checkpoint leaves out.</param>
+    /// <param name="Frozen">The checksums of the tensors that the training hasn't changed. The file may lack them.</param>
     public sealed record BeginSampling(
         SafeFileHandle? WeightsFile,
         IReadOnlyList<TensorEntry> Weights,

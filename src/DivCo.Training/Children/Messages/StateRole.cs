@@ -48,7 +48,7 @@ internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnl
 /// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
 internal sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
 
-/// <param name="Frozen">The checksum of each tensor that the checkpoint leaves out, because the step's code creates it.</param>
+/// <param name="Frozen">The checksum of each tensor that the training hasn't changed. The checkpoint leaves the large ones out.</param>
 /// <param name="Keys">The keys that a tensor has in the module's state_dict, unless its only key is its name.</param>
 /// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
 internal sealed record ListedState(

@@ -5,7 +5,7 @@ namespace DivCo.Training.Python;
 
 /// <summary>A state of a Python step from which to make samples, with its verified weights in memory.</summary>
 /// <param name="Step">Number of completed steps.</param>
-/// <param name="Frozen">The checksums of the tensors that <paramref name="Weights"/> leaves out.</param>
+/// <param name="Frozen">The checksums of the tensors that the training hasn't changed. <paramref name="Weights"/> may lack them.</param>
 /// <param name="OpenOptimizer">Returns the file with the extra state. It may throw a <see cref="CheckpointException"/>.</param>
 internal sealed record PythonStepCheckpoint(
     int Step,

@@ -58,6 +58,12 @@ def describe(name: str, tensor: Tensor) -> messages.TensorForm:
     return {"name": name, "dtype": _TYPE_NAMES[tensor.dtype], "shape": list(tensor.shape)}
 
 
+def is_storable(name: str, tensor: Tensor) -> bool:
+    """Returns True if a file can have this name, and all of the tensor. A quantized weight has more than its values."""
+    is_plain = type(tensor) in (Tensor, torch.nn.Parameter) and tensor.layout == torch.strided and not tensor.is_nested
+    return is_plain and tensor.dtype in _TYPE_NAMES and name.isascii()
+
+
 def place(form: messages.TensorForm, offset: int) -> messages.TensorEntry:
     """Returns a result of `describe` with the tensor's position in a file."""
     return {"name": form["name"], "dtype": form["dtype"], "shape": form["shape"], "offset": offset}

@@ -45,7 +45,7 @@ class Checkpoint:
     """The tensors of a checkpoint.
 
     Attributes:
-        frozen: The checksums of those that it leaves out.
+        frozen: The checksums of those that the training hasn't changed. It leaves the large ones out.
         first_buffers: The result of `copy_buffers` before any training. The training may have gone on since the
             checkpoint, and changed a buffer for the first time.
     """
@@ -57,7 +57,7 @@ class Checkpoint:
     def check(self, step: Step) -> None:
         """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
         live = step.tensors
-        frozen = {name: checksum for name, checksum in self.frozen.items() if name in live}
+        frozen = {name: one for name, one in self.frozen.items() if name in live and name not in self.weights}
         if changed := _list_changed({**live, **self.first_buffers}, frozen):
             raise ChangedError(
                 f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
@@ -68,7 +68,8 @@ class Checkpoint:
             is_needed = name in stored or (name in step.trained and name not in frozen)
             if is_needed and (name not in stored or stored[name]["shape"] != list(tensor.shape)):
                 raise ChangedError(f"the step's tensor {name} is new, or has another shape than in the checkpoint")
-        if gone := [name for name in stored if name not in live and name.removesuffix(AVERAGE) not in live]:
+        needed = [name for name in stored if name not in self.frozen]
+        if gone := [name for name in needed if name not in live and name.removesuffix(AVERAGE) not in live]:
             raise ChangedError(f"the step no longer has the checkpoint's tensors {format_names(gone)}")
 
     @torch.no_grad()

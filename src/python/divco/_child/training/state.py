@@ -1,7 +1,7 @@
 """The state of a training, as the tensors of a checkpoint's two files.
 
-The weights' file has the module's tensors by their names, except for frozen ones. The optimizer's file has all the
-rest, and a JSON text that says what its tensors are.
+The weights' file has the module's tensors by their names, except for large frozen ones. The optimizer's file has all
+the rest, and a JSON text that says what its tensors are.
 """
 
 import dataclasses
@@ -21,6 +21,9 @@ from divco._core import messages, tensors
 from divco._core.errors import ChangedError, format_names
 
 _TREE = "state.json"
+
+FROZEN_BYTES = 64 << 20
+"""The room that a checkpoint has for tensors that the training hasn't changed."""
 
 
 @dataclasses.dataclass
@@ -89,7 +92,6 @@ class State:
         may_change_all = any(step.afters.values()) or not is_exact
         self.mutable = step.tensors if may_change_all else step.trained | watched
         self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
-        self._always_stored = _choose_stored(step)
         self._layers_with_extra_state = {
             path: layer
             for path, layer in step.module.named_modules()
@@ -121,9 +123,8 @@ class State:
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
 
     def list_frozen(self) -> dict[str, str]:
-        """Returns the checksums of the tensors that a checkpoint leaves out, because the step's code creates them."""
-        candidates = [name for name in self.initial if name not in self._always_stored]
-        return {name: self.initial[name] for name in self.list_unchanged(candidates)}
+        """Returns the checksums of the tensors that still have the values that the step's code has given them."""
+        return {name: self.initial[name] for name in self.list_unchanged(self.initial)}
 
     def list_keys(self) -> dict[str, list[str]]:
         """Returns the keys that each tensor has in the module's state_dict, unless its only key is its name."""
@@ -169,7 +170,9 @@ class State:
     def list_files(self) -> tuple[dict[str, Tensor], dict[str, Tensor], dict[str, str]]:
         """Returns the tensors of the weights' file, those of the optimizer's file, and `list_frozen`."""
         frozen = self.list_frozen()
-        weights = {name: tensor for name, tensor in self._step.tensors.items() if name not in frozen}
+        live = self._step.tensors
+        small = _choose_small({name: live[name] for name in frozen})
+        weights = {name: tensor for name, tensor in live.items() if name in small or name not in frozen}
         weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
         captured = self.capture()
         text = json.dumps(
@@ -197,7 +200,9 @@ class State:
         step = self._step
         tree = _read_source_tree(optimizer)
         was_trained = set(tree["trained"])
-        frozen = self.list_frozen().keys() | (step.parameters.keys() - step.trained.keys())
+        trained = set(map(find_attribute, step.trained))
+        frozen = {name for name in step.buffers if "." in name and find_attribute(name) not in trained}
+        frozen |= step.parameters.keys() - step.trained.keys()
         networks = {name: network for network, weights in step.networks.items() for name in weights}
         checksums = tensors.checksum_each({name: one for name, one in step.tensors.items() if name in tree["frozen"]})
         return [
@@ -266,43 +271,38 @@ class State:
     def _check(self, weights: StoredFile, tree: Mapping[str, Any]) -> None:
         live = self._step.tensors
         frozen = tree["frozen"]
-        if changed := [name for name in frozen if name in live and self.initial.get(name) != frozen[name]]:
+        left_out = [name for name in frozen if name in live and name not in weights]
+        if changed := [name for name in left_out if self.initial.get(name) != frozen[name]]:
             raise ChangedError(f"the frozen tensors {format_names(changed)} have other values")
         for name, tensor in live.items():
             # Frozen networks that only measure may come and go. The proof shows whether an update uses them.
             is_stored = name in self._step.trained or name in weights
             if is_stored and not weights.has(tensors.describe(name, tensor)):
                 raise ChangedError(f"the tensor {name} is new, or has another shape or type")
-        if gone := [name for name in weights.entries if name.removesuffix(AVERAGE) not in live]:
+        if gone := [name for name in weights.entries if name.removesuffix(AVERAGE) not in live and name not in frozen]:
             raise ChangedError(f"the step no longer has the tensors {format_names(gone)}")
         kinds = {entry.name: type(entry.optimizer).__name__ for entry in self._optimizers.entries}
         if kinds != {name: stored["kind"] for name, stored in tree["optimizers"].items()}:
             raise ChangedError("the step has other optimizers")
 
 
-def _choose_stored(step: Step) -> set[str]:
-    """Returns the untrained tensors that checkpoints hold even if they never change.
+def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
+    """Returns the frozen tensors that fit into `FROZEN_BYTES`, the smallest first.
 
-    They complete a trained network, such as a table of random frequencies. The base of a LoRA is larger than its
-    adapter, and stays out.
+    Those of one size are all in or all out. So a large model doesn't fill the room with a few of its many matrices.
     """
-    trained: dict[str, int] = {}
-    untrained: dict[str, dict[str, int]] = {}
-    for name, tensor in step.tensors.items():
-        attribute = find_attribute(name) if "." in name else ""
-        if name in step.trained:
-            trained[attribute] = trained.get(attribute, 0) + tensor.numel()
-        else:
-            untrained.setdefault(attribute, {})[name] = tensor.numel()
+    by_size: dict[int, list[str]] = {}
+    for name, tensor in frozen.items():
+        if tensors.is_storable(name, tensor) and not object_graph.is_expanded(tensor) and not tensor.is_inference():
+            by_size.setdefault(tensor.nbytes, []).append(name)
 
-    trained[""] = sum(trained.values())  # the step's own tensors belong to all its networks
-    stored: set[str] = set()
-    for attribute, sizes in untrained.items():
-        buffers = {name: size for name, size in sizes.items() if name in step.buffers}
-        for choice in (sizes, buffers):
-            if sum(choice.values()) <= trained.get(attribute, -1):
-                stored |= choice.keys()
-    return stored
+    chosen: set[str] = set()
+    room = FROZEN_BYTES
+    for size, names in sorted(by_size.items()):
+        if size * len(names) <= room:
+            room -= size * len(names)
+            chosen.update(names)
+    return chosen
 
 
 def read_tree(optimizer: StoredFile) -> dict[str, Any]:
