@@ -76,6 +76,8 @@ class Child:
                 loaders=0,
             )
 
+        rows = self.opened["rows"]
+        assert rows is not None
         length = max(update["length"] for update in self.opened["updates"])
         networks = [network for update in self.opened["updates"] for network in update["networks"]]
         self.settings = {name: plain_loop.DEFAULTS | self.read_defaults(f"optimizers.{name}") for name in networks}
@@ -90,6 +92,7 @@ class Child:
                 slot_length=length,
                 weights=self.read_defaults("weights"),
                 optimizers=optimizers,
+                steps_per_epoch=rows["count"] // (ROWS * shards),
             )
 
     def read_defaults(self, group: str) -> dict[str, Any]:

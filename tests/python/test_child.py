@@ -122,6 +122,14 @@ class TestWarnings:
 
         self.assert_warns(Step, "process group", "test_child.py:")
 
+    def test_a_constructor_that_asks_for_a_process_group(self):
+        class Step(Base):
+            def setup(self):
+                self.is_synchronized = torch.distributed.is_initialized()
+
+        self.assert_warns(Step, "process group", "test_child.py:")
+        assert Trial(Step, shards=1).probed["warnings"] == []
+
     def test_a_returned_loss_beside_backward(self):
         class Step(Base):
             def loss(self, x, y, batch):
@@ -249,20 +257,11 @@ class TestOwnOptimizers:
         self.check(lambda network: create(optim.Adam(network.parameters())))
 
     def test_the_result_of_Lightnings_configure_optimizers(self):
-        def create(network, interval="step"):
+        def create(network):
             adam = optim.Adam(network.parameters())
-            return [adam], [{"scheduler": lr_scheduler.StepLR(adam, 2), "interval": interval, "name": "rate"}]
+            return [adam], [{"scheduler": lr_scheduler.StepLR(adam, 2), "interval": "step", "name": "rate"}]
 
         self.check(create)
-        by_epoch = type("Step", (Base,), {"create_optimizers": lambda step: create(step.G, "epoch")})
-        assert_refused(by_epoch, "interval", "'epoch'")
-
-    def test_Lightnings_dictionary_means_epochs_unless_it_says_otherwise(self):
-        def create(step):
-            adam = optim.Adam(step.G.parameters())
-            return {"optimizer": adam, "lr_scheduler": lr_scheduler.StepLR(adam, 2), "monitor": "loss"}
-
-        assert_refused(type("Step", (Base,), {"create_optimizers": create}), "interval", "'epoch'")
 
     def test_float32_state_of_bf16_weights(self):
         class Step(Base):

@@ -46,3 +46,12 @@ class TestLightning:
         clock, hooks = Trial(Step).probed["warnings"]
         assert "global_step" in clock
         assert "configure_optimizers" in hooks
+
+    def test_a_scheduler_without_an_interval_is_named(self):
+        import lightning
+
+        class Step(Base, lightning.LightningModule):
+            def create_optimizers(self):
+                return torch.optim.lr_scheduler.StepLR(torch.optim.Adam(self.parameters()), 1)
+
+        assert any("StepLR" in line and "epoch" in line for line in Trial(Step).probed["warnings"])

@@ -6,11 +6,7 @@ namespace DivCo.Training.Python;
 /// <summary>An update that a child has applied or skipped, and whose numbers may still be on its GPU.</summary>
 /// <param name="Step">The update's step, counted from 1.</param>
 /// <param name="Shards">The losses of all workers' shards. Null if this child has all shards.</param>
-internal sealed record PendingUpdate(
-    int Step,
-    UpdateDefinition Update,
-    IReadOnlyList<IReadOnlyDictionary<string, double>>? Shards
-)
+internal sealed record PendingUpdate(int Step, UpdateDefinition Update, IReadOnlyList<ShardLosses>? Shards)
 {
     /// <summary>Returns the record for the trial's history. It only has the networks of the update.</summary>
     public UpdateRecord Complete(ChildRecord numbers)

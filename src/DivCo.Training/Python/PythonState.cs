@@ -159,7 +159,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
     /// <param name="shards">The losses of all shards. Null if only the child has them.</param>
     /// <param name="record">The child's numbers. Null if they are still on its GPU.</param>
-    public void Commit(IReadOnlyList<IReadOnlyDictionary<string, double>>? shards, ChildRecord? record)
+    public void Commit(IReadOnlyList<ShardLosses>? shards, ChildRecord? record)
     {
         _pending.Add(new(Step + 1, Definition.Updates[Remaining.First()], shards));
         if (record is not null)
@@ -305,7 +305,14 @@ internal sealed class PythonState : IDisposable
         );
         var weights = Python.Settings.ListWeights();
         Python.Child.Call(
-            new SetupRole.Configure(Sums.File.Handle, Batches.File.Handle, Sums.SlotLength, weights, optimizers)
+            new SetupRole.Configure(
+                Sums.File.Handle,
+                Batches.File.Handle,
+                Sums.SlotLength,
+                weights,
+                optimizers,
+                Batches.StepsPerEpoch
+            )
         );
     }
 

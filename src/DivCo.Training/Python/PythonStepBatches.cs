@@ -16,6 +16,9 @@ internal abstract class PythonStepBatches : IDisposable
     /// <summary>Total time that callers have waited for the server to read rows.</summary>
     public TimeSpan Waited { get; private protected set; }
 
+    /// <summary>The number of whole batches in one pass over the rows.</summary>
+    public int StepsPerEpoch { get; private init; }
+
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">The data have fewer rows than one batch.</exception>
     public static PythonStepBatches Create(TrainingConfig config, Dataset? dataset, PythonStep step, int loaders) =>
@@ -48,6 +51,7 @@ internal abstract class PythonStepBatches : IDisposable
             _config = config;
             _fields = source.Fields;
             _read = source.CreateReader(config);
+            StepsPerEpoch = source.Count / config.BatchSize;
             _reader = new("batch reader");
         }
 
@@ -151,6 +155,7 @@ internal abstract class PythonStepBatches : IDisposable
 
             _config = config;
             _loaders = loaders;
+            StepsPerEpoch = rows.Count / config.BatchSize;
             _sampler = new(config.Seed, rows.Count, config.BatchSize)
             {
                 Weights = rows.IsWeighted ? ReadWeights(step.Child, rows.Count) : null,

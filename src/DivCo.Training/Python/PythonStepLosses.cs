@@ -10,14 +10,17 @@ internal static class PythonStepLosses
     /// <summary>The most curves that a step may have, for its updates and their terms together.</summary>
     public const int MaxCurves = 64;
 
-    /// <summary>Returns the losses of an update, by metric name. Each is the mean over the shards that have it, added in their order.</summary>
-    /// <param name="shards">The values of each shard, by the names of their curves.</param>
+    /// <summary>Returns the losses of an update, by metric name. Each is the mean over the shards that have it, weighted by their counts.</summary>
     /// <inheritdoc cref="NameMetric" path="/exception"/>
-    public static Dictionary<string, double> Average(IEnumerable<IReadOnlyDictionary<string, double>> shards) =>
+    public static Dictionary<string, double> Average(IEnumerable<ShardLosses> shards) =>
         shards
-            .SelectMany(values => values)
-            .GroupBy(value => value.Key, value => value.Value)
-            .ToDictionary(curve => NameMetric(curve.Key), curve => curve.Average());
+            .Where(shard => shard.Count != 0)
+            .SelectMany(shard => shard.Curves, (shard, curve) => (Name: curve.Key, Mean: curve.Value, shard.Count))
+            .GroupBy(part => part.Name)
+            .ToDictionary(
+                curve => NameMetric(curve.Key),
+                curve => curve.Sum(part => part.Mean * part.Count) / curve.Sum(part => part.Count)
+            );
 
     /// <exception cref="ChildException">The step has too many curves.</exception>
     public static void CheckCount(int curves)

@@ -29,6 +29,7 @@ class Update:
     every: int
     start: int
     clip: float | None
+    count: str | None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,7 +40,7 @@ class After:
 
 
 def update(
-    *networks: str, every: int = 1, start: int = 0, clip: float | None = None
+    *networks: str, every: int = 1, start: int = 0, clip: float | None = None, count: str | None = None
 ) -> Callable[[_Function], _Function]:
     """Marks a method `(self, batch)` as an update. Updates run in the order of their definitions.
 
@@ -52,9 +53,11 @@ def update(
         every: Runs the update only in steps `start`, `start + every` and so on. Its loss isn't scaled.
         start: The step of its first run. A network's optimizer, warm-up and average count from its first update.
         clip: The largest norm of the gradient of all its networks together.
+        count: The key under which the method returns how many things, such as tokens, its terms are the means of:
+            a number, or a mask to add up. Shards are then weighted by it, so the mean is that of the whole batch.
 
     Raises:
-        TypeError: No network is named.
+        TypeError: No network is named, or `count` is no string.
         ValueError: A number is out of range.
     """
     if not networks or not all(isinstance(name, str) for name in networks):
@@ -65,7 +68,9 @@ def update(
         raise ValueError(f"start: expected 0 or more, found {start}")
     if clip is not None and not clip > 0:
         raise ValueError(f"clip: expected a number above 0, or None; found {clip}")
-    return _mark(Update(tuple(dict.fromkeys(networks)), int(every), int(start), clip))
+    if not isinstance(count, str | None):
+        raise TypeError(f'count: expected a key of the update\'s result, as in count="tokens"; found {count!r}')
+    return _mark(Update(tuple(dict.fromkeys(networks)), int(every), int(start), clip, count))
 
 
 def after(update: str) -> Callable[[_Function], _Function]:

@@ -68,8 +68,20 @@ public sealed class PythonStepScheduleTests
     [Fact]
     public void A_term_is_the_mean_of_the_shards_that_have_it()
     {
-        Dictionary<string, double>[] shards = [new() { ["g"] = 1, ["VGG/conv 1"] = 8 }, new() { ["g"] = 2 }];
+        ShardLosses[] shards = [new(new() { ["g"] = 1, ["VGG/conv 1"] = 8 }, 1), new(new() { ["g"] = 2 }, 1)];
         Assert.Equal([new("loss_g", 1.5), new("loss_VGG/conv 1", 8)], PythonStepLosses.Average(shards).ToList());
+    }
+
+    [Fact]
+    public void Shards_are_weighted_by_their_counts()
+    {
+        ShardLosses[] shards =
+        [
+            new(new() { ["g"] = 1 }, 3),
+            new(new() { ["g"] = 5 }, 1),
+            new(new() { ["g"] = double.NaN }, 0),
+        ];
+        Assert.Equal(2, PythonStepLosses.Average(shards)["loss_g"]);
     }
 
     private static PythonStepSchedule Create(OptimizersSpec late)

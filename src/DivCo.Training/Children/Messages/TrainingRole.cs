@@ -59,7 +59,11 @@ internal sealed record DatasetBatch(IReadOnlyList<int> Indexes, IReadOnlyList<lo
 /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
 /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>
-internal sealed record ShardResults(int[] Unreached, List<Dictionary<string, double>>? Losses, double DataSeconds);
+internal sealed record ShardResults(int[] Unreached, List<ShardLosses>? Losses, double DataSeconds);
+
+/// <param name="Curves">The loss and the terms of one shard, by the names of their curves.</param>
+/// <param name="Count">The number of things, such as tokens, that they are the means of. 1 unless the update states it.</param>
+internal sealed record ShardLosses(Dictionary<string, double> Curves, double Count);
 
 /// <param name="Record">Null if the numbers stay on a GPU until <see cref="TrainingRole.ReadRecords"/>.</param>
 internal sealed record AppliedUpdate(ChildRecord? Record);
@@ -74,7 +78,7 @@ internal sealed record ChildRecord(
     bool HasBadGradient,
     bool HasBadBuffers,
     bool HasOverflowed,
-    IReadOnlyList<Dictionary<string, double>> Losses,
+    IReadOnlyList<ShardLosses> Losses,
     IReadOnlyDictionary<string, double> Norms,
     IReadOnlyDictionary<string, double> Rates,
     double? LossScale

@@ -10,6 +10,7 @@ from typing import Any
 from torch import Tensor
 
 from divco._bundle import bundle
+from divco._child.checks import process_group
 from divco._child.checks.audit import Auditor
 from divco._child.data.rows import Rows
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
@@ -64,6 +65,7 @@ class Worker(messages.Child):
     def __init__(self) -> None:
         self.device = Device("cpu")
         self._opened: _Opened | None = None
+        self._group_users: list[str] = []
         self._bad_row: RowError | None = None
         self._dataset: OwnDataset | None = None
         self._training: Trainer | None = None
@@ -129,7 +131,8 @@ class Worker(messages.Child):
         Switches(precision, is_exact)
         source = self._load_bundle(bundle_file)
         needs_data = loaders is not None
-        module, data = construction.create_module(source, arguments, numbers, seed, device, needs_data)
+        with process_group.watch(process_group.is_in_constructor) as self._group_users:
+            module, data = construction.create_module(source, arguments, numbers, seed, device, needs_data)
         switches = Switches(precision, is_exact)
         defaults = construction.set_numbers(module, numbers) | construction.read_defaults(module)
 
@@ -166,19 +169,20 @@ class Worker(messages.Child):
         slot_length: int,
         weights: dict[str, float],
         optimizers: dict[str, messages.OptimizerSettings],
+        steps_per_epoch: int,
     ) -> None:
         opened = require(self._opened, after="open")
         if self._bad_row:
             raise self._bad_row
         step = opened.step
-        opened.optimizers.configure(optimizers)
+        opened.optimizers.configure(optimizers, count_epochs=lambda steps: steps // steps_per_epoch)
         roots = {"step": step.module, "optimizers": [entry.optimizer for entry in opened.optimizers.entries]}
         training = Training(
             step,
             opened.seed,
             opened.is_exact,
             opened.optimizers,
-            Losses(list(step.updates), weights),
+            Losses(step.updates, weights),
             opened.buffers,
             opened.places,
             Slots(sums_file, slot_length, self.device),
@@ -189,7 +193,7 @@ class Worker(messages.Child):
         auditor = Auditor(training, state)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, batches, self.device)
-        self._checks = Checks(self._training, state, auditor, opened.source, self.device)
+        self._checks = Checks(self._training, state, auditor, opened.source, self.device, self._group_users)
         self._state = StateFiles(self._training, state, auditor)
 
     def begin_sampling(

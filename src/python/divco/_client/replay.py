@@ -88,9 +88,9 @@ class Replayer(Worker):
     def _report_update(self) -> None:
         update = self.training.latest.computed.update
         record = require(self.training.latest.record, after="apply").describe()
-        shards = record["losses"]
-        names = dict.fromkeys(name for shard in shards for name in shard)
-        self.losses[update] = {name: _average([shard[name] for shard in shards if name in shard]) for name in names}
+        shards = [shard for shard in record["losses"] if shard["count"] != 0]
+        names = dict.fromkeys(name for shard in shards for name in shard["curves"])
+        self.losses[update] = {name: _average(name, shards) for name in names}
         if record["has_bad_gradient"] or record["has_bad_buffers"]:
             self.skipped.append(update)
             write_remark(self._explain_skip())
@@ -157,8 +157,14 @@ def find_difference(replayer: Replayer, recorded: dict[str, Any]) -> str | None:
     return f"{format_names(names)} have other bits than in the trial{advice}"
 
 
-def _average(values: list[float]) -> float:
-    return sum(values) / len(values)
+def _average(curve: str, shards: list[messages.ShardLosses]) -> float:
+    """Adds in the server's order. Python's `sum` would round differently."""
+    total = count = 0.0
+    for shard in shards:
+        if curve in shard["curves"]:
+            total += shard["curves"][curve] * shard["count"]
+            count += shard["count"]
+    return total / count
 
 
 @contextlib.contextmanager

@@ -425,6 +425,7 @@ class SetupRole(Protocol):
         slot_length: int,
         weights: dict[str, float],
         optimizers: dict[str, OptimizerSettings],
+        steps_per_epoch: int,
     ) -> None: ...
 
     def end_sampling(self) -> None: ...
@@ -533,11 +534,16 @@ class StateRole(Protocol):
     def write_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
 
 
+class ShardLosses(TypedDict):
+    curves: dict[str, float]
+    count: float
+
+
 class ChildRecord(TypedDict):
     has_bad_gradient: bool
     has_bad_buffers: bool
     has_overflowed: bool
-    losses: list[dict[str, float]]
+    losses: list[ShardLosses]
     norms: dict[str, float]
     rates: dict[str, float]
     loss_scale: float | None
@@ -549,7 +555,7 @@ class AppliedUpdate(TypedDict):
 
 class ShardResults(TypedDict):
     unreached: list[int]
-    losses: list[dict[str, float]] | None
+    losses: list[ShardLosses] | None
     data_seconds: float
 
 

@@ -43,8 +43,9 @@ def examine_shard(
     origins: list[Origin | None] = []
 
     def observe(outcome: Outcome) -> None:
-        terms.extend(name for name, mean in outcome.means.items() if not mean.isfinite())
-        gradients.update(_find_bad_gradient(training.step.list_weights(update), training.step.shards))
+        if outcome.count is None or outcome.count != 0:
+            terms.extend(name for name, mean in outcome.means.items() if not mean.isfinite())
+            gradients.update(_find_bad_gradient(training.step.list_weights(update), training.step.shards))
         spoiled.update(gradients)
         if tracer and spoiled and outcome.loss is not None and not outcome.loss.isfinite():
             # Many backward formulas make a NaN of their own from the same input, but the forward pass came first.

@@ -1,13 +1,8 @@
 """Says which rules apply to a step, and warns where they differ from what its author may expect of DDP."""
 
-import contextlib
-import os
-import sys
 from collections.abc import Iterator, Mapping
-from unittest import mock
 
 import torch
-import torch.distributed
 from torch import Tensor, nn
 from torch.optim.lr_scheduler import OneCycleLR
 
@@ -17,7 +12,6 @@ from divco._child.training.updates import Training
 from divco._core.errors import format_names
 from divco._core.frozen import Frozen
 
-_TORCH = os.path.dirname(torch.__file__)
 _LIGHTNING_CLOCK = ("global_step", "current_epoch")
 _RULES = {
     MEAN: "get the mean of the shards",
@@ -34,7 +28,6 @@ class Summary:
         self.outcomes: dict[str, Outcome] = {}
         self._reached: set[str] = set()
         self._warnings: list[str] = []
-        self._group_users: list[str] = []
 
     def observe(self, training: Training, update: str, outcome: Outcome) -> None:
         """Call it while the weights have the update's gradients."""
@@ -43,30 +36,15 @@ class Summary:
         self._warnings += _check_terms(training, update, outcome)
         self.outcomes[update] = Outcome({}, outcome.means, outcome.trained, [], outcome.loss)
 
-    @contextlib.contextmanager
-    def watch_process_group(self) -> Iterator[None]:
-        """Notes the lines outside PyTorch that ask for a process group during the block."""
-        c10d = getattr(torch.distributed, "distributed_c10d", None)
-        users = self._group_users
-
-        # Replacing is_initialized would miss code that has imported it by name, so watch what that function reads.
-        class Watched(getattr(c10d, "GroupMember", object)):  # type: ignore[misc]  # some builds lack the base
-            @property
-            def WORLD(self) -> None:
-                caller = sys._getframe(2)
-                if not caller.f_code.co_filename.startswith(_TORCH):
-                    users.append(f"{caller.f_code.co_filename}:{caller.f_lineno}")
-
-        with mock.patch.object(c10d, "GroupMember", Watched()) if c10d else contextlib.nullcontext():
-            yield
-
     def describe(self, training: Training) -> list[str]:
         """Returns lines about the updates, the user's optimizers, the frozen networks and the buffers."""
         step = training.step
         lines = [_describe_update(training, name, outcome) for name, outcome in self.outcomes.items()]
         for entry in training.optimizers.entries:
             if entry.network is None:
-                parts = [type(part).__name__ for part in (entry.optimizer, *entry.schedulers)]
+                parts = [type(entry.optimizer).__name__]
+                for scheduler, interval in zip(entry.schedulers, entry.intervals):
+                    parts.append(f"{type(scheduler).__name__} in each {interval or 'step'}")
                 lines.append(f"{entry.name} has its own optimizer: {', '.join(parts)}")
 
         frozen: dict[str, int] = {}
@@ -80,7 +58,8 @@ class Summary:
                 lines.append(f"buffers that {text}: {format_names(names)}")
         return lines
 
-    def list_warnings(self, training: Training, steps: int) -> list[str]:
+    def list_warnings(self, training: Training, steps: int, group_users: list[str]) -> list[str]:
+        """`group_users` are the lines that have asked for a process group."""
         warnings = [*self._warnings, *self._check_weights(training), *_check_lightning(training.step.module)]
         warnings += _check_frozen(training)
         warnings += _check_schedulers(training, steps)
@@ -95,7 +74,7 @@ class Summary:
                 "set precision: fp16"
             )
         if training.step.shards > 1:
-            warnings += self._check_shards(training)
+            warnings += self._check_shards(training, group_users)
         return warnings
 
     def _check_weights(self, training: Training) -> Iterator[str]:
@@ -114,14 +93,14 @@ class Summary:
             if left_out := [name for name in weights if name not in optimized]:
                 yield f"no optimizer of create_optimizers has {format_names(left_out)}, so they stay as they are"
 
-    def _check_shards(self, training: Training) -> Iterator[str]:
+    def _check_shards(self, training: Training, group_users: list[str]) -> Iterator[str]:
         advice = "to use the whole batch, set shards.data: 1"
         layers = training.step.module.named_modules()
         if norms := [path for path, layer in layers if isinstance(layer, nn.SyncBatchNorm) and layer.training]:
             yield f"the SyncBatchNorm {format_names(norms)} sees only the rows of its shard, like BatchNorm; {advice}"
-        if self._group_users:
+        if group_users:
             yield (
-                f"{format_names(dict.fromkeys(self._group_users))} asks for a process group. There is none, so it sees "
+                f"{format_names(dict.fromkeys(group_users))} asks for a process group. There is none, so it sees "
                 f"only the rows of its shard; list sums over all shards in summed, or {advice}"
             )
 
@@ -157,6 +136,7 @@ def _describe_update(training: Training, name: str, outcome: Outcome) -> str:
     trained = [f"{losses.get_weight(name, term):g} * {term}" for term in outcome.trained]
     otherwise = "no loss so far" if outcome.loss is None else "its own backward()"
     line = f"{name} trains {', '.join(update.networks)}{every}{start} on {' + '.join(trained) or otherwise}"
+    line += f", as a mean over all {update.count}" if update.count else ""
     reported = [term for term in outcome.means if term not in outcome.trained]
     return f"{line}; only reported: {', '.join(reported)}" if reported else line
 
@@ -197,20 +177,34 @@ def _check_terms(training: Training, update: str, outcome: Outcome) -> Iterator[
 
 
 def _check_schedulers(training: Training, steps: int) -> Iterator[str]:
+    has_lightning = any(map(_find_lightning_base, training.step.module.modules()))
     for entry in training.optimizers.entries:
-        needed = steps - entry.start
-        for scheduler in entry.schedulers:
-            if isinstance(scheduler, OneCycleLR) and scheduler.total_steps < needed:
+        for scheduler, interval in zip(entry.schedulers, entry.intervals):
+            if has_lightning and interval is None:
+                yield (
+                    f"the {type(scheduler).__name__} of {entry.name} moves in each step, but Lightning would move it "
+                    'in each epoch; return it as {"scheduler": ..., "interval": "epoch"}, or with "step"'
+                )
+            if not isinstance(scheduler, OneCycleLR):
+                continue
+            needed = steps - entry.start
+            if interval == "epoch":
+                needed = entry.count_epochs(steps) - entry.count_epochs(entry.start)
+            if scheduler.total_steps < needed:
                 yield (
                     f"the OneCycleLR of {entry.name} has total_steps={scheduler.total_steps}, "
                     f"and the trial will fail after these; give it total_steps={needed}, or lower steps"
                 )
 
 
+def _find_lightning_base(layer: nn.Module) -> type | None:
+    return next((kind for kind in type(layer).__mro__ if kind.__name__ == "LightningModule"), None)
+
+
 def _check_lightning(module: nn.Module) -> Iterator[str]:
     for layer in module.modules():
         kinds = type(layer).__mro__
-        base = next((kind for kind in kinds if kind.__name__ == "LightningModule"), None)
+        base = _find_lightning_base(layer)
         if base is None:
             continue
         own = {name for kind in kinds[: kinds.index(base)] for name in vars(kind)}

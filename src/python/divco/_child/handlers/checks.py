@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from divco._bundle.bundle import Bundle
+from divco._child.checks import process_group
 from divco._child.checks.audit import Auditor, Plan
 from divco._child.checks.nan_experiments import StateWatch, examine_shard
 from divco._child.checks.nan_tracing import TimeLimitError
@@ -21,13 +22,18 @@ from divco._core.errors import LostStateError, require, summarize
 
 @dataclasses.dataclass
 class Checks(messages.ChecksRole):
-    """The rehearsals of a training, and the experiments on its NaNs."""
+    """The rehearsals of a training, and the experiments on its NaNs.
+
+    Attributes:
+        group_users: The lines that have asked for a process group while the step was constructed.
+    """
 
     trainer: Trainer
     state: State
     auditor: Auditor
     bundle: Bundle
     device: Device
+    group_users: list[str]
 
     def probe(
         self, *, updates: list[messages.RehearsedUpdate], batch: messages.TrainingBatch, steps: int
@@ -41,17 +47,18 @@ class Checks(messages.ChecksRole):
             row[:] = _describe_row(found)
             return found
 
-        with summary.watch_process_group():
+        with process_group.watch() as group_users:
             plan = Plan(updates, None, read)
             proof = self.auditor.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
         self.device.check()
         training.losses.learn_names(summary.outcomes)
+        warnings = summary.list_warnings(training, steps, self.group_users + group_users)
         outcomes = summary.outcomes.items()
         return {
             "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
             "summary": summary.describe(training),
-            "warnings": [*self.bundle.list_warnings(), *summary.list_warnings(training, steps)],
+            "warnings": [*self.bundle.list_warnings(), *warnings],
             "proof": proof,
             "row": row,
         }

@@ -90,6 +90,7 @@ class Trainer(messages.TrainingRole):
         later: list[messages.DatasetBatch] | None,
         shares: bool,
     ) -> messages.ShardResults:
+        self.training.optimizers.check_rates(step)  # not in rehearsals, which may lie beyond the last step
         seconds_before = self.batches.seconds
         if later is not None:
             self.batches.plan([*batches.values(), *later])

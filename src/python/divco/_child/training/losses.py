@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import math
 import numbers
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -9,7 +10,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._core.errors import StepError
+from divco._core.errors import StepError, format_names
+from divco.steps import Update
 
 
 @dataclasses.dataclass
@@ -22,6 +24,7 @@ class Outcome:
         trained: The names of the terms that are part of the loss, even with the weight 0.
         backpropagated: The tensors on which the method itself called backward().
         loss: None if the shard had nothing to train.
+        count: The number of things that the terms are the means of. None unless the update states it.
     """
 
     returned: dict[str, Any]
@@ -29,12 +32,14 @@ class Outcome:
     trained: list[str]
     backpropagated: list[Tensor]
     loss: Tensor | None
+    count: Tensor | None = None
 
 
 class Losses:
     """The weights and the names of a step's terms."""
 
-    def __init__(self, updates: list[str], weights: Mapping[str, float]):
+    def __init__(self, updates: Mapping[str, Update], weights: Mapping[str, float]):
+        self._updates = updates
         self._weights = weights
         self._known: dict[str, list[str]] = {update: [] for update in updates}
 
@@ -70,6 +75,7 @@ class Losses:
     def backpropagate(self, update: str, result: Any, backpropagated: list[Tensor], scale: Tensor | None) -> Outcome:
         """Backpropagates the weighted sum of the terms' means, unless the method has called backward() itself."""
         returned = _name_terms(update, result)
+        count = _take_count(update, returned, self._updates[update].count)
         means = {term: _average(value) for term, value in returned.items()}
         trained = [] if backpropagated else [term for term, mean in means.items() if mean.requires_grad]
 
@@ -84,7 +90,7 @@ class Losses:
             loss = sum(parts[1:], parts[0])
             _scale(loss, scale).backward()
         detached = {term: mean.detach() for term, mean in means.items()}
-        return Outcome(returned, detached, trained, backpropagated, None if loss is None else loss.detach())
+        return Outcome(returned, detached, trained, backpropagated, None if loss is None else loss.detach(), count)
 
 
 @contextlib.contextmanager
@@ -126,6 +132,24 @@ def _name_terms(update: str, result: Any) -> dict[str, Any]:
                 "return a tensor, or a dictionary with a tensor or a number for each name"
             )
     return terms
+
+
+def _take_count(update: str, terms: dict[str, Any], key: str | None) -> Tensor | None:
+    """Removes the count from an update's terms, and returns it as a float32 scalar."""
+    if key is None:
+        return None
+    if key not in terms:
+        raise StepError(
+            f"{update} has count={key!r}, but returns {format_names(terms) or 'nothing'}; "
+            f"return a dictionary with its terms and {key!r}, which may be 0"
+        )
+    value = terms.pop(key)
+    count = value.detach().sum(dtype=torch.float32) if isinstance(value, Tensor) else _average(value).float()
+    if count.is_cuda:
+        return torch.where(count >= 0, count, math.nan)  # the update is then skipped, without a wait
+    if not 0 <= count < math.inf:
+        raise StepError(f"{update} returns the count {count.item():g} as {key!r}; expected a number of 0 or more")
+    return count
 
 
 def _average(value: Tensor | float) -> Tensor:

@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import functools
 import inspect
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -14,6 +14,7 @@ from torch.optim.lr_scheduler import ReduceLROnPlateau
 
 from divco._child.training.gradient_sums import as_real
 from divco._child.training.loss_scaling import LossScale
+from divco._child.training.schedulers import Returned, flatten
 from divco._child.training.step import Step
 from divco._core import messages
 from divco._core.errors import StepError, format_names
@@ -23,8 +24,9 @@ AVERAGE = ".average"
 
 _FUSED_TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
 _WIDENED_BYTES = 32 << 20
-_LIGHTNING_OPTIONS = {"interval": "step", "frequency": 1}
-"""The options that configure_optimizers may give a scheduler, with the values that mean what divco does."""
+_ROUNDING = 1e-9
+"""The share of its first rate by which a schedule that ends at 0 may miss it."""
+_STEPS_BETWEEN_WAITS = 100
 
 
 @dataclasses.dataclass
@@ -38,6 +40,9 @@ class Entry:
         start: The step of its first update.
         schedule: The step from which its schedulers count, and the sum of their factors so far. By these, a later
             stage sees whether it has the same schedule.
+        intervals: For each scheduler, see `Returned.interval`.
+        epoch_losses: The sum and the number of this epoch's losses, for a ReduceLROnPlateau that counts epochs.
+        count_epochs: Returns the number of epochs that are complete after so many steps.
     """
 
     name: str
@@ -46,10 +51,17 @@ class Entry:
     network: str | None
     start: int
     schedulers: list[Any] = dataclasses.field(default_factory=list)
+    intervals: list[str | None] = dataclasses.field(default_factory=list)
+    count_epochs: Callable[[int], int] = dataclasses.field(init=False)
 
     def __post_init__(self) -> None:
         self.first_groups = [dict(group) for group in self.optimizer.param_groups]
         self.schedule = torch.tensor([self.start, 0], dtype=torch.float64, device="cpu")
+        self.epoch_losses = torch.zeros(2, dtype=torch.float64, device="cpu")
+
+    @property
+    def counts_epochs(self) -> bool:
+        return "epoch" in self.intervals
 
     @property
     def is_schedule_free(self) -> bool:
@@ -76,13 +88,54 @@ class Entry:
         """The sum of the factors by which the schedulers now multiply the first rate of each group."""
         return sum(float(one.get("lr") or 0) / float(one.get("initial_lr") or 1) for one in self.optimizer.param_groups)
 
-    def advance(self) -> None:
-        """Moves the schedulers to the next step. ReduceLROnPlateau follows the losses of the updates instead."""
+    def observe(self, loss: Tensor) -> None:
+        """Gives an update's loss to each ReduceLROnPlateau, or keeps it for the epoch's end."""
+        for scheduler, interval in zip(self.schedulers, self.intervals):
+            if not isinstance(scheduler, ReduceLROnPlateau):
+                continue
+            if interval == "epoch":
+                self.epoch_losses[0] += loss.item()
+                self.epoch_losses[1] += 1
+            else:
+                scheduler.step(loss.item())
+
+    def advance(self, step: int) -> None:
+        """Moves the schedulers past a step, which is counted from 0."""
         if self.schedulers:
             self.schedule[1] += self.factor
-        for scheduler in self.schedulers:
+        for scheduler, interval in zip(self.schedulers, self.intervals):
+            if interval != "epoch" and not isinstance(scheduler, ReduceLROnPlateau):
+                scheduler.step()
+        if self.counts_epochs:
+            for _ in range(self.count_epochs(step), self.count_epochs(step + 1)):
+                self._end_epoch()
+
+    def check_rates(self, step: int) -> None:
+        """Raises StepError if a rate is negative. One that's on a GPU is read only now and then."""
+        for group in self.optimizer.param_groups:
+            rate = group.get("lr")
+            is_on_gpu = isinstance(rate, Tensor) and rate.is_cuda
+            if rate is None or (is_on_gpu and step % _STEPS_BETWEEN_WAITS != 0):
+                continue
+            if rate < -_ROUNDING * abs(group.get("initial_lr") or 0):
+                advice = "Keep it at 0 or above, or lower steps"
+                if None in self.intervals:
+                    advice += '. If its scheduler counts epochs, return {"scheduler": ..., "interval": "epoch"}'
+                raise StepError(
+                    f"step {step}: the learning rate of {self.name} is {float(rate):.3g}, "
+                    f"so its updates would raise the loss. {advice}"
+                )
+
+    def _end_epoch(self) -> None:
+        total, count = self.epoch_losses.tolist()
+        self.epoch_losses.zero_()
+        for scheduler, interval in zip(self.schedulers, self.intervals):
+            if interval != "epoch":
+                continue
             if not isinstance(scheduler, ReduceLROnPlateau):
                 scheduler.step()
+            elif count > 0:
+                scheduler.step(total / count)
 
 
 class Optimizers:
@@ -106,12 +159,12 @@ class Optimizers:
 
         create = getattr(step.module, "create_optimizers", None)
         if create is not None:
-            self._add_own(list(_flatten(create())))
+            self._add_own(list(flatten(create())))
         owned = {name for entry in self.entries for name in entry.weights}
         self.own_networks = [network for network, weights in step.networks.items() if owned & weights.keys()]
 
-    def configure(self, settings: Mapping[str, messages.OptimizerSettings]) -> None:
-        """Takes the server's settings for each network."""
+    def configure(self, settings: Mapping[str, messages.OptimizerSettings], count_epochs: Callable[[int], int]) -> None:
+        """Takes the server's settings for each network, and `Entry.count_epochs`."""
         for network, weights in self._step.networks.items():
             own = settings[network]
             if network not in self.own_networks:
@@ -121,6 +174,8 @@ class Optimizers:
             if own["has_average"]:
                 self.averages |= {name: _widen(weight) for name, weight in weights.items()}
                 self._holds[network] = torch.zeros((), dtype=torch.float32, device=self._step.device)
+        for entry in self.entries:
+            entry.count_epochs = count_epochs
 
     def set_starts(self, starts: Mapping[str, int]) -> None:
         """Takes the steps at which weights and averages were new. Their rates and decays have names such as G@3000."""
@@ -140,6 +195,7 @@ class Optimizers:
         """The numbers that belong to the state, but to no optimizer."""
         controls = {f"holds_average.{network}": hold for network, hold in self._holds.items()}
         controls |= {f"schedule.{entry.name}": entry.schedule for entry in self.entries if entry.schedulers}
+        controls |= {f"epoch_losses.{entry.name}": entry.epoch_losses for entry in self.entries if entry.counts_epochs}
         for update, scale in self.scales.items():
             controls |= {f"loss_scale.{update}.value": scale.value, f"loss_scale.{update}.age": scale.age}
         return controls
@@ -161,6 +217,12 @@ class Optimizers:
             elif (rate := self._find_own_rate(network)) is not None:
                 found[network] = rate.clone() if isinstance(rate, Tensor) else float(rate)
         return found
+
+    def check_rates(self, step: int) -> None:
+        """Raises StepError if one of the user's optimizers has a negative rate."""
+        for entry in self.entries:
+            if entry.network is None:
+                entry.check_rates(step)
 
     def hold_averages(self, update: str, is_skipped: Tensor) -> None:
         """Keeps the averages of an update's networks from moving in this step, if the update is skipped."""
@@ -203,16 +265,14 @@ class Optimizers:
                         entry.optimizer.step()
                     else:
                         self._step_adam(entry, entry.network, rates)
-                for scheduler in entry.schedulers:
-                    if isinstance(scheduler, ReduceLROnPlateau):
-                        scheduler.step(loss.item())
+                entry.observe(loss)
 
     @torch.no_grad()
     def end_step(self, step: int, decays: Mapping[str, float]) -> None:
         """Advances the schedulers, and moves the average of each network in `decays`."""
         for entry in self.entries:
             if step >= entry.start:
-                entry.advance()
+                entry.advance(step)
         for network, hold in self._holds.items():
             for group, names in self._by_decay[network].items():
                 if group in decays:
@@ -255,13 +315,14 @@ class Optimizers:
                     return group.get("lr")
         return None
 
-    def _add_own(self, objects: list[Any]) -> None:
-        schedulers = [one for one in objects if not _is_optimizer(one)]
-        optimizers = [one if _is_optimizer(one) else one.optimizer for one in objects]
-        for optimizer in {id(one): one for one in optimizers}.values():
+    def _add_own(self, returned: list[Returned]) -> None:
+        scheduled = {id(one.scheduler): one for one in returned if one.scheduler is not None}
+        for optimizer in {id(one.optimizer): one.optimizer for one in returned}.values():
             _check(optimizer)
             entry = self._add(optimizer, network=None)
-            entry.schedulers = list({id(one): one for one in schedulers if one.optimizer is optimizer}.values())
+            own = [one for one in scheduled.values() if one.optimizer is optimizer]
+            entry.schedulers = [one.scheduler for one in own]
+            entry.intervals = [one.interval for one in own]
             if entry.is_schedule_free:
                 optimizer.train()
 
@@ -304,39 +365,6 @@ class Optimizers:
         start = min(update.start for update in self._step.updates.values() if set(update.networks) & set(networks))
         self.entries.append(Entry(name, optimizer, weights, network, start))
         return self.entries[-1]
-
-
-def _is_optimizer(value: object) -> bool:
-    return hasattr(value, "param_groups")
-
-
-def _flatten(result: Any) -> Iterator[Any]:
-    if isinstance(result, Mapping) and result.get("lr_scheduler") is not None:
-        given = result["lr_scheduler"]
-        options = given if isinstance(given, Mapping) else {"scheduler": given}
-        others = [part for key, part in result.items() if key not in ("lr_scheduler", "monitor")]
-        yield from _flatten([*others, {"interval": "epoch", **options}])  # Lightning's default
-    elif isinstance(result, Mapping) and result.keys() & _LIGHTNING_OPTIONS.keys() and "scheduler" in result:
-        _check_lightning_options(result)
-        yield from _flatten([result["scheduler"], result.get("optimizer")])
-    elif isinstance(result, (list, tuple, Mapping)):
-        for part in result.values() if isinstance(result, Mapping) else result:
-            yield from _flatten(part)
-    elif _is_optimizer(result) or _is_optimizer(getattr(result, "optimizer", None)):
-        yield result
-    elif result is not None:
-        raise StepError(
-            f"create_optimizers returns {result!r:.60}; expected optimizers and schedulers, in lists or dictionaries"
-        )
-
-
-def _check_lightning_options(options: Mapping[str, Any]) -> None:
-    for name, allowed in _LIGHTNING_OPTIONS.items():
-        if options.get(name, allowed) != allowed:
-            raise StepError(
-                f"create_optimizers: a scheduler's {name} is {options[name]!r}, but divco moves schedulers once in "
-                f"each step; count its schedule in steps, and give it as {{'scheduler': ..., {name!r}: {allowed!r}}}"
-            )
 
 
 def _check(optimizer: Optimizer) -> None:

@@ -386,13 +386,13 @@ def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], so
         return entry.start > source.step
 
     restore = _save_schedulers(entry, step)
-    factors = [entry.factor, *_advance(entry, source.step - start)]
+    factors = [entry.factor, *_advance(entry, range(start, source.step))]
     if len(factors) <= source.step - start:
         counts_on = False
     elif source.is_fork:
         counts_on = True
     else:
-        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, factors)
+        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, source, factors)
 
     if counts_on:
         entry.schedule[0] = start
@@ -401,7 +401,7 @@ def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], so
     return counts_on
 
 
-def _has_decayed(entry: Entry, step: Step, factors: list[float]) -> bool:
+def _has_decayed(entry: Entry, step: Step, source: Source, factors: list[float]) -> bool:
     """Returns True if the rate has fallen, and wouldn't fall further in as many steps again. A cosine would rise.
 
     `factors` are those from the schedulers' first step to their present one.
@@ -410,18 +410,19 @@ def _has_decayed(entry: Entry, step: Step, factors: list[float]) -> bool:
     if present >= max(factors):
         return False
     restore = _save_schedulers(entry, step)
-    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, len(factors)))
+    later = range(source.step, source.step + len(factors))
+    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, later))
     restore()
     return not falls
 
 
-def _advance(entry: Entry, steps: int) -> Iterator[float]:
+def _advance(entry: Entry, steps: range) -> Iterator[float]:
     """Moves the schedulers without training, and yields each new factor. Stops early if they have a last step."""
-    for _ in range(steps):
+    for step in steps:
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
-                entry.advance()
+                entry.advance(step)
         except (ArithmeticError, LookupError, ValueError):
             return
         yield entry.factor

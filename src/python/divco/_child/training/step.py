@@ -92,6 +92,7 @@ class Step:
         self.trained = {name: weight for weights in self.networks.values() for name, weight in weights.items()}
         self.unnamed = {name for name, weight in self.parameters.items() if weight.requires_grad} - self.trained.keys()
         self.buffers = self._list_buffers(trained)
+        self._frozen = {name: weight for name, weight in self.parameters.items() if name not in self.trained}
         self._flags: dict[str | None, list[tuple[Tensor, bool]]] = {None: self._choose_flags(self.trained)}
         self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}
         self.prepare(None)
@@ -127,6 +128,29 @@ class Step:
         if new := [name for name, parameter in self.module.named_parameters() if id(parameter) not in known]:
             raise StepError(
                 f"{method} creates the parameter {new[0]}, which nothing would train; create it in __init__"
+            )
+
+    def check_thawed(self, update: str) -> None:
+        """Raises StepError if an update has thawed a weight that nothing trains, and used it or left it so."""
+
+        def is_left_thawed(name: str, weight: Tensor) -> bool:
+            return weight.requires_grad and any(is_inside(name, network) for network in self.networks)
+
+        frozen = self._frozen.items()
+        if thawed := [name for name, weight in frozen if weight.grad is not None or is_left_thawed(name, weight)]:
+            raise StepError(
+                f"{update} thaws {format_names(thawed)}, which no update trains. To train them, call requires_grad_() "
+                "on them at the end of __init__, and name their network in @divco.update; an update may then freeze "
+                "them in any of its calls. Otherwise, leave them frozen"
+            )
+
+    def check_flags(self, method: str) -> None:
+        """Raises StepError if a method that follows an update has frozen or thawed weights, which wouldn't last."""
+        if changed := [name for name, one in self.parameters.items() if one.requires_grad != (name in self.trained)]:
+            raise StepError(
+                f"{method} changes requires_grad of {format_names(changed)}, but each update starts with the flags "
+                "of __init__. Let them require gradients there, and decide in each call of the update, as in "
+                'self.encoder.requires_grad_(int(batch["step"]) >= 1000)'
             )
 
     def _choose_flags(self, trained: Mapping[str, Tensor]) -> list[tuple[Tensor, bool]]:

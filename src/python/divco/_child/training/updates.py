@@ -28,7 +28,7 @@ class Record:
     has_bad_gradient: Tensor | bool
     has_bad_buffers: Tensor | bool
     has_overflowed: Tensor | bool
-    losses: Sequence[Mapping[str, Tensor | float]]
+    losses: Sequence[Mapping[str, Any]]
     norms: Mapping[str, Tensor | float]
     rates: Mapping[str, Tensor | float]
     loss_scale: Tensor | float | None
@@ -39,7 +39,7 @@ class Record:
             "has_bad_gradient": bool(self.has_bad_gradient),
             "has_bad_buffers": bool(self.has_bad_buffers),
             "has_overflowed": bool(self.has_overflowed),
-            "losses": [_to_floats(shard) for shard in self.losses],
+            "losses": [{"curves": _to_floats(one["curves"]), "count": float(one["count"])} for one in self.losses],
             "norms": _to_floats(self.norms),
             "rates": _to_floats(self.rates),
             "loss_scale": None if self.loss_scale is None else float(self.loss_scale),
@@ -56,7 +56,7 @@ def _to_floats(values: Mapping[str, Tensor | float]) -> dict[str, float]:
 
 
 class Places:
-    """The places of an update in a vector: its loss, then its gradients, then the changes of the buffers."""
+    """The places of an update in a vector: its loss, its gradients, its count, and the changes of the buffers."""
 
     def __init__(self, step: Step, update: str, buffers: BufferChanges):
         weights = step.list_weights(update)
@@ -67,6 +67,7 @@ class Places:
         self.names = list(weights)
         self.gradients = [self.layout.add(as_real(weight.detach())) for weight in self.weights]
         self.end = self.layout.length
+        self.count = None if step.updates[update].count is None else self.layout.add(torch.empty(()))
         by_name = dict(zip(self.names, self.gradients))
         self.networks = {
             network: self.layout.find_ranges(by_name[name] for name in step.networks[network])
@@ -81,13 +82,13 @@ class Computed:
 
     Attributes:
         unreached: The positions of the weights for which none of this worker's shards had a gradient.
-        curves: The values to report, for each of those shards.
+        curves: The `ShardLosses` of each of those shards, with tensors for its numbers.
     """
 
     step: int
     update: str
     unreached: set[int]
-    curves: list[dict[str, Tensor]] = dataclasses.field(default_factory=list)
+    curves: list[dict[str, Any]] = dataclasses.field(default_factory=list)
 
 
 @dataclasses.dataclass
@@ -123,12 +124,14 @@ class Training:
             gradients = {i: weight.grad for i, weight in enumerate(places.weights) if weight.grad is not None}
             with torch.no_grad():
                 parts = {places.gradients[i]: as_real(gradient.to_dense()) for i, gradient in gradients.items()}
-                parts |= self.buffers.describe(shard, places.buffers)
                 parts |= {} if outcome.loss is None else {places.loss: outcome.loss}
+                parts = self._weigh(parts, places, outcome.count)
+                parts |= self.buffers.describe(shard, places.buffers)
                 combine(self.slots[slot], parts)
             self.buffers.end_shard()
             computed.unreached -= gradients.keys()
-            computed.curves.append(self.losses.list_curves(update, outcome))
+            count = 1.0 if outcome.count is None else outcome.count
+            computed.curves.append({"curves": self.losses.list_curves(update, outcome), "count": count})
 
         def add_up(pairs: messages.SumOrder, slot: int) -> None:
             if isinstance(pairs, int):
@@ -169,7 +172,10 @@ class Training:
         update = computed.update
         places = self.places[update]
         views = places.layout.split(self.slots[0])
-        if shards > 1:
+        if places.count is not None:
+            count = views[places.count]
+            self.slots[0][: places.end].div_(torch.where(count == 0, 1, count))
+        elif shards > 1:
             self.slots[0][: places.end].div_(shards)
         buffers = self.buffers.combine(views, places.buffers, shards)
         norms = self._measure_norms(update)
@@ -198,7 +204,19 @@ class Training:
         for method in self.step.afters[update]:
             self.buffers.call_after(method, create_number(computed.step))
             self.switches.check(method)
+            self.step.check_flags(method)
         return record
+
+    def _weigh(self, means: dict[int, Tensor], places: Places, count: Tensor | None) -> dict[int, Tensor]:
+        """Returns a shard's means as sums over its count, with that count. The mean of nothing may be a NaN."""
+        if count is None or places.count is None:
+            return means
+        count = count.to(self.step.device, non_blocking=True)
+        is_empty = count == 0
+        if self.step.shards == 1:
+            count = torch.where(is_empty, 0, count / count)  # keeps the bits of a plain loop
+        sums = {place: (mean.float() * count).masked_fill_(is_empty, 0) for place, mean in means.items()}
+        return sums | {places.count: count}
 
     def _measure_norms(self, update: str) -> dict[str, Tensor]:
         """Unscales the gradient in slot 0, and returns its norm for each network."""
@@ -242,6 +260,7 @@ class Training:
             outcome = self.losses.backpropagate(update, result, backpropagated, scale)
 
         self.switches.check(update)
+        self.step.check_thawed(update)
         for (name, weight), version in zip(self.step.trained.items(), versions):
             if self.is_exact and weight._version != version:
                 raise refuse_write(update, name)
