@@ -45,7 +45,8 @@ class Fit(nn.Module):
         self.calls = 0
 
     def load_data(self):
-        return divco.Data(Waves(), collate_fn=pad, weights=[row > 0 for row in range(12)])
+        weighted = torch.utils.data.WeightedRandomSampler([row > 0 for row in range(12)], 12)
+        return divco.Data(Waves(), collate_fn=pad, batch_sampler=torch.utils.data.BatchSampler(weighted, 2, True))
 
     def create_optimizers(self):
         optimizer = torch.optim.RMSprop(self.G.parameters(), self.rate, momentum=0.5)

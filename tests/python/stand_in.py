@@ -92,7 +92,7 @@ class Child:
                 slot_length=length,
                 weights=self.read_defaults("weights"),
                 optimizers=optimizers,
-                steps_per_epoch=rows["count"] // (ROWS * shards),
+                steps_per_epoch=None if rows["has_sampler"] else rows["count"] // (ROWS * shards),
             )
 
     def read_defaults(self, group: str) -> dict[str, Any]:
@@ -210,8 +210,10 @@ class Trial:
     def find_batch(self, shard: int) -> messages.TrainingBatch:
         rows = self.children[0].opened["rows"]
         assert rows is not None
+        if rows["has_sampler"]:
+            return send(self.worker.dataset.list_batches, first=self.step * self.shards + shard, count=1)[0]
         indexes, epoch = choose_rows(rows["count"], self.shards, self.step, shard)
-        return {"indexes": indexes, "draws": [epoch] * ROWS}
+        return {"indexes": indexes, "draws": [epoch] * ROWS, "epoch": epoch}
 
 
 def describe_optimizer(settings: dict[str, Any]) -> messages.OptimizerSettings:

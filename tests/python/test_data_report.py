@@ -70,7 +70,7 @@ class TestSurvey:
         clips = data_steps.write_clips("clips", 20)
         for number, text in {0: "noise", 3: "crash", 7: "nan", 11: "0.5", 19: ""}.items():
             pathlib.Path(clips.files[number]).write_text(text)
-        found = self.read(clips, weights=[1] * 19 + [0])
+        found = self.read(Subset(clips, range(19)))
         [noise, crash] = found["unreadable"]["lines"]
         assert_mentions(noise, "row 0 (clips/0000.txt)", "ValueError")
         assert_mentions(crash, "row 3 (clips/0003.txt)", "exit code 3")
@@ -78,6 +78,9 @@ class TestSurvey:
         [short] = found["unstackable"]["lines"]
         assert_mentions(short, "0011.txt", "wave [1, 5] instead of wave [1, 8]")
         assert self.read(clips, collate_fn=list)["unstackable"]["count"] == 0
+
+        drawn = self.read(clips, batch_sampler=[[0, 1, 2], [11]])
+        assert (drawn["unreadable"]["lines"], drawn["unstackable"]["count"]) == ([noise], 0)
 
     def test_a_row_that_hangs_only_uses_up_the_time(self):
         clips = data_steps.write_clips("clips", 3)
@@ -88,10 +91,10 @@ class TestSurvey:
         def halve(rows):
             return {"x": torch.tensor(rows) / 2}
 
-        found = self.read(range(10**9), most_rows=20, collate_fn=halve)["training"]
+        found = self.read(range(10**8), most_rows=20, collate_fn=halve)["training"]
         [tensor] = found["tensors"]
         assert (found["read"], tensor["type"], tensor["shape"], tensor["min"]) == (20, "float32", [], 0)
-        assert 0.45e9 < tensor["max"] < 0.5e9
+        assert 0.45e8 < tensor["max"] < 0.5e8
 
     def test_repeats_are_found_by_content_whatever_their_names(self):
         training = [{"x": torch.full([2], number), "index": number, "file": f"{number}.png"} for number in range(5)]

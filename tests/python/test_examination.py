@@ -18,7 +18,7 @@ BAD_STEP, BAD_SHARD = divmod(cases.BAD_ROW // stand_in.ROWS, 2)
 
 def examine(trial, step, shard, seconds=60):
     rows, epoch = stand_in.choose_rows(48, trial.shards, step, shard)
-    batch = {"indexes": rows, "draws": [epoch] * len(rows)}
+    batch = {"indexes": rows, "draws": [epoch] * len(rows), "epoch": epoch}
     return send(trial.worker.checks.examine, step=step, update="g", shard=shard, batch=batch, seconds=seconds)
 
 
@@ -99,7 +99,7 @@ class TestExamination:
 
     def test_rows_are_named_by_a_text_that_they_have(self):
         [child] = stand_in.Trial(cases.Base).children
-        batches = [{"indexes": [5, 2], "draws": [0, 0]}]
+        batches = [{"indexes": [5, 2], "draws": [0, 0], "epoch": 0}]
         assert send(child.worker.dataset.name_rows, batches=batches, seconds=-1) == ["row 5", "row 2"]
         assert send(child.worker.dataset.name_rows, batches=batches, seconds=60) == [
             "row 5 (clip5.wav)",

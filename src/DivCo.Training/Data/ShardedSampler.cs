@@ -21,9 +21,6 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
             );
 
     private readonly Lock _gate = new();
-
-    /// <summary>For each row, the sum of the weights up to and including its own.</summary>
-    private readonly double[] _sums = [];
     private int _epoch = -1;
     private int[] _order = [];
 
@@ -33,22 +30,7 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
     /// </summary>
     public int[][]? Classes { get; init; }
 
-    /// <summary>The weight of each row. Each row of a batch is then an independent draw, as with PyTorch's WeightedRandomSampler. Null for epochs.</summary>
-    public IReadOnlyList<double>? Weights
-    {
-        get;
-        init
-        {
-            field = value;
-            var sum = 0.0;
-            _sums = [.. (value ?? []).Select(weight => sum += weight)];
-        }
-    }
-
-    /// <summary>Returns a number that differs whenever the same row is drawn again: the epoch, or with weights the position among all draws.</summary>
-    /// <param name="sample">Position in the batch.</param>
-    public long NumberDraw(int step, int sample) =>
-        Weights is null ? step / _stepsPerEpoch : ((long)step * batchSize) + sample;
+    public int StepsPerEpoch => _stepsPerEpoch;
 
     /// <summary>Returns the indices of the images of one step, in batch order. Thread-safe.</summary>
     public ReadOnlySpan<int> Batch(int step)
@@ -56,11 +38,6 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
         if (Classes is not null)
         {
             return Enumerable.Range(0, batchSize).Select(sample => Draw(Draw(Classes, sample, 0), sample, 1)).ToArray();
-        }
-
-        if (Weights is not null)
-        {
-            return Enumerable.Range(0, batchSize).Select(sample => DrawWeighted(step, sample)).ToArray();
         }
 
         var (epoch, batch) = Math.DivRem(step, _stepsPerEpoch);
@@ -94,13 +71,5 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
 
         Array.Sort(keys);
         return Array.ConvertAll(keys, key => key.Index);
-    }
-
-    /// <summary>Returns the first row whose sum reaches a random point, which is above 0. So a row with the weight 0 is never drawn.</summary>
-    private int DrawWeighted(int step, int sample)
-    {
-        var bits = new PhiloxStream(seed, StreamPurpose.BalancedDraw).Bits((uint)step, (uint)sample, 0, 0);
-        var point = PhiloxStream.ToUniform(bits) * _sums[^1];
-        return ~Array.BinarySearch(_sums, point, Comparer<double>.Create((sum, wanted) => sum < wanted ? -1 : 1));
     }
 }

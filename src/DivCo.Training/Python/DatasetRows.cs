@@ -11,6 +11,9 @@ internal static class DatasetRows
     /// <summary>The rows of a Dataset whose shapes are compared, in each split.</summary>
     private const int ComparedRows = 4;
 
+    /// <summary>The same for the training rows of a <c>batch_sampler</c>. Buckets often lie one after the other.</summary>
+    private const int ComparedSampledRows = 64;
+
     private const int MaxNameLength = 200;
 
     /// <summary>Returns the training rows or the held-out ones. Null if there are none of that kind.</summary>
@@ -35,22 +38,20 @@ internal static class DatasetRows
                 return null;
             }
 
-            var first = ListFields(rowCount: 1, isHeldOut: false);
-            var grid = RowGrid.Infer(first, ListFields(count!.Value, isHeldOut: true));
+            var first = ListFields([0], isHeldOut: false);
+            var grid = RowGrid.Infer(first, ListFields(ListFirst(count!.Value), isHeldOut: true));
 
             // If the training's rows differ too, it has no size to which a row could be cut.
-            return grid is not null && ListFields(rows!.Count, isHeldOut: false).TrueForAll(IsAsFirst) ? grid : null;
+            return grid is not null && ListFields(ChooseCompared(rows!), isHeldOut: false).TrueForAll(IsAsFirst)
+                ? grid
+                : null;
 
             bool IsAsFirst(TensorField field) =>
                 first.Exists(one => one.Name == field.Name && one.Shape.SequenceEqual(field.Shape));
         }
 
-        List<TensorField> ListFields(int rowCount, bool isHeldOut) =>
-            [
-                .. from index in Enumerable.Range(0, Math.Min(rowCount, ComparedRows))
-                from tensor in ReadSplit([index], isHeldOut, names: null)[0]
-                select tensor.Field,
-            ];
+        List<TensorField> ListFields(IEnumerable<int> indexes, bool isHeldOut) =>
+            [.. from index in indexes from tensor in ReadSplit([index], isHeldOut, names: null)[0] select tensor.Field];
 
         string AskName(int index)
         {
@@ -75,4 +76,11 @@ internal static class DatasetRows
             return messages.ReadRows(indexes, isHeldOut, names);
         }
     }
+
+    private static IEnumerable<int> ListFirst(int count) => Enumerable.Range(0, Math.Min(count, ComparedRows));
+
+    private static IEnumerable<int> ChooseCompared(RowsDefinition rows) =>
+        rows.HasSampler
+            ? ShardedSampler.Order(seed: 0, epoch: 0, rows.Count).Take(ComparedSampledRows)
+            : ListFirst(rows.Count);
 }

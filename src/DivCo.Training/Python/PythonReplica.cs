@@ -52,6 +52,9 @@ public sealed class PythonReplica : Replica
     /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
     public string Versions => _state.Definition.DescribeVersions();
 
+    /// <summary>True if a <c>batch_sampler</c> chooses the rows, whatever <c>batch_size</c> says.</summary>
+    public bool HasSampler => _state.Definition.Rows is { HasSampler: true };
+
     public override long PeakChildBytes => Python.Child.PeakBytes;
 
     /// <summary>The step in its child, for samples.</summary>
@@ -131,11 +134,11 @@ public sealed class PythonReplica : Replica
         }
 
         using var loan = Python.Borrow(deadline.Abort);
-        int[] steps = [.. Enumerable.Repeat(step - 1, Config.BatchSize / Config.DataShards)];
-        var batches = Enumerable.Range(0, Config.DataShards).Select(shard => _state.Batches.Mix(shard, steps));
-        var request = new DatasetRole.NameRows([.. batches.Cast<DatasetBatch>()], deadline.Left.TotalSeconds);
+        var shards = Enumerable.Range(0, Config.DataShards);
+        var batches = shards.Select(shard => _state.Batches.Get(step - 1, shard)).Cast<DatasetBatch>().ToList();
+        var request = new DatasetRole.NameRows(batches, deadline.Left.TotalSeconds);
         var names = Python.Child.Call(request);
-        return [.. names.Take(Config.BatchSize).Select(ChildFinding.Clean)];
+        return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
     }
 
     internal override Finding Examine(SkippedUpdate skip, Deadline deadline)
@@ -288,6 +291,12 @@ public sealed class PythonReplica : Replica
     private string DescribeShards()
     {
         var rows = CountText.Format(Config.BatchSize / Config.DataShards, "row");
+        if (HasSampler)
+        {
+            return $"each update sees one batch of batch_sampler, and a step takes {Config.DataShards} of them (shards.data); "
+                + $"batch_size chooses no training rows, but gives sample up to {rows} at a time";
+        }
+
         return Config.DataShards == 1
             ? $"each update sees the whole batch of {rows}"
             : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";

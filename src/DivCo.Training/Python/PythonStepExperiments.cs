@@ -16,14 +16,14 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     protected override bool HasTrained =>
         base.HasTrained || state.Definition.Updates[state.Schedule.ListDue(Skip.Step - 1).First()].Name != Skip.Update;
 
-    private int ShardRows => state.Config.BatchSize / state.Config.DataShards;
+    protected override int Rows => Enumerable.Range(0, state.Config.DataShards).Sum(CountRows);
 
     protected override bool IsDue(int step) =>
         state.Definition.Updates.Any(update => update.Name == Skip.Update && update.IsDue(step - 1));
 
     protected override bool Fails(int step, IReadOnlyList<int> sources)
     {
-        foreach (var (shard, own) in sources.Chunk(ShardRows).Index())
+        foreach (var (shard, own) in Split(sources).Index())
         {
             var key = $"{step} {shard} {string.Join(' ', own)}";
             if (!_outcomes.TryGetValue(key, out var fails))
@@ -42,15 +42,27 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     }
 
     protected override Fault Trace() =>
-        Compute(Skip.Step, _suspect, [.. Enumerable.Repeat(Skip.Step, ShardRows)], traces: true)?.ToFault()
+        Compute(Skip.Step, _suspect, [.. Enumerable.Repeat(Skip.Step, CountRows(_suspect))], traces: true)?.ToFault()
         ?? throw new ExaminationException(
             "the update is finite if its operators run one by one, without torch.compile"
         );
 
+    private int CountRows(int shard) => state.Batches.CountRows(Skip.Step - 1, shard);
+
+    private IEnumerable<int[]> Split(IReadOnlyList<int> sources)
+    {
+        var start = 0;
+        foreach (var rows in Enumerable.Range(0, state.Config.DataShards).Select(CountRows))
+        {
+            yield return [.. sources.Skip(start).Take(rows)];
+            start += rows;
+        }
+    }
+
     private ChildFinding? Compute(int step, int shard, int[] sources, bool traces)
     {
         Deadline.Check();
-        var batch = state.Batches.Mix(shard, [.. sources.Select(source => source - 1)]);
+        var batch = state.Batches.Mix(Skip.Step - 1, shard, [.. sources.Select(source => source - 1)]);
         double? seconds = traces ? Deadline.Left.TotalSeconds : null;
         var answer = state.Python.Child.Call(new ChecksRole.Examine(step - 1, Skip.Update, shard, batch, seconds));
         return answer.Obstacle is { } obstacle

@@ -21,6 +21,7 @@ public sealed class DataRows
     private readonly Lazy<RowGrid?> _grid;
     private readonly Func<int, string>? _askName;
     private List<(int Index, int Class)>? _classes;
+    private int[]? _order;
 
     /// <summary>Creates the rows of a folder or a pack.</summary>
     public DataRows(Dataset dataset)
@@ -190,7 +191,7 @@ public sealed class DataRows
             whole.TryGetValue(cropped.Field.Name, out var tensor) ? new(tensor.Field, tensor.Read()) : cropped;
     }
 
-    private int[] Shuffle() => ShardedSampler.Order(seed: 0, epoch: 0, Count);
+    private int[] Shuffle() => _order ??= ShardedSampler.Order(seed: 0, epoch: 0, Count);
 
     private string NameRow(int index) =>
         Dataset switch

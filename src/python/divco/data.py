@@ -1,7 +1,7 @@
 """The data of your own step. docs/steps.md is the guide."""
 
 import dataclasses
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable
 from typing import Any
 
 __all__ = ["Data"]
@@ -15,15 +15,16 @@ class Data:
 
     Attributes:
         train: Anything with `__len__` and `__getitem__`. A row is a dictionary. Or it's a tensor, which is named image,
-            or a pair, which is named image and label, or input and target.
+            or a pair, which is named image and label, or input and target. divco also calls `__getitems__` and
+            `set_epoch`, if it has them.
         held_out: The rows for pictures and metrics. By default, training rows.
         collate_fn: Turns the list of a shard's rows into a batch. By default, the Dataset's attribute of this name,
             or else PyTorch's `default_collate`.
-        weights: A number of at least 0 for each row. Rows are then drawn with replacement, as by PyTorch's
-            `WeightedRandomSampler`.
+        batch_sampler: Yields the indexes of each batch, as for a DataLoader in a single process. Each of its batches
+            is one shard, whatever `batch_size` says. By default, divco shuffles the rows in each epoch.
     """
 
     train: Any
     held_out: Any = None
     collate_fn: Callable[[list[Any]], Any] | None = None
-    weights: Sequence[float] | None = None
+    batch_sampler: Iterable[Iterable[Any]] | None = None

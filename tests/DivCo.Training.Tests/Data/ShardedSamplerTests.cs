@@ -26,23 +26,6 @@ public sealed class ShardedSamplerTests
         Assert.NotEqual(ShardedSampler.Order(3, 0, 103), ShardedSampler.Order(3, 1, 103));
     }
 
-    [Fact]
-    public void Rows_are_drawn_by_their_weights_and_each_draw_has_its_own_number()
-    {
-        var sampler = new ShardedSampler(3, count: 5, batchSize: 4) { Weights = [0, 1, 0, 3, 0] };
-        var counts = Enumerable
-            .Range(0, 1000)
-            .SelectMany(step => sampler.Batch(step).ToArray())
-            .CountBy(row => row)
-            .ToDictionary();
-        Assert.Equal([1, 3], counts.Keys.Order());
-        Assert.InRange(counts[1], 900, 1100); // 3.6 standard deviations
-        Assert.Equal(
-            12,
-            Enumerable.Range(0, 12).Select(draw => sampler.NumberDraw(draw / 4, draw % 4)).Distinct().Count()
-        );
-    }
-
     // Chi-square test of the position of image 0 over many epochs, at the 0.1 % level (9 degrees of freedom: 27.9).
     [Fact]
     public void Orders_are_uniform()

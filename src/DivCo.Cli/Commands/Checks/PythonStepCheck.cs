@@ -180,6 +180,18 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
+    private static IEnumerable<Violation> CheckSampler(SweepSpec spec, Rehearsal rehearsal)
+    {
+        if (rehearsal.HasSampler && spec.Parameters.ContainsKey("batch_size"))
+        {
+            yield return new(
+                "parameters.batch_size",
+                "can't be searched, because batch_sampler chooses the rows; search shards.data, "
+                    + "or an argument of the step from which load_data creates the sampler"
+            );
+        }
+    }
+
     /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
     private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
     {
@@ -222,7 +234,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
             return file.With(
-                CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics),
+                CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)
+                    .Concat(CheckSampler(file.Spec, rehearsal)),
                 rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
             );
         }
@@ -284,7 +297,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             [.. replica.Warnings, .. samples.Warnings],
             [.. samples.Metrics, .. losses],
             replica.Survey,
-            samples.Passes ?? CheckpointSteps.AssumedPasses
+            samples.Passes ?? CheckpointSteps.AssumedPasses,
+            replica.HasSampler
         );
         CheckCache.Write(key, rehearsal);
         return rehearsal;
@@ -314,6 +328,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Warnings,
         IReadOnlyList<string> Metrics,
         DataSurvey? Survey,
-        int Passes
+        int Passes,
+        bool HasSampler
     );
 }

@@ -9,8 +9,9 @@ internal static class DatasetRole
     /// <summary>Describes a sample of the rows. It stops at the first of the two limits.</summary>
     public sealed record SurveyRows(int Rows, double Seconds) : ChildRequest<DataSurvey>;
 
-    /// <summary>Writes the weight of each row, as float64.</summary>
-    public sealed record WriteRowWeights(SafeFileHandle File) : ChildRequest;
+    /// <summary>Returns consecutive batches of the user's <c>batch_sampler</c>. They depend only on the trial's seed and their numbers.</summary>
+    /// <param name="First">Counted from 0, through all epochs.</param>
+    public sealed record ListBatches(long First, int Count) : ChildRequest<List<DatasetBatch>>, IKeepsStateOnFailure;
 
     /// <summary>Saves a list of batches with <c>torch.save</c>. Returns the names of their rows.</summary>
     public sealed record WriteBatches(SafeFileHandle File, IReadOnlyList<DatasetBatch> Batches)

@@ -62,5 +62,6 @@ internal sealed record UpdateDefinition(
 
 /// <param name="Count">Number of training rows.</param>
 /// <param name="HeldOut">Number of held-out rows.</param>
-/// <param name="Fingerprint">A checksum of these numbers, the rows' weights and a few fixed rows.</param>
-internal sealed record RowsDefinition(int Count, int HeldOut, bool IsWeighted, string Fingerprint);
+/// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
+/// <param name="Fingerprint">A checksum of these numbers, the sampler's first batches and a few fixed rows.</param>
+internal sealed record RowsDefinition(int Count, int HeldOut, bool HasSampler, string Fingerprint);

@@ -29,14 +29,14 @@ internal static class SetupRole
     /// <param name="SlotLength">Number of elements in a slot.</param>
     /// <param name="Weights">The weights of the terms.</param>
     /// <param name="Optimizers">The settings of each network.</param>
-    /// <param name="StepsPerEpoch">For the schedulers that count epochs.</param>
+    /// <param name="StepsPerEpoch">For the schedulers that count epochs. Null if a <c>batch_sampler</c> ends the epochs.</param>
     public sealed record Configure(
         SafeFileHandle SumsFile,
         SafeFileHandle BatchesFile,
         int SlotLength,
         IReadOnlyDictionary<string, double> Weights,
         IReadOnlyDictionary<string, OptimizerSettings> Optimizers,
-        int StepsPerEpoch
+        int? StepsPerEpoch
     ) : ChildRequest, IReplayed;
 
     /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and sets its training aside until <see cref="EndSampling"/>.</summary>

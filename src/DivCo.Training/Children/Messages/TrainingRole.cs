@@ -52,9 +52,11 @@ internal abstract record TrainingBatch;
 internal sealed record ServedBatch(IReadOnlyList<TensorEntry> Tensors) : TrainingBatch;
 
 /// <summary>Rows of the step's own Dataset.</summary>
-/// <param name="Indexes">The index of each row.</param>
+/// <param name="Indexes">The index of each row: a number, or any JSON value that a <c>batch_sampler</c> has given.</param>
 /// <param name="Draws">The number of each row's draw, which selects its random transforms.</param>
-internal sealed record DatasetBatch(IReadOnlyList<int> Indexes, IReadOnlyList<long> Draws) : TrainingBatch;
+/// <param name="Epoch">For the Dataset's <c>set_epoch</c>.</param>
+internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch)
+    : TrainingBatch;
 
 /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
 /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>

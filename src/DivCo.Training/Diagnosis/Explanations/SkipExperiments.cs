@@ -27,6 +27,9 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
     /// <summary>False if no update of the trial came before the skipped one.</summary>
     protected virtual bool HasTrained => skip.Step > FirstStep;
 
+    /// <summary>Number of rows in the skipped step.</summary>
+    protected virtual int Rows => config.BatchSize;
+
     /// <summary>Runs the experiments. If one can't be made, returns what the earlier ones have shown.</summary>
     public Finding Run()
     {
@@ -88,7 +91,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         if (others.Find(other => !FailsWithAll(skip.Step, source: other)) is > 0 and var harmless)
         {
             _finding = _finding with { Cause = FaultCause.Rows };
-            Bisect(harmless, start: 0, config.BatchSize);
+            Bisect(harmless, start: 0, Rows);
             return;
         }
 
@@ -137,7 +140,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         var middle = (start + end) / 2;
         foreach (var (low, high) in new[] { (start, middle), (middle, end) })
         {
-            var sources = Enumerable.Repeat(other, config.BatchSize).ToArray();
+            var sources = Enumerable.Repeat(other, Rows).ToArray();
             sources.AsSpan(low..high).Fill(skip.Step);
             if (_badPositions.Count < MaxBadRows && FailsInTime(skip.Step, sources))
             {
@@ -146,8 +149,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         }
     }
 
-    private bool FailsWithAll(int step, int source) =>
-        FailsInTime(step, [.. Enumerable.Repeat(source, config.BatchSize)]);
+    private bool FailsWithAll(int step, int source) => FailsInTime(step, [.. Enumerable.Repeat(source, Rows)]);
 
     private bool FailsInTime(int step, int[] sources)
     {

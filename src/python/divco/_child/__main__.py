@@ -23,12 +23,12 @@ OLDEST_TORCH = (2, 10)
 
 
 def main() -> None:
-    # Slurm and systemd signal all processes of a job. The server needs its children to save the last step.
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
-        signal.signal(number, signal.SIG_IGN)
+    sys.path[0] = str(pathlib.Path(__file__).parents[2])
+    from divco._child.process import signals
+
+    signals.ignore_here()
     faulthandler.enable()
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-    sys.path[0] = str(pathlib.Path(__file__).parents[2])
 
     socket = int(sys.argv.pop()) if len(sys.argv) > 1 else run_fork_server()
     run_child(socket)
@@ -36,6 +36,7 @@ def main() -> None:
 
 def run_fork_server() -> int:
     """Imports PyTorch, and forks children. Returns only in those, with the socket to their server."""
+    from divco._child.process import signals
     from divco._child.process.fork_server import ForkServer
 
     server = ForkServer(*sys.stdin.readline().split())
@@ -44,13 +45,15 @@ def run_fork_server() -> int:
     has_imported = import_ahead()
     packages = stamp_packages()
 
-    socket = server.serve()
+    with signals.passing_on():
+        socket = server.serve()
     os.close(lifeline)
 
     # CUDA doesn't survive a fork, and the imported modules may not fit those that were installed since.
     if not has_imported or sys.modules["torch"].cuda._is_in_bad_fork() or stamp_packages() != packages:
         os.set_inheritable(socket, True)
-        os.execv(sys.executable, [sys.executable, "-u", __file__, str(socket)])
+        with signals.passing_on():
+            os.execv(sys.executable, [sys.executable, "-u", __file__, str(socket)])
     importlib.invalidate_caches()
     return socket
 

@@ -142,6 +142,8 @@ class Worker(messages.Child):
             rows, fingerprint = self._open_rows(data, loaders, is_exact)
             self._dataset = OwnDataset(rows, seed, self.device)
             described_rows = _describe_rows(rows, fingerprint)
+            if is_exact and self.device.is_gpu:
+                rows.keep_witness()
 
         self.device.start(is_exact)
         step = Step(module, device, shards, precision)
@@ -169,13 +171,19 @@ class Worker(messages.Child):
         slot_length: int,
         weights: dict[str, float],
         optimizers: dict[str, messages.OptimizerSettings],
-        steps_per_epoch: int,
+        steps_per_epoch: int | None,
     ) -> None:
         opened = require(self._opened, after="open")
         if self._bad_row:
             raise self._bad_row
         step = opened.step
-        opened.optimizers.configure(optimizers, count_epochs=lambda steps: steps // steps_per_epoch)
+
+        def count_epochs(steps: int) -> int:
+            if steps_per_epoch is None:
+                return require(self.dataset.sampler, after="open").count_epochs(steps * step.shards)
+            return steps // steps_per_epoch
+
+        opened.optimizers.configure(optimizers, count_epochs)
         roots = {"step": step.module, "optimizers": [entry.optimizer for entry in opened.optimizers.entries]}
         training = Training(
             step,
@@ -274,7 +282,7 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
     return {
         "count": rows.count,
         "held_out": rows.held_out_count,
-        "is_weighted": rows.weights is not None,
+        "has_sampler": rows.has_sampler,
         "fingerprint": fingerprint,
     }
 

@@ -32,7 +32,7 @@ class Batch:
         return list(self.shards[0])
 
     def __getitem__(self, name: str) -> Any:
-        """Joins the shards' tensors or lists. Raises ValueError for other values, and for tensors of unequal shapes."""
+        """Joins the shards' tensors or lists. Raises ValueError for other values, and for rows of unequal shapes."""
         import torch
 
         parts = [shard[name] for shard in self.shards]
@@ -40,8 +40,9 @@ class Batch:
             return parts[0]
         if all(isinstance(part, (list, tuple)) for part in parts):
             return [value for part in parts for value in part]
-        if all(isinstance(part, torch.Tensor) and part.dim() and part.shape == parts[0].shape for part in parts):
-            return torch.cat(parts)
+        if all(isinstance(part, torch.Tensor) and part.dim() for part in parts):
+            if len({part.shape[1:] for part in parts}) == 1:
+                return torch.cat(parts)
         raise ValueError(f"the shards' values of {name} can't be joined; read batch.shards[0][{name!r}] and so on")
 
 

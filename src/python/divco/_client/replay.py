@@ -130,7 +130,7 @@ class Replayer(Worker):
 
     def _open_rows(self, data: Any, loaders: int, is_exact: bool) -> tuple[Rows, str]:
         """The recording has compared the rows. Loaders and a fingerprint would fork the user's process."""
-        return Rows(data, loaders=0), ""
+        return Rows(data, loaders=0, may_fork=False), ""
 
     def _send(self, message: messages.RecordedMessage) -> None:
         with contextlib.ExitStack() as stack:

@@ -16,12 +16,12 @@ Name = Literal[
     "prove",
     "read_watched_state",
     "watch_state",
+    "list_batches",
     "name_row",
     "name_rows",
     "read_rows",
     "survey_rows",
     "write_batches",
-    "write_row_weights",
     "compute_features",
     "measure_rows",
     "connect_route",
@@ -97,8 +97,9 @@ class ServedBatch(TypedDict):
 
 @final
 class DatasetBatch(TypedDict):
-    indexes: list[int]
+    indexes: list[Any]
     draws: list[int]
+    epoch: int
 
 
 TrainingBatch = ServedBatch | DatasetBatch
@@ -227,6 +228,8 @@ class DataSurvey(TypedDict):
 
 
 class DatasetRole(Protocol):
+    def list_batches(self, *, first: int, count: int) -> list[DatasetBatch]: ...
+
     def name_row(self, *, index: int, is_held_out: bool) -> str: ...
 
     def name_rows(self, *, batches: list[DatasetBatch], seconds: float) -> list[str]: ...
@@ -243,8 +246,6 @@ class DatasetRole(Protocol):
     def survey_rows(self, *, rows: int, seconds: float) -> DataSurvey: ...
 
     def write_batches(self, *, file: File, batches: list[DatasetBatch]) -> list[str]: ...
-
-    def write_row_weights(self, *, file: File) -> None: ...
 
 
 class WrittenFeatures(TypedDict):
@@ -393,7 +394,7 @@ class UpdateDefinition(TypedDict):
 class RowsDefinition(TypedDict):
     count: int
     held_out: int
-    is_weighted: bool
+    has_sampler: bool
     fingerprint: str
 
 
@@ -425,7 +426,7 @@ class SetupRole(Protocol):
         slot_length: int,
         weights: dict[str, float],
         optimizers: dict[str, OptimizerSettings],
-        steps_per_epoch: int,
+        steps_per_epoch: int | None,
     ) -> None: ...
 
     def end_sampling(self) -> None: ...
@@ -630,12 +631,12 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "prove": lambda child: child.checks.prove,
     "read_watched_state": lambda child: child.checks.read_watched_state,
     "watch_state": lambda child: child.checks.watch_state,
+    "list_batches": lambda child: child.dataset.list_batches,
     "name_row": lambda child: child.dataset.name_row,
     "name_rows": lambda child: child.dataset.name_rows,
     "read_rows": lambda child: child.dataset.read_rows,
     "survey_rows": lambda child: child.dataset.survey_rows,
     "write_batches": lambda child: child.dataset.write_batches,
-    "write_row_weights": lambda child: child.dataset.write_row_weights,
     "compute_features": lambda child: child.features.compute_features,
     "measure_rows": lambda child: child.metric.measure_rows,
     "connect_route": lambda child: child.route.connect_route,

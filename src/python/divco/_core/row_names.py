@@ -59,7 +59,7 @@ def find_name_key(batch: Mapping[str, Any], rows: int) -> str | None:
     return next(iter(named + files), None)
 
 
-def describe_row(index: int, name: str | None) -> str:
+def describe_row(index: object, name: str | None) -> str:
     """Returns a text such as "row 29 (cat/7.png)", or only "row 29"."""
     return f"row {index} ({name})" if name else f"row {index}"
 

@@ -20,8 +20,8 @@ import torch
 from torch import Tensor
 from torch.utils._pytree import tree_leaves
 
-from divco._child.data import loaders
 from divco._child.data.rows import Request, Rows
+from divco._child.process import forks
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_traceback, summarize
 from divco._core.row_names import describe_row, find_batch_names, find_listed_name, find_listed_path, find_origin
@@ -61,7 +61,7 @@ class _Row:
 
 def survey(source: Rows, most_rows: int, seconds: float) -> messages.DataSurvey:
     """Reads up to `most_rows` of each split, from all over it, while there is time."""
-    training = (Request(((index, 0),), seed=1) for index in _spread(source.count) if _is_drawn(source, index))
+    training = (Request(((index, 0),), seed=1) for index in source.first_drawn or _spread(source.count))
     held_out = (Request(((index, 0),), is_held_out=True) for index in _spread(source.held_out_count))
     turns = itertools.zip_longest(itertools.islice(training, most_rows), itertools.islice(held_out, most_rows))
     requests = [request for turn in turns for request in turn if request]
@@ -71,12 +71,11 @@ def survey(source: Rows, most_rows: int, seconds: float) -> messages.DataSurvey:
     trained = [row for row in rows if not row.is_held_out]
     tested = [row for row in rows if row.is_held_out]
     unreadable = [row for row in trained + tested if row.fault]
-    is_stacked = source.get_collate_fn(is_held_out=False) is None
     return {
         "training": _describe_split(source.count, trained),
         "held_out": _describe_split(source.held_out_count, tested) if source.held_out_count else None,
         "unreadable": _list([f"{row.name}: {row.fault}" for row in unreadable]),
-        "unstackable": _list(_find_unstackable(trained) if is_stacked else []),
+        "unstackable": _list(_find_unstackable(trained) if source.stacks_any_rows else []),
         "not_finite": _list([row.name for row in rows if not all(one.is_finite for one in row.values.values())]),
         "repeated": _list(_find_repeated(trained, tested)),
         "traceback": unreadable[0].traceback if unreadable else None,
@@ -91,17 +90,13 @@ def _spread(count: int) -> Iterator[int]:
     return (number * stride % count for number in range(count))
 
 
-def _is_drawn(source: Rows, index: int) -> bool:
-    return source.weights is None or bool(source.weights[index] > 0)
-
-
 def _inspect_all(source: Rows, requests: list[Request], seconds: float) -> list[_Row]:
     """Returns the first rows, as many as there was time for."""
     end = time.monotonic() + seconds
     rows: list[_Row] = []
     while len(rows) < len(requests) and time.monotonic() < end:
         own, other = multiprocessing.connection.Pipe(duplex=False)
-        process = loaders.fork()
+        process = forks.fork()
         if process == 0:
             own.close()
             _send_all(source, requests[len(rows) :], other)
@@ -114,7 +109,7 @@ def _inspect_all(source: Rows, requests: list[Request], seconds: float) -> list[
             except (EOFError, OSError):
                 has_crashed = True
             finally:
-                ending = loaders.kill(process)
+                ending = forks.kill(process)
         if has_crashed:
             request = requests[len(rows)]
             rows.append(_Row(_name(source, request), request.is_held_out, fault=f"its process ended with {ending}"))
@@ -131,9 +126,9 @@ def _send_all(source: Rows, requests: list[Request], connection: multiprocessing
 
 
 def _inspect(source: Rows, request: Request) -> _Row:
-    [(index, draw)] = request.rows
+    [index] = source.list_indexes(request)
     try:
-        batch = _collate(source, request, source.read_row(request, index, draw))
+        batch = _collate(source, request, source.fetch(request))
     except (Exception, SystemExit) as error:
         fault = summarize(error)[:_LONGEST_FAULT]
         return _Row(_name(source, request), request.is_held_out, fault=fault, traceback=format_traceback(error))
@@ -145,10 +140,10 @@ def _inspect(source: Rows, request: Request) -> _Row:
     return row
 
 
-def _collate(source: Rows, request: Request, row: Any) -> Mapping[str, Any]:
+def _collate(source: Rows, request: Request, fetched: Any) -> Mapping[str, Any]:
     """Returns a batch of one row. It's empty for the errors that aren't this row's, which the first batch will show."""
     try:
-        return source.collate(request, [row])
+        return source.collate(request, fetched)
     except StepError:
         return {}
     except Exception:
@@ -158,7 +153,7 @@ def _collate(source: Rows, request: Request, row: Any) -> Mapping[str, Any]:
 
 
 def _name(source: Rows, request: Request, batch: Mapping[str, Any] | None = None) -> str:
-    [(index, _)] = request.rows
+    [index] = source.list_indexes(request)
     name = None
     with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
         batch_names = find_batch_names(batch or {}, 1)

@@ -6,17 +6,16 @@ import dataclasses
 import io
 import os
 import pickle
-import signal
 import socket
 import struct
 import sys
-import warnings
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, NoReturn
 
 import torch
 from torch import Tensor
 
+from divco._child.process import forks
 from divco._child.process.device import Device
 from divco._core import tensors
 from divco._core.errors import RowError, StepError, format_traceback
@@ -88,6 +87,7 @@ class _Loader:
     process: int
     connection: socket.socket
     requests: collections.deque[Hashable] = dataclasses.field(default_factory=collections.deque)
+    position: int = 0
 
 
 @dataclasses.dataclass
@@ -103,10 +103,15 @@ class Loaders:
     Args:
         read: Returns the batch for a request. The result must depend on nothing else.
         count: The number of processes. With 0, the caller reads each batch when it needs it.
+        find_position: Returns how far a request moves its process, such as to an epoch. A process can't go back, so
+            a new one may take its place. None for a request that any process can read.
     """
 
-    def __init__(self, read: Callable[[Any], Any], count: int):
+    def __init__(
+        self, read: Callable[[Any], Any], count: int, find_position: Callable[[Any], int | None] = lambda _: None
+    ):
         self._read = read
+        self._find_position = find_position
         self._loaders: list[_Loader] = []
         self._batches: dict[Hashable, PackedBatch | None] = {}
         self._crashes: collections.Counter[Hashable] = collections.Counter()
@@ -124,7 +129,7 @@ class Loaders:
         if request not in self._batches:
             self._batches[request] = None
             if self._loaders and self._find_loader(request) is None:
-                _send(min(self._loaders, key=lambda loader: len(loader.requests)), request)
+                _send(self._choose_loader(request), request)
 
     def get(self, request: Hashable, device: Device) -> Any:
         """Waits for a batch, and returns a copy on the device. Raises StepError if the user's code has failed."""
@@ -149,6 +154,20 @@ class Loaders:
 
     def _find_loader(self, request: Hashable) -> _Loader | None:
         return next((loader for loader in self._loaders if request in loader.requests), None)
+
+    def _choose_loader(self, request: Hashable) -> _Loader:
+        position = self._find_position(request)
+        able = [loader for loader in self._loaders if position is None or loader.position <= position]
+        chosen = min(able or self._loaders, key=lambda loader: len(loader.requests))
+        if not able:
+            _stop(chosen)
+            self._loaders.remove(chosen)
+            for unread in chosen.requests:
+                self.forget(unread)
+            chosen = self._start()
+            self._loaders.append(chosen)
+        chosen.position = position or chosen.position
+        return chosen
 
     def _receive(self, loader: _Loader) -> None:
         try:
@@ -175,31 +194,18 @@ class Loaders:
         print(f"a loader process ended with {ending}; a new one reads its rows again", file=sys.stderr)
         self._loaders.remove(loader)
         self._loaders.append(self._start())
+        self._loaders[-1].position = loader.position
         for request in loader.requests:
             _send(self._loaders[-1], request)
 
     def _start(self) -> _Loader:
         own, other = socket.socketpair()
-        process = fork()
+        process = forks.fork()
         if process == 0:
             own.close()
             _serve(other, self._read)
         other.close()
         return _Loader(process, own)
-
-
-def fork() -> int:
-    """Returns the id of a copy of this process, and 0 in that copy."""
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # about threads; PyTorch's loaders fork too
-        return os.fork()
-
-
-def kill(process: int) -> str:
-    """Ends a forked process, and returns its signal or its exit code."""
-    os.kill(process, signal.SIGKILL)
-    code = os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])
-    return signal.Signals(-code).name if code < 0 else f"exit code {code}"
 
 
 def _send(loader: _Loader, request: Hashable) -> None:
@@ -212,7 +218,7 @@ def _send(loader: _Loader, request: Hashable) -> None:
 def _stop(loader: _Loader) -> str:
     """Ends a loader, and returns its signal or its exit code."""
     loader.connection.close()
-    return kill(loader.process)
+    return forks.kill(loader.process)
 
 
 def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
@@ -226,7 +232,9 @@ def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
 
 def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:
     try:
-        requests = connection.makefile("rb")
+        # If a pool's workers kept the socket open, the child wouldn't notice that this process has died.
+        os.register_at_fork(after_in_child=connection.close)
+        requests = open(connection.fileno(), "rb", closefd=False)
         while header := requests.read(_NUMBER.size):
             request = pickle.loads(requests.read(*_NUMBER.unpack(header)))
             batch = _read_safely(read, request)

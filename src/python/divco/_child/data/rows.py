@@ -1,16 +1,20 @@
-"""The rows of a step that brings its own Dataset. The server chooses them, and loaders read them."""
+"""The rows of a step that brings its own Dataset. The server or a sampler chooses them, and loaders read them."""
 
 import contextlib
 import dataclasses
-from collections.abc import Callable, Mapping, Sequence
+import itertools
+import os
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any
 
-import torch
 from torch import Tensor
 from torch.utils._pytree import tree_map_only
-from torch.utils.data import DataLoader, IterableDataset, default_collate
+from torch.utils.data import DataLoader, Dataset, IterableDataset, Subset, default_collate
 
+from divco._child.data import epochs
+from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
 from divco._child.data.loaders import Loaders
+from divco._child.process import forks
 from divco._child.process.device import Device
 from divco._child.training import object_graph
 from divco._child.training.seeds import Generators
@@ -30,6 +34,8 @@ from divco.data import Data
 
 _FIXED_ROWS = 8
 _HOST = Device("cpu")
+_MOST_ROWS = 100_000_000
+"""The server needs 20 bytes for each row while it shuffles them."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,12 +44,18 @@ class Request:
 
     Attributes:
         rows: Each row's index, and the number of its draw, such as the epoch. Together with the seed, they select the
-            random numbers of its transforms.
+            random numbers of its transforms. Only a `batch_sampler` can give other indexes than numbers.
+        epoch: For the Dataset's `set_epoch`. Pictures and metrics always get the rows of the first epoch.
     """
 
-    rows: tuple[tuple[int, int], ...]
+    rows: tuple[tuple[Any, int], ...]
     seed: int = 0
     is_held_out: bool = False
+    epoch: int = 0
+
+    def split(self) -> list["Request"]:
+        """Returns a request for each row."""
+        return [Request((row,), self.seed, self.is_held_out, self.epoch) for row in self.rows]
 
     def __str__(self) -> str:
         return f"the {'held-out ' * self.is_held_out}rows {format_names(str(row) for row, _ in self.rows)}"
@@ -52,43 +64,106 @@ class Request:
 class Rows:
     """Reads batches of the user's data in `loaders`.
 
+    Args:
+        may_fork: False to do everything in this process, which then can't return to an earlier epoch.
+
     Attributes:
         count, held_out_count: The numbers of rows.
-        weights: The weight of each row, float64. None if all rows count the same.
+        first_drawn: The rows in the first batches of the `batch_sampler`, which may never draw the others. Empty if
+            there is none.
     """
 
-    def __init__(self, source: Any, loaders: int):
-        self._data = source if isinstance(source, Data) else Data(source)
-        self.count = _count(self._data.train, "train")
-        self.held_out_count = 0 if self._data.held_out is None else _count(self._data.held_out, "held_out")
-        self.weights = None if self._data.weights is None else _check_weights(self._data.weights, self.count)
-        self._generators = Generators({"data": self._data})
-        self.loaders = Loaders(self._read, loaders)
+    def __init__(self, source: Any, loaders: int, may_fork: bool = True):
+        self._data = data = source if isinstance(source, Data) else Data(source)
+        _check_kind(data.train, "train")
+        if data.held_out is not None:
+            _check_kind(data.held_out, "held_out")
+        self._may_fork = may_fork
+        self._process = os.getpid()
+        self._generators = Generators({"data": data})
         self._may_have_names = True
+        self._witness: Loaders | None = None
+
+        self._epochs = epochs.Epochs(epochs.find_followers(data.train), self._generators)
+        self._epochs.advance(0)
+        epochs.Epochs(epochs.find_followers(data.held_out, besides=data.train), self._generators).advance(0)
+        self.count = _count(data.train, "train")
+        self.held_out_count = 0 if data.held_out is None else _count(data.held_out, "held_out")
+
+        self._first_batches = self._list_first_batches() if self.has_sampler and may_fork else []
+        drawn = list(dict.fromkeys(itertools.chain(*self._first_batches)))
+        numbers = [index for index in drawn if isinstance(index, int)]
+        self._keys = [] if numbers else drawn
+        self.first_drawn = numbers or list(range(min(len(drawn), self.count)))
+
+        # New loaders are copies of this process, so it must stay in the first epoch.
+        if self._epochs.followers and may_fork:
+            loaders = max(1, loaders)
+        self.loaders = self._start_loaders(loaders)
+
+    @property
+    def has_sampler(self) -> bool:
+        return self._data.batch_sampler is not None
+
+    @property
+    def stacks_any_rows(self) -> bool:
+        """True if any two training rows may meet in a batch, and no code of the user can make them fit."""
+        is_own = self.has_sampler or _reads_batches(self._data.train)
+        return not is_own and self.get_collate_fn(is_held_out=False) is None
+
+    def open_sampler(self, seed: int) -> SampledBatches | None:
+        """Returns the batches of a trial. None if there is no `batch_sampler`."""
+        return SampledBatches(self._create_pages(seed), self._may_fork) if self.has_sampler else None
 
     def fingerprint(self, is_exact: bool) -> str:
-        """Returns a checksum of the numbers of rows, their weights, and a few fixed rows.
+        """Returns a checksum of the numbers of rows, the sampler's first batches, and a few fixed rows.
 
         Raises StepError if `is_exact`, and a row depends on what its process has read before.
         """
-        indexes = sorted({self.count * part // _FIXED_ROWS for part in range(_FIXED_ROWS)})
+        choice = self.first_drawn or range(self.count)
+        indexes = sorted({choice[len(choice) * part // _FIXED_ROWS] for part in range(_FIXED_ROWS)})
         fixed = [Request(((index, 0),)) for index in indexes]
         found = self._read_in_new_process(fixed)
         if is_exact:
             later = [Request(((index, 1),)) for index in indexes]
             if found != self._read_in_new_process([*later, *reversed(fixed)])[: -len(fixed) - 1 : -1]:
                 raise self._refuse_state(later)
-        weights = "" if self.weights is None else tensors.checksum(self.weights)
-        return tensors.combine([f"{self.count} {self.held_out_count} {weights}", *found])
+        if is_exact and self.has_sampler:
+            self._refuse_steering()
+        return tensors.combine([f"{self.count} {self.held_out_count} {self._first_batches or ''}", *found])
+
+    def keep_witness(self) -> None:
+        """Starts one process for all later audits. A Dataset can only use CUDA in forks from before its start."""
+        self._witness = self._start_loaders(int(self._may_fork))
+
+    def audit(self, request: Request) -> None:
+        """Reads a batch again in another process. Raises StepError if that gives other values."""
+        first = self.loaders.get(request, _HOST)
+        if self._witness:
+            second = self._witness.get(request, _HOST)
+            self._witness.forget(request)
+        else:
+            second = _run_in_new_process(self._read, request)
+        names = [name for name in first | second if checksum_batch(first.get(name)) != checksum_batch(second.get(name))]
+        if not names:
+            return
+        rows = self.name(request, may_read=False)
+        positions = _list_differing_rows(first.get(names[0]), second.get(names[0]), len(rows))
+        raise StepError(
+            f"in epoch {request.epoch}, a second process reads other values of {format_names(map(str, names))} for "
+            f"{format_names(rows[position] for position in positions)} of the Dataset, so the weights would depend on "
+            "the loaders, and on failures. A row must depend only on its index, on set_epoch and on seeded generators: "
+            "not on earlier rows, on the step, on a shared connection, or on files that change. Or set exact: false"
+        )
 
     def name(self, request: Request, may_read: bool) -> list[str]:
         """Returns a name for each row of a batch, such as "row 29 (cat/7.png)", or only "row 29"."""
         names = self.find_names(request, may_read)
-        return [describe_row(index, name) for (index, _), name in zip(request.rows, names)]
+        return [describe_row(index, name) for index, name in zip(self.list_indexes(request), names)]
 
     def find_names(self, request: Request, may_read: bool) -> Sequence[str | None]:
         """Returns the file or the id of each row of a batch. None for a row that has neither."""
-        indexes = [index for index, _ in request.rows]
+        indexes = self.list_indexes(request)
         names: Sequence[str | None] = [None] * len(indexes)
         with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
             dataset = self.get_dataset(request.is_held_out)
@@ -107,15 +182,77 @@ class Rows:
         """Returns the user's own function. None if PyTorch's stacks the rows."""
         return self._data.collate_fn or getattr(self.get_dataset(is_held_out), "collate_fn", None)
 
-    def read_row(self, request: Request, index: int, draw: int) -> Any:
-        """Returns one row of a request, as the Dataset gives it. Raises the Dataset's own exception."""
-        self._generators.seed(request.seed, "row", index, draw)
-        return self.get_dataset(request.is_held_out)[index]
+    def list_indexes(self, request: Request) -> list[Any]:
+        """The server counts rows for pictures and metrics. A Dataset that takes no numbers gets its sampler's keys."""
+        keys = [] if request.is_held_out else self._keys
+        return [keys[index % len(keys)] if keys and isinstance(index, int) else index for index, _ in request.rows]
 
-    def collate(self, request: Request, rows: list[Any]) -> dict[str, Any]:
+    def fetch(self, request: Request) -> Any:
+        """Returns the argument of `collate`, as a DataLoader reads it. Raises the Dataset's own exception."""
+        self._enter_epoch(request.epoch)
+        dataset = self.get_dataset(request.is_held_out)
+        indexes = self.list_indexes(request)
+        if _reads_batches(dataset):
+            self._generators.seed(request.seed, "rows", request.rows)
+            return dataset.__getitems__(indexes)
+        rows = []
+        for index, (_, draw) in zip(indexes, request.rows):
+            self._generators.seed(request.seed, "row", index, draw)
+            rows.append(dataset[index])
+        return rows
+
+    def collate(self, request: Request, rows: Any) -> dict[str, Any]:
         self._generators.seed(request.seed, "collate", request.rows)
         collate = self.get_collate_fn(request.is_held_out) or _collate
         return _name(collate(rows))
+
+    def _start_loaders(self, count: int) -> Loaders:
+        if not self._epochs.followers:
+            return Loaders(self._read, count)
+        training = set(map(id, epochs.list_parts(self._data.train)))
+        is_apart = training.isdisjoint(map(id, epochs.list_parts(self._data.held_out)))
+        return Loaders(self._read, count, lambda request: None if request.is_held_out and is_apart else request.epoch)
+
+    def _enter_epoch(self, epoch: int) -> None:
+        """Prepares this process for the user's code."""
+        if self._process != os.getpid():
+            self._process = os.getpid()
+            forks.renew_pools()
+        self._epochs.advance(epoch)
+        if self._epochs.followers and not self.has_sampler and len(self._data.train) != self.count:
+            raise StepError(
+                f"train: set_epoch({epoch}) changes the Dataset's length from {self.count} to {len(self._data.train)}; "
+                "for epochs of several lengths, give divco.Data a batch_sampler, "
+                "such as BatchSampler(RandomSampler(train), 8, drop_last=True)"
+            )
+
+    def _create_pages(self, seed: int) -> Pages:
+        return Pages(self._data, seed, self._generators, self._enter_epoch)
+
+    def _list_first_batches(self) -> list[list[Any]]:
+        pages = self._create_pages(seed=0)
+        first: Page = _run_in_new_process(pages.read, PageRequest(0))
+        if first != _run_in_new_process(pages.read, PageRequest(0)):
+            raise StepError(
+                "batch_sampler: two processes list other batches, but all workers need the same ones. Draw from a "
+                "global generator, from one that __init__ creates, or from one with a seed"
+            )
+        return first.batches
+
+    def _refuse_steering(self) -> None:
+        """Raises StepError if the sampler changes the Dataset's rows, which it could only do in its own process."""
+
+        def read_beside_sampler(_: PageRequest) -> dict[Request, str]:
+            batches = itertools.islice(self._create_pages(seed=0).start_epoch(0), _FIXED_ROWS)
+            requests = (Request(((batch[0], draw),)) for draw, batch in enumerate(batches))
+            return {request: checksum_batch(self._read(request)) for request in requests}
+
+        found = _run_in_new_process(read_beside_sampler, PageRequest(0))
+        if list(found.values()) != self._read_in_new_process(list(found)):
+            raise StepError(
+                "batch_sampler: it changes the rows of the Dataset, but loaders read them in other processes; "
+                "yield what a row needs as its index, as in (row, size), or change the Dataset in its set_epoch"
+            )
 
     def _read_in_new_process(self, requests: list[Request]) -> list[str]:
         loaders = Loaders(self._read, 1)
@@ -138,16 +275,10 @@ class Rows:
         )
 
     def _read(self, request: Request) -> dict[str, Any]:
-        rows = []
-        for index, draw in request.rows:
-            try:
-                rows.append(self.read_row(request, index, draw))
-            except Exception as error:
-                [name] = self.name(dataclasses.replace(request, rows=((index, draw),)), may_read=False)
-                start = f"{'held-out ' * request.is_held_out}{name} of the Dataset can't be read"
-                if lack := explain_lack(error):
-                    raise MissingRowError(f"{start}: {lack}") from None
-                raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}") from None
+        if _reads_batches(self.get_dataset(request.is_held_out)):
+            rows = self._fetch_together(request)
+        else:
+            rows = [self._fetch_or_explain(single)[0] for single in request.split()]
         try:
             return self.collate(request, rows)
         except StepError:
@@ -158,6 +289,48 @@ class Rows:
                 f"rows of the Dataset can't be joined into a batch: {summarize(error)}\n"
                 f"its entries are {names}\n{format_traceback(error)}"
             ) from None
+
+    def _fetch_together(self, request: Request) -> Any:
+        try:
+            return self._fetch_or_explain(request)
+        except RowError:
+            for single in request.split():  # one row may be to blame
+                self._fetch_or_explain(single)
+            raise
+
+    def _fetch_or_explain(self, request: Request) -> Any:
+        try:
+            return self.fetch(request)
+        except StepError:
+            raise
+        except Exception as error:
+            names = format_names(self.name(request, may_read=False))
+            start = f"{'held-out ' * request.is_held_out}{names} of the Dataset can't be read"
+            if lack := explain_lack(error):
+                raise MissingRowError(f"{start}: {lack}") from None
+            raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}") from None
+
+
+def _run_in_new_process(read: Callable[[Any], Any], request: Hashable) -> Any:
+    with contextlib.closing(Loaders(read, 1)) as process:
+        return process.get(request, _HOST)
+
+
+def _reads_batches(dataset: Any) -> bool:
+    """Every Subset has `__getitems__`, but only passes it on. Without it, each row gets its own random numbers."""
+    kind = type(dataset)
+    method = getattr(kind, "__getitems__", None)
+    if method is Subset.__getitems__:
+        return kind.__getitem__ is Subset.__getitem__ and _reads_batches(dataset.dataset)
+    return callable(method)
+
+
+def _list_differing_rows(first: Any, second: Any, count: int) -> Sequence[int]:
+    """Returns the positions at which two values of a batch differ. All, unless they have an entry for each row."""
+    with contextlib.suppress(TypeError, LookupError):
+        if len(first) == len(second) == count:
+            return [row for row in range(count) if checksum_batch(first[row]) != checksum_batch(second[row])]
+    return range(count)
 
 
 def _collate(rows: list[Any]) -> Any:
@@ -178,34 +351,52 @@ def checksum_batch(value: Any) -> str:
     return repr(value) if isinstance(value, (int, float, str, bytes)) else type(value).__name__
 
 
-def _count(dataset: Any, field: str) -> int:
+def _check_kind(dataset: Any, field: str) -> None:
     name = type(dataset).__name__
     if isinstance(dataset, DataLoader):
         raise StepError(
-            f"{field}: expected a Dataset, found a DataLoader. divco chooses the rows of each batch, so give it "
-            "divco.Data(loader.dataset, collate_fn=loader.collate_fn), and set batch_size"
+            f"{field}: expected a Dataset, found a DataLoader. Give divco.Data(loader.dataset, "
+            "collate_fn=loader.collate_fn), and either set batch_size, or add batch_sampler=loader.batch_sampler"
         )
-    is_indexed = hasattr(dataset, "__len__") and hasattr(dataset, "__getitem__")
-    if isinstance(dataset, IterableDataset) or not is_indexed:
+    if isinstance(dataset, IterableDataset) or not _is_indexed(dataset):
         raise StepError(
             f"{field}: {name} can't give a row by its index, but any worker must be able to read any row after a "
             "failure. Derive it from Dataset instead of IterableDataset, with __len__ and __getitem__. For an endless "
-            "random stream, return any length, and let __getitem__ draw a row and ignore its index"
+            "random stream, return a length such as 100000, and let __getitem__ draw a row and ignore its index"
         )
-    if len(dataset) == 0:
-        raise MissingError(f"{field}: {name} has 0 rows; give at least one, or check the path of its files")
-    return len(dataset)
-
-
-def _check_weights(given: Sequence[float], count: int) -> Tensor:
-    weights = torch.as_tensor(given, dtype=torch.float64, device="cpu")
-    if weights.shape != (count,):
-        raise StepError(f"weights: expected one number for each of the {count} rows, found {list(weights.shape)}")
-    if not (weights.sum().isfinite() and weights.min() >= 0 and weights.sum() > 0):
+    if _has_several(dataset):
         raise StepError(
-            f"weights: expected finite numbers of at least 0, some above 0; found {weights.min()} to {weights.max()}"
+            f"{field}: expected one Dataset, found a {name} of {len(dataset)}. To mix sources, join them in a "
+            "ConcatDataset, and give divco.Data a batch_sampler that takes each batch from one of them. "
+            "For splits, use divco.Data(train, held_out=test). For tensors by name, use StackDataset(**tensors)"
         )
-    return weights
+
+
+def _is_indexed(value: Any) -> bool:
+    return hasattr(value, "__len__") and (hasattr(value, "__getitem__") or _reads_batches(value))
+
+
+def _has_several(dataset: Any) -> bool:
+    """Returns True for a container of Datasets. A list or a dictionary of rows is itself a Dataset."""
+    if not isinstance(dataset, (dict, list, tuple)) or not dataset:
+        return False
+    if isinstance(dataset, dict) and 0 not in dataset:
+        return not isinstance(next(iter(dataset.values())), Mapping)
+    first = next(iter(dataset))
+    return isinstance(first, (Dataset, DataLoader)) or _reads_batches(first)
+
+
+def _count(dataset: Any, field: str) -> int:
+    name = type(dataset).__name__
+    count = int(dataset.__len__())  # len() would raise an error for a huge number
+    if count <= 0:
+        raise MissingError(f"{field}: {name} has {count} rows; give at least one, or check the path of its files")
+    if count > _MOST_ROWS:
+        raise StepError(
+            f"{field}: {name} has {count:,} rows, but divco can shuffle at most {_MOST_ROWS:,}. Return a smaller "
+            "length, such as 100000, and let __getitem__ draw a random one of your rows; each epoch then draws others"
+        )
+    return count
 
 
 def _name(batch: Any) -> dict[str, Any]:

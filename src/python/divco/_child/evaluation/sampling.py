@@ -327,7 +327,8 @@ class Session(messages.SamplingRole):
             if tensor.shape[:1] != (count,):
                 raise StepError(
                     f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
-                    f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]"
+                    f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]. If a row of your "
+                    "Dataset is a whole batch, return single rows there, and give divco.Data a batch_sampler"
                 )
         return split_rows(results, count)
 

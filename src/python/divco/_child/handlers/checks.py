@@ -71,6 +71,8 @@ class Checks(messages.ChecksRole):
         batch: messages.TrainingBatch,
         audits: bool,
     ) -> messages.StateProof:
+        if audits:
+            self.trainer.batches.audit(batch)
         plan = Plan(updates, decays, lambda: self.trainer.batches.read(batch))
         with self.device.checking():
             return self.auditor.audit(plan) if audits else self.auditor.rehearse(plan)

@@ -7,11 +7,12 @@ from typing import Any
 
 import torch
 
+from divco._child.data.batch_sampler import to_index
 from divco._child.data.dataset_report import survey
 from divco._child.data.rows import Request, Rows
 from divco._child.evaluation.sampling import Row, split_rows, write_rows
 from divco._child.process.device import Device
-from divco._core import messages, tensors
+from divco._core import messages
 
 
 @dataclasses.dataclass
@@ -22,12 +23,15 @@ class OwnDataset(messages.DatasetRole):
     seed: int
     device: Device
 
+    def __post_init__(self) -> None:
+        self.sampler = self.rows.open_sampler(self.seed)
+
     def survey_rows(self, *, rows: int, seconds: float) -> messages.DataSurvey:
         return survey(self.rows, rows, seconds)
 
-    def write_row_weights(self, *, file: int) -> None:
-        assert self.rows.weights is not None, "the Dataset has no weights"
-        tensors.write(file, 0, self.rows.weights)
+    def list_batches(self, *, first: int, count: int) -> list[messages.DatasetBatch]:
+        assert self.sampler is not None, "the data have no batch_sampler"
+        return [self.sampler.get(number) for number in range(first, first + count)]
 
     def write_batches(self, *, file: int, batches: list[messages.DatasetBatch]) -> list[str]:
         with open(file, "wb", closefd=False) as stream:
@@ -61,4 +65,5 @@ class OwnDataset(messages.DatasetRole):
         return self.rows.loaders.get(self.to_request(batch), self.device)
 
     def to_request(self, batch: messages.DatasetBatch) -> Request:
-        return Request(tuple(zip(batch["indexes"], batch["draws"])), self.seed)
+        rows = zip(map(to_index, batch["indexes"]), batch["draws"])
+        return Request(tuple(rows), self.seed, epoch=batch["epoch"])

@@ -44,6 +44,11 @@ class Batches:
             requests = [self.dataset.to_request(batch) for batch in batches if "tensors" not in batch]
             self.dataset.rows.loaders.plan(requests)
 
+    def audit(self, batch: messages.TrainingBatch) -> None:
+        """Raises StepError if another process reads other values for a batch of the Dataset."""
+        if self.dataset and "tensors" not in batch:
+            self.dataset.rows.audit(self.dataset.to_request(batch))
+
     def forget(self, batch: messages.TrainingBatch) -> None:
         if self.dataset and "tensors" not in batch:
             self.dataset.rows.loaders.forget(self.dataset.to_request(batch))

@@ -1,0 +1,125 @@
+"""Trains with the real program on buckets of two image sizes, which come from an open file."""
+
+import os
+import pathlib
+import random
+import signal
+
+import divco
+import pytest
+import torch
+from assertions import assert_mentions
+from promised_steps import is_first
+from torch import nn
+
+pytestmark = pytest.mark.long
+
+COUNT = 20
+BAD_ROW = 15
+
+
+class Images(torch.utils.data.Dataset):
+    def __init__(self):
+        self.file = open("pixels", "rb", buffering=0)
+
+    def set_epoch(self, epoch):
+        self.epoch = epoch
+
+    def __len__(self):
+        return COUNT + 4
+
+    def __getitem__(self, index):
+        height, width = (16, 16) if index < 12 or index % 2 and index > COUNT else (16, 24)
+        self.file.seek(10 * index)
+        image = torch.tensor(list(self.file.read(height * width))).view(1, height, width) / 255
+        if (index, self.epoch) == (BAD_ROW, 1):
+            image[0, 0, 0] = torch.nan
+        return {"input": image + 0.1 * torch.randn_like(image), "target": image, "epoch": self.epoch}
+
+
+class Buckets:
+    """Seven batches in each epoch. Each order builds on the one before."""
+
+    def __init__(self):
+        self.rows = {3: list(range(12)), 4: list(range(12, COUNT))}
+        self.chance = random.Random()
+
+    def __iter__(self):
+        batches = [[0]]
+        for size, rows in self.rows.items():
+            self.chance.shuffle(rows)
+            batches += [rows[start : start + size] for start in range(0, len(rows), size)]
+        random.shuffle(batches)
+        return iter(batches)
+
+
+class Denoiser(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Conv2d(1, 1, 3, padding=1)
+
+    def load_data(self):
+        images = Images()
+        train, held_out = (torch.utils.data.Subset(images, rows) for rows in (range(COUNT), range(COUNT, len(images))))
+        return divco.Data(train, held_out, batch_sampler=Buckets())
+
+    def create_optimizers(self):
+        optimizer = torch.optim.Adam(self.parameters(), 0.01)
+        return optimizer, {"scheduler": torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5), "interval": "epoch"}
+
+    @divco.update("G")
+    def fit(self, batch):
+        if batch["step"] == 9 and is_first("kill"):
+            os.kill(os.getpid(), signal.SIGKILL)
+        return (self.G(batch["input"]) - batch["target"]).square()
+
+    def sample(self, batch):
+        return {"target": self.G(batch["input"])}
+
+    def measure(self, batch, sample):
+        return {"error": (sample["target"] - batch["target"]).square(), "seen_epoch": batch["epoch"]}
+
+
+def run(results, workers=1, loaders=1, **settings):
+    return divco.run(
+        step=Denoiser,
+        steps=12,
+        shards={"data": 4},
+        checkpoint={"every": 6},
+        devices=f"cpu:{workers}",
+        resources={"workers": workers, "loaders": loaders},
+        results=results,
+        progress=False,
+        **settings,
+    ).best
+
+
+class TestBuckets:
+    @pytest.fixture(scope="class")
+    @classmethod
+    def alone(cls, shared_folder):
+        pathlib.Path("pixels").write_bytes(random.Random(0).randbytes(1000))
+        return run("alone")
+
+    @pytest.mark.parametrize(("workers", "loaders", "is_killed"), [(2, 0, False), (3, 2, False), (1, 8, True)])
+    def test_workers_and_kills_change_nothing(self, alone, workers, loaders, is_killed):
+        if is_killed:
+            pathlib.Path("kill").touch()
+        trial = run(f"results-{workers}", workers, loaders)
+        assert not os.path.exists("kill")
+        assert (trial.weights_sha256, trial.metrics["error"]) == (alone.weights_sha256, alone.metrics["error"])
+
+    def test_a_step_can_have_two_epochs(self, alone):
+        batch = alone.batch(2)
+        assert [int(shard["epoch"][0]) for shard in batch.shards] == [0, 0, 0, 1]
+        assert len(batch["epoch"]) == len(batch.names)
+        assert alone.metrics["seen_epoch"] == 0
+        assert alone.replay(7).is_exact
+
+    def test_the_row_with_a_nan_is_named(self, alone):
+        assert list(alone.skips()["bad_rows"]) == [[f"row {BAD_ROW}"]]
+
+    def test_a_search_of_the_batch_size_is_refused(self, alone):
+        with pytest.raises(divco.InputError) as refusal:
+            run("searched", parameters={"batch_size": [4, 8]})
+        assert_mentions(refusal.value, "parameters.batch_size", "batch_sampler")
