@@ -85,7 +85,7 @@ internal static class Comparison
     private static string Format(object? setting) =>
         setting switch
         {
-            null or Value { ListValue: null } => DisplayText.Setting((Value?)setting),
+            null or Value => DisplayText.Setting((Value?)setting),
             double number => DisplayText.Number(number),
             bool truth => truth ? "true" : "false",
             _ => $"{setting}",

@@ -96,7 +96,16 @@ internal static class SweepEndpoints
             .ToDictionary(field => field.Key, field => $"{field.Value}".Trim());
         var seeds = given.Remove(Seeds, out var count) ? ParseInteger(count, Seeds) : 1;
         var request = new AddTrialsRequest { Id = id, Seeds = seeds };
-        request.Parameters.Add(given.ToDictionary(field => field.Key, field => ParameterPath.ParseValue(field.Value)));
+        var searched = given.Keys.Any(ArgumentValue.IsAt) ? (await cluster.GetSweep(id)).Spec.Parameters : [];
+        foreach (var (path, text) in given)
+        {
+            var listed = searched
+                .GetValueOrDefault(path)
+                ?.Values.FirstOrDefault(one => DisplayText.Exact(path, one) == text);
+            var number = ArgumentValue.IsAt(path) ? ArgumentValue.ParseNumber(text) : null;
+            request.Parameters[path] = listed ?? number ?? ParameterPath.ParseValue(text);
+        }
+
         return await Routes.Act(id, cluster.Sweeps.AddTrialsAsync(request, cluster.CheckDeadline).ResponseAsync);
     }
 

@@ -85,10 +85,7 @@ internal sealed class TrialColumns
     /// <summary>Returns the chart axis of a searched setting: either a range of numbers, or a list of words.</summary>
     private static object Axis(string name, ParameterSpec parameter)
     {
-        var numbers = parameter
-            .Values.Where(value => value.KindCase == Value.KindOneofCase.NumberValue)
-            .Select(value => value.NumberValue)
-            .ToList();
+        var numbers = ListNumbers(parameter);
         var (min, max) = numbers.Count > 0 ? (numbers.Min(), numbers.Max()) : (parameter.Min, parameter.Max);
         return new
         {
@@ -104,15 +101,18 @@ internal sealed class TrialColumns
         };
     }
 
-    /// <summary>Returns whether to show a setting's values as words. That includes mixed lists such as [none, 0.1].</summary>
+    /// <summary>Returns whether to show a setting's values as words. That includes mixed lists such as [none, 0.1] and [2, 2.0].</summary>
     private static bool IsWords(ParameterSpec parameter) =>
-        parameter.Values.Any(value => value.KindCase != Value.KindOneofCase.NumberValue);
+        ListNumbers(parameter).Distinct().Count() < parameter.Values.Count;
+
+    private static List<double> ListNumbers(ParameterSpec parameter) =>
+        [.. parameter.Values.Select(ArgumentValue.ToNumber).OfType<double>()];
 
     private static object? Plain(Value? value, bool isWord) =>
         value?.KindCase switch
         {
-            null or Value.KindOneofCase.None or Value.KindOneofCase.NullValue => null,
-            Value.KindOneofCase.NumberValue when !isWord => CompressedJson.Round(value.NumberValue),
+            null or Value.KindOneofCase.None => null,
+            _ when !isWord && ArgumentValue.ToNumber(value) is { } number => CompressedJson.Round(number),
             _ => DisplayText.Setting(value),
         };
 }

@@ -48,9 +48,9 @@ public static class TrialsCsv
     {
         var text = value switch
         {
-            null or Value { KindCase: Value.KindOneofCase.None or Value.KindOneofCase.NullValue } => "",
+            null or Value { KindCase: Value.KindOneofCase.None } => "",
             double number when !double.IsFinite(number) => "",
-            Value { HasStringValue: true } word => UploadName.Split(word.StringValue).Name,
+            Value setting => ArgumentValue.Show(setting),
             Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ"),
             _ => Convert.ToString(value)!,
         };

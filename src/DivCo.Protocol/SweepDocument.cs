@@ -2,7 +2,6 @@ using System.Collections;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
@@ -10,17 +9,19 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Protocol;
 
 /// <summary>Converts a spec back into a sweep file, so that users can read, change and rerun it.</summary>
-public static partial class SweepDocument
+public static class SweepDocument
 {
     /// <summary>
     /// Returns the sweep file as YAML. Fields are in the order of the protocol, and parameters in ordinal order. Missing fields are left out.
     /// </summary>
     public static string Write(SweepSpec spec)
     {
-        var yaml = new StringBuilder("apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: ").Append(Text(spec.Name));
+        var yaml = new StringBuilder("apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: ").Append(
+            ArgumentValue.FormatString(spec.Name)
+        );
         if (spec.Tags.Count > 0)
         {
-            yaml.Append(", tags: [").AppendJoin(", ", spec.Tags.Select(Text)).Append(']');
+            yaml.Append(", tags: [").AppendJoin(", ", spec.Tags.Select(ArgumentValue.FormatString)).Append(']');
         }
 
         if (spec.HasNote)
@@ -89,7 +90,7 @@ public static partial class SweepDocument
                 case IDictionary map:
                     foreach (var key in map.Keys.Cast<string>().Order(StringComparer.Ordinal))
                     {
-                        yaml.Append('\n').Append(' ', indent + 2).Append(Text(key)).Append(':');
+                        yaml.Append('\n').Append(' ', indent + 2).Append(ArgumentValue.FormatString(key)).Append(':');
                         AppendValue(yaml, map[key]!, indent + 4);
                     }
 
@@ -134,25 +135,10 @@ public static partial class SweepDocument
     private static string Scalar(object value) =>
         value switch
         {
-            Value { KindCase: Value.KindOneofCase.StringValue } text => Text(text.StringValue),
-            Value { KindCase: Value.KindOneofCase.NumberValue } number => Scalar(number.NumberValue),
-            Value { KindCase: Value.KindOneofCase.BoolValue } truth => Scalar(truth.BoolValue),
-            Value { ListValue: { } list } => $"[{string.Join(", ", list.Values.Select(Scalar))}]",
-            Value => "null",
-            string text => Text(text),
+            Value any => ArgumentValue.Format(any),
+            string text => ArgumentValue.FormatString(text),
             bool truth => truth ? "true" : "false",
             double number => number.ToString("R", CultureInfo.InvariantCulture),
             _ => ((IFormattable)value).ToString(null, CultureInfo.InvariantCulture),
         };
-
-    /// <summary>Returns the text without quotes if YAML reads it as the same text. Otherwise returns it as JSON, which is valid YAML.</summary>
-    private static string Text(string text) =>
-        PlainText().IsMatch(text) && !HasOtherMeaning(text) ? text : JsonSerializer.Serialize(text);
-
-    /// <summary>Returns true if YAML reads the word as true, false or null. YAML 1.1, which many other tools use, has more such words.</summary>
-    private static bool HasOtherMeaning(string word) =>
-        word is "true" or "false" or "null" or "yes" or "no" or "on" or "off" or "y" or "n";
-
-    [GeneratedRegex(@"\A[a-z][a-z0-9_.-]*\z")]
-    private static partial Regex PlainText();
 }

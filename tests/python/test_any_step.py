@@ -24,6 +24,7 @@ import pytest
 import torch
 import torch._dynamo  # a replay imports it, which sets an environment variable
 from divco import _program
+from divco._client.settings import to_changes
 from opened_steps import BLANK, SIZE, draw_image
 from PIL import Image
 from safetensors.torch import load_file
@@ -237,7 +238,7 @@ class TestBuiltIn(Checkpoints, Folders):
 
     def test_divco_run_forks_from_a_recomputed_step(self):
         shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
-        start = _program.to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
+        start = to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
         spec = f"own/{self.sweep.id}/spec.yaml"
         _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1", fresh=True))
         assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256

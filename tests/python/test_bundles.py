@@ -244,14 +244,14 @@ class TestFiles(InProject):
         result = self.open(
             packed["value"],
             """
-            step = bundle.create({"width": 3.0, "rate": 1, "betas": [0, 0.9]})
+            step = bundle.create({"width": 3, "rate": {"float": "1.0"}, "betas": {"tuple": [0, 0.9]}})
             from extras import late
             import nets.deep
             result = [repr(step.given), late.scale(), inspect.getsource(late.scale), late.__file__, bundle.data]
             result += [refusal(lambda: importlib.import_module("plots")), refusal(lambda: bundle.create({"depth": 1}))]
             """,
         )
-        assert ["(3, 1.0, (0.0, 0.9))", 3, PROJECT["extras/late.py"], f"{self.project}/extras/late.py", None] == result[
+        assert ["(3, 1.0, (0, 0.9))", 3, PROJECT["extras/late.py"], f"{self.project}/extras/late.py", None] == result[
             :5
         ]
         assert re.search("plots.py.*import statement", result[5])

@@ -27,6 +27,7 @@ import PIL.Image
 import pytest
 import torch
 from divco import _program, models, recipes
+from divco._client.settings import to_changes
 from torch import nn
 
 TRIES_ALL = bool(os.environ.get("DIVCO_TEST_ALL_INPUTS"))
@@ -455,7 +456,7 @@ class TestRun(Inputs):
     cases = ("image", "damaged_pack", "step")
 
     def train(self, project, id=None):
-        changes = _program.to_changes(project.changes.items())
+        changes = to_changes(project.changes.items())
         options = _program.to_options(id=id, devices="cpu:1")
         return _program.call("run", project.source, *changes, *options)["id"]
 
@@ -465,7 +466,7 @@ class TestSubmit(Inputs):
     server_fixture = "server"
 
     def train(self, project, id=None):
-        changes = _program.to_changes(project.changes.items())
+        changes = to_changes(project.changes.items())
         id = _program.call("submit", project.source, *changes, *_program.to_options(id=id, server=self.server))["id"]
         return _program.call("watch", id, "--server", self.server)["id"]
 

@@ -43,16 +43,16 @@ internal static class DisplayText
         value?.KindCase switch
         {
             Value.KindOneofCase.NumberValue => Number(value.NumberValue),
-            Value.KindOneofCase.StringValue => UploadName.Split(value.StringValue).Name,
-            Value.KindOneofCase.BoolValue => value.BoolValue ? "true" : "false",
-            _ => "–",
+            null or Value.KindOneofCase.None => "–",
+            _ => ArgumentValue.Show(value),
         };
 
     /// <summary>Formats a setting in full precision, for forms.</summary>
-    public static string Exact(Value? value) =>
+    public static string Exact(string path, Value? value) =>
         value switch
         {
             null or { KindCase: Value.KindOneofCase.None } => "",
+            _ when ArgumentValue.IsAt(path) => ArgumentValue.Format(value),
             { HasStringValue: true } => value.StringValue,
             _ => value.ToString(),
         };

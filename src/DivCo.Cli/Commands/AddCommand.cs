@@ -31,7 +31,7 @@ internal static class AddCommand
     public static readonly Option<string?> From = new Option<string?>("--from")
     {
         Description =
-            "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its settings except those given, which may be any fields but lists",
+            "Continue from the last checkpoint of this trial, such as 3, or from a given step, such as 3@200. Keeps its settings except those given, which may be arguments, and any other fields but lists",
         HelpName = "index",
     }.Must(
         text => OriginOf(text) is not null,
@@ -74,6 +74,12 @@ internal static class AddCommand
                     ExitCode.Usage,
                     $"'{given}' is not a parameter; expected path=value, such as tau=0.3"
                 );
+            }
+
+            if (ArgumentValue.IsAt(given))
+            {
+                request.Parameters[given[..sign]] = FieldChanges.ParseArgument(given[..sign], given[(sign + 1)..]);
+                continue;
             }
 
             if (given[sign + 1] == '[' && ParameterPath.Find(given[..sign])?.FieldType == FieldType.Message)

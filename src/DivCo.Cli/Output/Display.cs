@@ -24,9 +24,8 @@ internal static class Display
         value.KindCase switch
         {
             Value.KindOneofCase.NumberValue => Terminal.FormatNumber(value.NumberValue),
-            Value.KindOneofCase.StringValue => UploadName.Split(value.StringValue).Name,
-            Value.KindOneofCase.BoolValue => value.BoolValue ? "true" : "false",
-            _ => "-",
+            Value.KindOneofCase.None => "-",
+            _ => ArgumentValue.Show(value),
         };
 
     public static string FormatParameters(Trial trial) =>

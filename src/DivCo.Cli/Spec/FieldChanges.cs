@@ -1,6 +1,7 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Spec;
 
@@ -40,6 +41,17 @@ internal static class FieldChanges
             : throw new CommandException(ExitCode.Usage, [.. errors]);
     }
 
+    /// <summary>Parses the YAML of one of a step's arguments.</summary>
+    /// <exception cref="CommandException">The text isn't an argument.</exception>
+    public static Value ParseArgument(string path, string text)
+    {
+        List<string> errors = [];
+        var value = ReadValue(text, path, errors) is { } tree
+            ? YamlArguments.Read(tree, path, (_, field, error) => errors.Add($"{field}: {error}"))
+            : null;
+        return errors.Count == 0 ? value! : throw new CommandException(ExitCode.Usage, [.. errors]);
+    }
+
     /// <summary>Returns the change that sets a field to a text.</summary>
     public static YamlTree Create(string field, string text) =>
         Create(field, new YamlTree.Scalar(Place.Argument, text, IsUnquoted: false));
@@ -57,7 +69,7 @@ internal static class FieldChanges
             }
         }
 
-        return change;
+        return change.MarkArguments();
     }
 
     /// <summary>Returns the keys that lead to a field in a sweep file. A field that the sweep doesn't have belongs to its trial.</summary>
@@ -66,6 +78,7 @@ internal static class FieldChanges
         var keys = field.Split('.');
         return keys switch
         {
+            ["spec", "trial", _, ..] => FindPath(string.Join('.', keys[1..])),
             [var first, ..] when SweepFile.EnvelopeKeys.Contains(first) => keys,
             [var first, ..] when SweepFile.MetadataKeys.Contains(first) => ["metadata", .. keys],
             [Parameters, _, ..] => ["spec", Parameters, string.Join('.', keys[1..])],

@@ -103,6 +103,11 @@ internal sealed class SpecReader(List<Finding> findings)
             return ReadGroup(field.MessageType, value, path);
         }
 
+        if (value is YamlTree.Argument)
+        {
+            return ReadValue(value, path);
+        }
+
         var typed = YamlValue.Convert(field, value, out var needs);
         if (typed is null)
         {
@@ -172,6 +177,11 @@ internal sealed class SpecReader(List<Finding> findings)
 
     private Value ReadValue(YamlTree tree, string path)
     {
+        if (tree is YamlTree.Argument argument)
+        {
+            return YamlArguments.Read(argument.Content, path, AddError);
+        }
+
         if (YamlValue.ConvertSearched(tree, out var reason) is { } value)
         {
             return value;

@@ -128,6 +128,7 @@ internal static class SpecSchema
                         ["type"] = "array",
                         ["items"] = BuildValues(row.Rule, type),
                     },
+                    FieldRule.Other when row.Rule is FieldRule.Argument => BuildValues(row.Rule, FieldType.Double),
                     FieldRule.Other => BuildValues(row.Rule, type),
                     _ => BuildValues(help.Rule, field.FieldType),
                 };
@@ -168,7 +169,14 @@ internal static class SpecSchema
                 FieldType.String => (JsonNode)"string",
                 FieldType.Bool => "boolean",
                 FieldType.Double => "number",
-                _ when rule is FieldRule.Argument => new JsonArray("number", "string", "boolean", "array"),
+                _ when rule is FieldRule.Argument => new JsonArray(
+                    "number",
+                    "string",
+                    "boolean",
+                    "null",
+                    "array",
+                    "object"
+                ),
                 FieldType.Message => new JsonArray("number", "array"),
                 _ => "integer",
             },

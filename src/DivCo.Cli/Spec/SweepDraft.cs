@@ -42,7 +42,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     public static SweepDraft Parse(string path, string text)
     {
         List<Finding> errors = [];
-        return new(path, YamlReader.Read(text, errors), errors);
+        return new(path, YamlReader.Read(text, errors)?.MarkArguments(), errors);
     }
 
     /// <summary>Returns a copy that suggests the trial of another sweep file.</summary>
@@ -60,7 +60,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         };
 
     /// <summary>Returns a copy with other values. A field that becomes searched loses its fixed value, and the other way round.</summary>
-    /// <param name="changes">A result of <see cref="FieldChanges"/>. The value null removes a field.</param>
+    /// <param name="changes">A result of <see cref="FieldChanges"/>. The value null removes any field but an argument.</param>
     public SweepDraft Change(YamlTree changes)
     {
         if (Given is not YamlTree.Mapping)
@@ -80,10 +80,14 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             given = given.Without(Spec, Parameters, path);
         }
 
-        return this with
-        {
-            Given = given.Merge(changes),
-        };
+        // A new dictionary also replaces the fixed values for single keys of the old one.
+        var replaced =
+            from changed in changes.At(TrialKeys("")).ListValues()
+            where changed.Value is YamlTree.Argument { Content: YamlTree.Mapping }
+            from old in Given.At(TrialKeys("")).ListValues()
+            where old.Path.StartsWith($"{changed.Path}.", StringComparison.Ordinal)
+            select old.Path;
+        return this with { Given = Remove(given, replaced).Merge(changes) };
     }
 
     /// <summary>Returns true if the user has fixed, searched or removed a field of the trial, such as <c>model.latent_dim</c>.</summary>

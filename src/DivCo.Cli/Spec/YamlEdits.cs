@@ -5,7 +5,7 @@ internal static class YamlEdits
 {
     /// <summary>Returns true for <c>null</c>, <c>~</c> and a missing value.</summary>
     public static bool IsNull(this YamlTree tree) =>
-        tree is YamlTree.Scalar { IsUnquoted: true, Text: "" or "~" or "null" };
+        tree is YamlTree.Scalar { IsUnquoted: true, Text: "" or "~" or "null" or "Null" or "NULL" };
 
     /// <summary>Returns the value at a path. Null if there is none.</summary>
     public static YamlTree? At(this YamlTree? tree, params IEnumerable<string> path) =>
@@ -102,7 +102,11 @@ internal static class YamlEdits
                 place,
                 [.. mapping.Entries.Select(entry => (entry.Key with { Place = place }, entry.Value.MoveTo(place)))]
             ),
-            YamlTree.Sequence list => new YamlTree.Sequence(place, [.. list.Items.Select(item => item.MoveTo(place))]),
+            YamlTree.Sequence list => list with
+            {
+                Place = place,
+                Items = [.. list.Items.Select(item => item.MoveTo(place))],
+            },
             _ => tree with { Place = place },
         };
 

@@ -5,7 +5,7 @@ using YamlDotNet.Core.Events;
 namespace DivCo.Cli.Spec;
 
 /// <summary>
-/// Parser for a single YAML document of limited size, without custom tags. Each use of an anchor counts toward the limit like a copy of its
+/// Parser for a single YAML document of limited size, whose only custom tag is that of a tuple. Each use of an anchor counts toward the limit like a copy of its
 /// value, so a small file can't become a large tree.
 /// </summary>
 internal sealed class YamlReader(Parser parser, List<Finding> findings)
@@ -13,6 +13,8 @@ internal sealed class YamlReader(Parser parser, List<Finding> findings)
     public const int MaxBytes = 1024 * 1024;
     public const int MaxDepth = 32;
     public const int MaxNodes = 50_000;
+
+    private const string FloatTag = "tag:yaml.org,2002:float";
 
     private readonly Dictionary<string, YamlTree> _anchored = [];
     private int _nodes;
@@ -133,18 +135,23 @@ internal sealed class YamlReader(Parser parser, List<Finding> findings)
     {
         switch (start)
         {
+            case Scalar scalar when scalar.Tag == FloatTag && long.TryParse(scalar.Value, out _):
+                return new YamlTree.Scalar(place, $"{scalar.Value}.0", IsUnquoted: true);
             case Scalar scalar:
                 return new YamlTree.Scalar(place, scalar.Value, IsPlain(scalar, place));
-            case SequenceStart or MappingStart when start is NodeEvent { Tag.IsEmpty: false }:
-                throw new RefusedException(place, "tags are not supported here; remove the tag");
-            case SequenceStart:
+            case SequenceStart { Tag: var tag } when tag.IsEmpty || tag == ArgumentValue.TupleTag:
                 var items = new List<YamlTree>();
                 for (var next = Next(); next is not SequenceEnd; next = Next())
                 {
                     items.Add(ReadNode(next, depth + 1));
                 }
 
-                return new YamlTree.Sequence(place, items);
+                return new YamlTree.Sequence(place, items, IsTuple: !tag.IsEmpty);
+            case NodeEvent { Tag.IsEmpty: false }:
+                throw new RefusedException(
+                    place,
+                    $"tags are not supported here, except {ArgumentValue.TupleTag} for a list; remove the tag"
+                );
             default:
                 return ReadMapping(place, depth);
         }
@@ -160,7 +167,7 @@ internal sealed class YamlReader(Parser parser, List<Finding> findings)
             : scalar.Tag.Value switch
             {
                 "tag:yaml.org,2002:str" => false,
-                "tag:yaml.org,2002:float" or "tag:yaml.org,2002:int" or "tag:yaml.org,2002:bool" => true,
+                FloatTag or "tag:yaml.org,2002:int" or "tag:yaml.org,2002:bool" => true,
                 var other => throw new RefusedException(
                     place,
                     $"tags are not supported except !!float, !!int, !!bool and !!str; write the plain value instead of '{Violation.Shorten(other)}'"

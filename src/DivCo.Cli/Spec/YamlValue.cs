@@ -38,10 +38,6 @@ internal static partial class YamlValue
                     ? number
                     : (object?)null
             ),
-            FieldType.Message when field.ContainingType.IsMapEntry => (
-                "a number, a text, true, false, or a list of these",
-                ConvertListOrScalar(tree)
-            ),
             FieldType.Message => ("a number or a list of numbers", ConvertListOrScalar(tree)),
             _ => throw new NotSupportedException($"{field.FullName}: not a scalar type of a sweep file"),
         };
@@ -86,7 +82,7 @@ internal static partial class YamlValue
     private static string? Plain(YamlTree tree) =>
         tree is YamlTree.Scalar { IsUnquoted: true } scalar ? scalar.Text : null;
 
-    private static bool? ParseBoolean(string text) =>
+    public static bool? ParseBoolean(string text) =>
         text switch
         {
             "true" or "True" or "TRUE" => true,
@@ -137,7 +133,10 @@ internal abstract record YamlTree(Place Place)
     /// <param name="IsUnquoted">True if the text is written without quotes. It can then be a number, a boolean or null.</param>
     public sealed record Scalar(Place Place, string Text, bool IsUnquoted) : YamlTree(Place);
 
-    public sealed record Sequence(Place Place, IReadOnlyList<YamlTree> Items) : YamlTree(Place);
+    public sealed record Sequence(Place Place, IReadOnlyList<YamlTree> Items, bool IsTuple = false) : YamlTree(Place);
+
+    /// <summary>An argument of a step. Edits take it as one value: they merge nothing into it, and its null removes nothing.</summary>
+    public sealed record Argument(YamlTree Content) : YamlTree(Content.Place);
 
     public sealed record Mapping(Place Place, IReadOnlyList<(Scalar Key, YamlTree Value)> Entries) : YamlTree(Place)
     {
@@ -150,6 +149,7 @@ internal abstract record YamlTree(Place Place)
             Scalar { IsUnquoted: true, Text: "" } => "nothing",
             Scalar scalar => $"'{Violation.Shorten(scalar.Text)}'",
             Sequence => "a list",
+            Argument argument => argument.Content.Description,
             _ => "a mapping",
         };
 }

@@ -91,7 +91,7 @@ internal static class OptunaJournal
     /// </summary>
     private static (string Distribution, double Number) Encode(Value value, ParameterSpec? space)
     {
-        if (space is not null && space.Values.Count == 0 && value.KindCase == Value.KindOneofCase.NumberValue)
+        if (space is not null && space.Values.Count == 0 && ArgumentValue.ToNumber(value) is { } number)
         {
             var isInteger = space.Distribution.StartsWith("int", StringComparison.Ordinal);
             return (
@@ -110,7 +110,7 @@ internal static class OptunaJournal
                         },
                     }
                 ),
-                value.NumberValue
+                number
             );
         }
 

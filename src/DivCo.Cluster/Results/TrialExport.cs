@@ -98,7 +98,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
         }
     }
 
-    /// <summary>Returns all settings of the trial by path, with their defaults. A list becomes a text.</summary>
+    /// <summary>Returns all settings of the trial by path, with their defaults. A list, a tuple or a dictionary becomes a string.</summary>
     private IEnumerable<(string Path, Value Value)> ListSettings(Trial trial)
     {
         return Flatten("", Struct.Parser.ParseJson(TrialFile.Write(SweepDefaults.Resolve(spec, trial.Parameters))));
@@ -107,6 +107,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             section.Fields.SelectMany(field =>
                 field.Value switch
                 {
+                    _ when ArgumentValue.IsAt(prefix) => [(prefix + field.Key, Simplify(field.Value))],
                     { StructValue: { } inner } => Flatten($"{prefix}{field.Key}.", inner),
                     { ListValue: { } list } => [(prefix + field.Key, Value.ForString($"{list}"))],
                     { HasStringValue: true } =>
@@ -159,13 +160,22 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
         }
     }
 
-    /// <summary>Converts a parameter value to a number, string or bool. Null for any other kind.</summary>
-    public static object? ToObject(Value value) =>
-        value.KindCase switch
+    /// <summary>Converts a parameter value to a number, string or bool.</summary>
+    public static object ToObject(Value value) =>
+        Simplify(value) switch
         {
-            Value.KindOneofCase.NumberValue => value.NumberValue,
-            Value.KindOneofCase.StringValue => UploadName.Split(value.StringValue).Name,
-            Value.KindOneofCase.BoolValue => value.BoolValue,
-            _ => null,
+            { HasNumberValue: true } number => number.NumberValue,
+            { HasBoolValue: true } truth => truth.BoolValue,
+            var text => text.StringValue,
+        };
+
+    /// <summary>Returns a number, a string or a boolean, because other tools know no other parameters.</summary>
+    private static Value Simplify(Value value) =>
+        value switch
+        {
+            { HasBoolValue: true } => value,
+            _ when ArgumentValue.ToNumber(value) is { } number => Value.ForNumber(number),
+            { HasStringValue: true } => Value.ForString(UploadName.Split(value.StringValue).Name),
+            _ => Value.ForString(ArgumentValue.Format(value)),
         };
 }

@@ -10,7 +10,6 @@ internal static class TrialFile
     private static readonly JsonFormatter _formatter = new(
         JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true).WithIndentation()
     );
-    private static readonly JsonParser _parser = new(JsonParser.Settings.Default.WithRecursionLimit(16));
 
     public static string Write(TrialSpec trial) => _formatter.Format(trial) + "\n";
 
@@ -19,7 +18,7 @@ internal static class TrialFile
     {
         try
         {
-            return UntrustedJson.Parse(() => _parser.Parse<TrialSpec>(text));
+            return UntrustedJson.Parse(() => JsonParser.Default.Parse<TrialSpec>(text));
         }
         catch (InvalidDataException e)
         {

@@ -61,6 +61,11 @@ public static class ResultsJson
 
             foreach (var (name, value) in (node as JsonObject)?.ToList() ?? [])
             {
+                if (name == ArgumentValue.Group && value is JsonObject)
+                {
+                    continue; // an argument may have any name, and be null or "NaN"
+                }
+
                 var holdsNumbers = isMapOfNumbers || _numbers.Contains(name);
                 if (value is JsonArray or JsonObject)
                 {

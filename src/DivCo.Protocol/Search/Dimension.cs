@@ -75,8 +75,14 @@ public sealed class Dimension
         }
 
         var number = NumberAt(Math.Clamp(coordinate, 0, 1));
-        return Value.ForNumber(Math.Clamp(number, _parameter.Min, _parameter.Max));
+        return ToValue(Math.Clamp(number, _parameter.Min, _parameter.Max));
     }
+
+    /// <summary>Converts a number of the range. An argument has no type of its own, so the distribution decides between int and float.</summary>
+    public Value ToValue(double number) =>
+        ArgumentValue.IsAt(Path) && !Distributions.IsWhole(_parameter.Distribution)
+            ? ArgumentValue.ForFloat(number)
+            : Value.ForNumber(number);
 
     /// <summary>Returns one of the possible values by its index, from 0 to <see cref="Count"/> - 1.</summary>
     internal Value ValueOf(long number) =>
@@ -84,7 +90,7 @@ public sealed class Dimension
         {
             { Categories: > 0 } => _parameter.Values[(int)number],
             { Steps: > 0 } => ValueAt((number + 0.5) / Steps),
-            _ => Value.ForNumber(_parameter.Min + number),
+            _ => ToValue(_parameter.Min + number),
         };
 
     /// <summary>Returns the coordinate of a value. Null if the search can't draw the value.</summary>
@@ -97,8 +103,7 @@ public sealed class Dimension
 
         var min = _parameter.Min;
         var max = _parameter.Max;
-        var number = value.NumberValue;
-        if (value.KindCase != Value.KindOneofCase.NumberValue || !(number >= min && number <= max))
+        if (ArgumentValue.ToNumber(value) is not { } number || !(number >= min && number <= max))
         {
             return null;
         }

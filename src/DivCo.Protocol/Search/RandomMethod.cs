@@ -29,13 +29,13 @@ internal sealed class RandomMethod : ISearchMethod
         {
             { Values.Count: > 0 } => dimension.Parameter.Values[(int)(u * dimension.Categories)],
             { HasStep: true } or { Distribution: Distributions.IntLogUniform } => dimension.ValueAt(u),
-            { Distribution: Distributions.LogUniform } => Value.ForNumber(
+            { Distribution: Distributions.LogUniform } => dimension.ToValue(
                 Math.Clamp(Math.Exp(Math.Log(min) + (u * (Math.Log(max) - Math.Log(min)))), min, max)
             ),
-            { Distribution: Distributions.IntUniform } => Value.ForNumber(
+            { Distribution: Distributions.IntUniform } => dimension.ToValue(
                 Math.Clamp(min + Math.Floor(u * (max - min + 1)), min, max)
             ),
-            _ => Value.ForNumber(Math.Clamp(min + (u * (max - min)), min, max)),
+            _ => dimension.ToValue(Math.Clamp(min + (u * (max - min)), min, max)),
         };
     }
 

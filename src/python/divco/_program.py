@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import IO, Any, NoReturn, cast
 
 Json = dict[str, Any]
@@ -118,34 +118,6 @@ def to_options(**options: object) -> list[str]:
             if one is not None and one is not False:
                 words += [f"--{name.replace('_', '-')}", *([] if one is True else [str(one)])]
     return words
-
-
-def to_changes(fields: Iterable[tuple[str, object]]) -> list[str]:
-    """Returns the options that give fields of a sweep these values. None removes a field, and a later value wins."""
-    return to_options(set=[f"{field}={to_json(value, field)}" for field, value in fields])
-
-
-def to_json(value: object, field: str) -> str:
-    """Formats the value of a field. Raises TypeError if a sweep file can't have such a value."""
-
-    def convert(other: Any) -> Any:
-        if isinstance(other, Mapping):
-            return dict(other)
-        if isinstance(other, range):
-            return list(other)
-        if isinstance(other, os.PathLike):
-            return os.fspath(other)
-        if hasattr(other, "tolist"):  # NumPy and PyTorch
-            return other.tolist()
-        message = f"{field}: expected a number, a text, a list or a dictionary, found {type(other).__name__}"
-        if callable(other):
-            message += (
-                "; your networks and losses go into a step, as in step=divco.recipes.Classes(G, D, classes). "
-                "See docs/networks.md for the recipes, and docs/steps.md for your own step"
-            )
-        raise TypeError(message)
-
-    return json.dumps(value, default=convert, ensure_ascii=False)
 
 
 def write_remark(remark: str | Message) -> None:

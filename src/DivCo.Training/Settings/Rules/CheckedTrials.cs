@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
@@ -26,15 +27,20 @@ public static class CheckedTrials
     /// <param name="sweep">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static IEnumerable<TrialSpec> Select(SweepSpec sweep)
     {
-        var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Value)[0]);
+        var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Key, drawn.Value)[0]);
         var others =
             from path in ParameterPath.In(sweep)
             where sweep.Parameters.ContainsKey(path) && _deciding.Contains(ParameterPath.Declared(path))
-            from value in ListValues(sweep.Parameters[path]).Skip(1)
+            from value in ListValues(path, sweep.Parameters[path]).Skip(1)
             select new Dictionary<string, Value>(first) { [path] = value };
         return others.Prepend(first).Select(choice => SweepDefaults.Resolve(sweep, choice));
     }
 
-    private static Value[] ListValues(ParameterSpec drawn) =>
-        drawn.Values.Count > 0 ? [.. drawn.Values] : [Value.ForNumber(drawn.Min), Value.ForNumber(drawn.Max)];
+    private static Value[] ListValues(string path, ParameterSpec drawn)
+    {
+        var dimension = new Dimension(path, drawn);
+        return drawn.Values.Count > 0
+            ? [.. drawn.Values]
+            : [dimension.ToValue(drawn.Min), dimension.ToValue(drawn.Max)];
+    }
 }

@@ -77,21 +77,10 @@ public abstract record FieldRule
     /// <summary>A value that a step's constructor gets.</summary>
     public sealed record Argument : FieldRule
     {
-        private const int MaxBytes = 16_384;
-
         public override string Allowed =>
-            $"a number, a text, true, false, or a list of these, of at most {MaxBytes / 1024} KiB";
+            $"null, true, false, a number, a string, a list, a {ArgumentValue.TupleTag}, or a mapping whose keys are strings or whole numbers, of at most {ArgumentValue.MaxBytes / 1024} KiB and {ArgumentValue.MaxDepth} levels";
 
-        public override bool Allows(Value value) => IsPlain(value) && value.CalculateSize() <= MaxBytes;
-
-        private static bool IsPlain(Value value) =>
-            value.KindCase switch
-            {
-                Value.KindOneofCase.NumberValue => double.IsFinite(value.NumberValue),
-                Value.KindOneofCase.StringValue or Value.KindOneofCase.BoolValue => true,
-                Value.KindOneofCase.ListValue => value.ListValue.Values.All(IsPlain),
-                _ => false,
-            };
+        public override bool Allows(Value value) => ArgumentValue.IsValid(value);
     }
 
     public sealed record Truth : FieldRule

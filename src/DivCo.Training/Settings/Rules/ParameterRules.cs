@@ -102,7 +102,7 @@ internal static class ParameterRules
             {
                 yield return new($"{key}.values[{i}]", rule);
             }
-            else if (values[i].ListValue is not null)
+            else if (values[i].ListValue is not null && !ArgumentValue.IsAt(path))
             {
                 yield return new($"{key}.values[{i}]", $"a list can't be searched; set it in trial.{path}");
             }
@@ -205,7 +205,8 @@ internal static class ParameterRules
             return $"{bound} has no logarithm; must be above 0";
         }
 
-        return TrialRules.FindError(path, Value.ForNumber(bound));
+        var error = TrialRules.FindError(path, new Dimension(path, parameter).ToValue(bound));
+        return double.IsFinite(bound) ? error : error ?? $"{bound} is not finite; a range needs two finite numbers";
     }
 
     /// <summary>Returns the error in the step of a range whose other fields are valid. Null if there is none.</summary>

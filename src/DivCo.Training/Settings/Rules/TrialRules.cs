@@ -55,6 +55,9 @@ internal static class TrialRules
             Value.KindOneofCase.ListValue when value.ListValue.Values is [var first, var second] =>
                 $"[{Show(first)}, {Show(second)}]",
             Value.KindOneofCase.ListValue => "a list",
+            Value.KindOneofCase.StructValue when ArgumentValue.IsValid(value) => Violation.Shorten(
+                ArgumentValue.Format(value)
+            ),
             Value.KindOneofCase.StructValue => "a mapping",
             _ => "nothing (null)",
         };

@@ -32,6 +32,7 @@ from torch.nn.utils import parametrize
 
 from divco._bundle.module_variables import compare_variables, describe_variables
 from divco._bundle.sources import BundledSources, is_own, remember_lines
+from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
 
 __all__ = ["Bundle", "is_own", "load"]
@@ -160,7 +161,7 @@ def import_target(module: str, attribute: str, name: str) -> Any:
 
 
 def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module:
-    """Calls a class or function with a trial's arguments. Returns an instance unchanged."""
+    """Calls a class or function with a trial's arguments, which are still encoded. Returns an instance unchanged."""
     if isinstance(target, nn.Module):
         if arguments:
             raise StepError(
@@ -171,7 +172,9 @@ def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module
     if not callable(target):
         raise StepError(f"{name} is a {type(target).__name__}; expected a torch.nn.Module, its class, or a function")
 
-    step = target(**_fit_arguments(target, arguments, name))
+    keywords = decode_all(arguments)
+    _check_arguments(target, keywords, name)
+    step = target(**keywords)
     if not isinstance(step, nn.Module):
         raise StepError(f"{name} returns a {type(step).__name__}; expected a torch.nn.Module")
     return step
@@ -190,38 +193,18 @@ def restore_cached(function: Callable[..., object], parameters: Mapping[str, Any
     return functools.lru_cache(**parameters)(function)
 
 
-def _fit_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> dict[str, Any]:
+def _check_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> None:
     parameters = inspect.signature(target).parameters.values()
     named = {one.name: one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)}
     takes_any = any(one.kind == one.VAR_KEYWORD for one in parameters)
     if not takes_any and (unknown := arguments.keys() - named.keys()):
         advice = f"use one of {', '.join(named)}" if named else "it takes none"
+        if (owner := min(unknown).partition(".")[0]) in named:
+            advice = f"to set a key of {owner}, also give the whole dictionary as arguments.{owner}"
         raise StepError(f"trial.arguments.{min(unknown)}: {name} has no such argument; {advice}")
     for key, parameter in named.items():
         if parameter.default is parameter.empty and key not in arguments:
             raise StepError(f"trial.arguments.{key}: is missing, and {name} has no default for it; give it a value")
-    return {key: _convert(arguments[key], named.get(key)) for key in sorted(arguments)}
-
-
-def _convert(value: Any, parameter: inspect.Parameter | None) -> Any:
-    """A sweep doesn't tell 1 from 1.0, nor lists from tuples. The parameter's default or annotation decides."""
-    default = getattr(parameter, "default", None)
-    annotation = getattr(parameter, "annotation", None)
-    if annotation in (float, "float") and not isinstance(default, float):
-        default = 0.0
-    return _convert_like(value, default)
-
-
-def _convert_like(value: Any, example: Any) -> Any:
-    if isinstance(value, list):
-        first = example[0] if isinstance(example, (list, tuple)) and example else None
-        items = [_convert_like(item, first) for item in value]
-        if any(isinstance(item, float) for item in items):
-            items = [_convert_like(item, 0.0) for item in items]  # Adam refuses betas of (0, 0.99)
-        return tuple(items) if isinstance(example, tuple) else items
-    if isinstance(value, bool) or not isinstance(value, (int, float)):
-        return value
-    return float(value) if isinstance(example, float) or value != int(value) else int(value)
 
 
 class _Places:

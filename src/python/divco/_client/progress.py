@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from divco._client.picture import remove_sounds
+from divco._core import arguments
 from divco._program import Json, Message, write_remark
 
 _MOST_ROWS = 20
@@ -81,7 +82,7 @@ def render_table(sweep: Json) -> str:
         )
     ]
     for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
-        parameters = read_parameters(trial)
+        parameters = _show_parameters(trial)
         metrics = trial["metrics"]
         values = [*map(parameters.get, searched), trial.get("value"), *map(metrics.get, columns)]
         remark = trial["waiting"] or trial["remark"] or trial.get("collapse", {}).get("reason") or trial["reason"]
@@ -141,10 +142,23 @@ def read_index(trial: Json) -> int:
 
 def read_parameters(trial: Json) -> Json:
     """Returns the searched values of a trial. Uploaded files have their names, without their hashes."""
-    return {
-        path: value.partition("@sha256:")[0] if isinstance(value, str) else value
-        for path, value in sorted(trial["parameters"].items())
-    }
+    return {path: _read_parameter(path, value) for path, value in sorted(trial["parameters"].items())}
+
+
+def _read_parameter(path: str, value: object) -> object:
+    if path.startswith(arguments.PREFIX):
+        return arguments.decode(value)
+    return value.partition("@sha256:")[0] if isinstance(value, str) else value
+
+
+def _show_parameters(trial: Json) -> Json:
+    """Returns the cells for a trial's parameters. Those of arguments tell 2 from 2.0 and "2", and show None."""
+    cells = read_parameters(trial)
+    for path, value in cells.items():
+        is_fraction = isinstance(value, float) and not value.is_integer()
+        if path.startswith(arguments.PREFIX) and not is_fraction:
+            cells[path] = repr(value)
+    return cells
 
 
 def _order(trial: Json) -> tuple[bool, float]:

@@ -11,8 +11,9 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from divco._client.settings import to_changes, to_mapping
 from divco._client.sweep import Sweep, follow
-from divco._program import AnyPath, InputError, Json, Message, call, to_changes, to_json, to_options, write_remark
+from divco._program import AnyPath, InputError, Json, Message, call, to_options, write_remark
 
 if TYPE_CHECKING:
     from torch.nn import Module
@@ -79,8 +80,8 @@ def run(
             Give an instance, or its class or a function that returns it, or name one of these as "train.py:Step".
             The workers get an instance with its weights, and construct the others with the trial's seed.
             For your own generator and discriminator, give one of `divco.recipes`. See docs/networks.md.
-        arguments: For the step's class or function: numbers, texts, booleans, and lists of these.
-            Search them as "arguments.NAME" in `parameters`.
+        arguments: For the step's class or function: None, booleans, numbers and strings, also in lists, tuples and
+            dictionaries. Search them in `parameters`, as "arguments.NAME" or "arguments.NAME.KEY".
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`.
@@ -149,7 +150,7 @@ def _describe_python_data(step: Any) -> Json:
 
 def _describe_source(source: Any) -> str:
     if isinstance(source, Mapping):
-        return to_json(source, "source")
+        return to_mapping(source)
     path: str = os.path.abspath(os.path.expanduser(source))
     os.stat(path)
     return path

@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from divco._client.batch_and_replay import Batch, Replay, read_batch
 from divco._client.picture import Picture
 from divco._client.progress import Progress, read_index, read_parameters, read_state, render_table
-from divco._program import AnyPath, Json, call, execute, to_changes, to_options, write_remark
+from divco._client.settings import to_changes
+from divco._core.arguments import PREFIX
+from divco._program import AnyPath, Json, call, execute, to_options, write_remark
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -116,6 +118,10 @@ class Sweep:
             for trial in trials
         ]
         table = pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
+        for name in {name for trial in trials for name in trial.parameters if name.startswith(PREFIX)}:
+            values = [trial.parameters.get(name, math.nan) for trial in trials]
+            if len(set(map(type, values))) > 1:  # pandas would turn None into NaN, and 2 into 2.0
+                table[f"params.{name}"] = pandas.Series(values, index=table.index, dtype=object)
         if any(trial.skipped_updates for trial in trials):
             table["metrics.skipped_updates"] = [trial.skipped_updates for trial in trials]
         return table
@@ -201,6 +207,7 @@ class Trial:
 
     def __init__(self, sweep: Sweep, status: Json):
         self._sweep = sweep
+        self._encoded_parameters: Json = status["parameters"]
         self.id: str = status["id"]
         self.index: int = read_index(status)
         self.state: str = read_state(status)
@@ -283,7 +290,7 @@ class Trial:
 
         if using is not None:
             trial = self._sweep._get()["spec"]["trial"]
-            using = pack_for_trial(using, self._sweep._data if data is None else data, trial, self.parameters)
+            using = pack_for_trial(using, self._sweep._data if data is None else data, trial, self._encoded_parameters)
         elif data is not None:
             raise ValueError("data= needs using=; give it your step")
         result = self._sweep._call("evaluate", self._address(step), *to_options(using=using, **options))
