@@ -6,7 +6,8 @@ from torch import Tensor
 
 from divco._child.checks.audit import Auditor
 from divco._child.handlers.training import Trainer
-from divco._child.training.state import Source, State, StoredFile
+from divco._child.training.start_from import Source, compare, start_from
+from divco._child.training.state import State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import require
 
@@ -54,7 +55,7 @@ class StateFiles(messages.StateRole):
         self.live.load(StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"]))
 
     def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:
-        return self.live.compare(StoredFile(optimizer_file, entries))
+        return compare(self.live, StoredFile(optimizer_file, entries))
 
     def start_from(
         self,
@@ -69,7 +70,7 @@ class StateFiles(messages.StateRole):
         self._trainer.training.optimizers.set_starts(starts)
         weights = StoredFile(weights_file, entries["weights"])
         optimizer = StoredFile(optimizer_file, entries["optimizer"])
-        return self.live.start_from(weights, optimizer, Source(step, taken["rows"], taken["new"], taken["is_fork"]))
+        return start_from(self.live, weights, optimizer, Source(step, taken["rows"], taken["new"], taken["is_fork"]))
 
 
 def _write(file: int, entries: list[messages.TensorEntry], content: Mapping[str, Tensor]) -> None:
