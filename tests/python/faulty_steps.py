@@ -89,6 +89,8 @@ class HalfOverflow(Base):
 
 
 class BufferOnly(Base):
+    summed = ("level",)
+
     def term(self, x, batch):
         self.level = self.level.lerp(x.sum(1).log().mean(), 0.1)  # fault
         return self.G(x).square()

@@ -3,6 +3,8 @@
 It uses nothing of the package but the marks on the methods, and the child's seeds, which give it the same numbers.
 """
 
+import copy
+import functools
 import math
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -88,7 +90,11 @@ class Loop:
             for name, weight in weights.items()
             if self.settings[network].get("average")
         }
-        self.copies = {name: [step.get_buffer(name).clone() for _ in range(shards)] for name in self.list("per_shard")}
+        buffers = dict(step.named_buffers())
+        separate = self.list("per_shard")
+        self.copies = {name: [buffers[name].clone() for _ in range(shards)] for name in separate if name in buffers}
+        attributes = {name: getattr(*self.locate(name), None) for name in separate if name not in buffers}
+        self.attributes = [copy.deepcopy(attributes) if shards > 1 else {} for _ in range(shards)]
         self.first = {name: tensor.detach().clone() for name, tensor in named if tensor in self.trained}
 
     def read_attribute(self, name):
@@ -98,6 +104,14 @@ class Loop:
     def list(self, attribute):
         layers = self.step.named_modules()
         return [f"{path}.{name}".lstrip(".") for path, layer in layers for name in getattr(layer, attribute, ())]
+
+    def locate(self, path):
+        *holders, name = path.split(".")
+        return functools.reduce(getattr, holders, self.step), name
+
+    def write_attributes(self, shard):
+        for path, value in self.attributes[shard].items():
+            setattr(*self.locate(path), value)
 
     def create_adam(self, network):
         own = self.settings[network]
@@ -143,6 +157,7 @@ class Loop:
                 weight.grad = None
             if self.shards > 1:
                 self.write_buffers(start | {key: copies[shard] for key, copies in self.copies.items()})
+            self.write_attributes(shard)
             batch = read_shard(number, shard) | {"step": torch.tensor(float(number))}
             self.generators.seed(self.seed, number, name, shard)
             with torch.autocast("cpu", torch.bfloat16, enabled=self.is_bf16, cache_enabled=False):
@@ -152,7 +167,9 @@ class Loop:
             for weight in (weight for weight in trained if weight.grad is not None):
                 gradients[weight] = gradients.get(weight, 0) + weight.grad.to_dense() / self.shards
             ends.append(self.copy_buffers())
+            self.attributes[shard] = {path: getattr(*self.locate(path)) for path in self.attributes[shard]}
 
+        self.write_attributes(0)
         if self.shards > 1:
             self.combine_buffers(start, ends)
         for weight in self.step.parameters():
@@ -188,8 +205,8 @@ class Loop:
                 combined[name] = values[0]
             elif name in summed:
                 combined[name] = first + sum(value - first for value in values)
-            elif not all(torch.equal(value, values[0]) for value in values):
-                combined[name] = torch.stack(values).double().mean(0).to(first.dtype)
+            else:
+                combined[name] = values[0]
         self.write_buffers(combined)
 
     def optimize(self, mark, number, gradients):

@@ -82,13 +82,14 @@ class Child:
         networks = [network for update in self.opened["updates"] for network in update["networks"]]
         self.settings = {name: plain_loop.DEFAULTS | self.read_defaults(f"optimizers.{name}") for name in networks}
         optimizers = {name: describe_optimizer(own) for name, own in self.settings.items()}
-        with create_files(2) as (sums, batches):
+        with create_files(3) as (sums, batches, changes):
             os.ftruncate(sums, 4 * length)
             self.sum = torch.frombuffer(mmap.mmap(sums, 0), dtype=torch.float32)
             send(
                 self.worker.configure,
                 sums_file=sums,
                 batches_file=batches,
+                changes_file=changes,
                 slot_length=length,
                 weights=self.read_defaults("weights"),
                 optimizers=optimizers,
@@ -107,6 +108,7 @@ class Trial:
         worker: The first worker.
         probed: The first worker's answer to `probe`.
         records: The last worker's numbers of each update so far.
+        changed_bytes: The length of the changes to the shards' state, for each update so far.
     """
 
     def __init__(
@@ -121,6 +123,7 @@ class Trial:
         self.shards = shards
         self.step = 0
         self.records: list[messages.ChildRecord] = []
+        self.changed_bytes: list[int] = []
         self.children = [Child(create, shards, precision, is_exact, device) for _ in range(workers)]
         self.worker = self.children[0].worker
         self.updates = self.children[0].opened["updates"]
@@ -191,8 +194,15 @@ class Trial:
 
         unreached = set.intersection(*(set(answer["unreached"]) for answer in answers))
         rates = self.plan(update, self.step)["rates"]
-        for trainer in trainers:
-            applied = send(trainer.apply, unreached=sorted(unreached), rates=rates, decays=decays, shares=True)
+        changes = [os.pread(one.changes_file, answer["changed_bytes"], 0) for one, answer in zip(trainers, answers)]
+        self.changed_bytes.append(sum(map(len, changes)))
+        for rank, trainer in enumerate(trainers):
+            others = b"".join(changes[:rank] + changes[rank + 1 :])
+            os.pwrite(trainer.changes_file, others, 0)
+            offsets = [0] if others else []
+            applied = send(
+                trainer.apply, unreached=sorted(unreached), rates=rates, decays=decays, shares=True, changes=offsets
+            )
             records = [applied["record"]] if applied["record"] else send(trainer.read_records)
         self.records += records
 

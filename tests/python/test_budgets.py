@@ -92,7 +92,7 @@ def compute(trial, update, shares=False):
 
 def apply(trial, shares=False):
     rates = {"G": 1e-3, "D": 1e-3}
-    send(trial.worker.training.apply, unreached=[], rates=rates, decays=trial.list_decays(), shares=shares)
+    send(trial.worker.training.apply, unreached=[], rates=rates, decays=trial.list_decays(), shares=shares, changes=[])
     trial.step += 1
 
 

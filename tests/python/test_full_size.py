@@ -314,7 +314,7 @@ def create_pairs(recipe=recipes.Pairs):
 
 def create_cycle(back=None):
     there = models.Translator(width=2, blocks=1)
-    return recipes.Cycle(there, back or there, nn.Conv2d(3, 1, 1), nn.Conv2d(3, 1, 1), (3, 16, 16))
+    return recipes.Cycle(there, back or there, nn.Conv2d(3, 1, 1), nn.Conv2d(3, 1, 1))
 
 
 def create_tokenizer():

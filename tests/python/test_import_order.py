@@ -59,6 +59,10 @@ def test_the_core_and_the_program_import_nothing_above_them():
     assert find_uses("_program.py", "divco") == {}
 
 
+def test_the_declared_state_imports_only_the_core():
+    assert find_uses("_state/**/*.py", "divco", allowed=["divco._state", "divco._core"]) == {}
+
+
 @pytest.mark.parametrize("part", CHILD_PARTS)
 def test_the_parts_of_the_child_import_only_downwards(part):
     below = CHILD_PARTS[CHILD_PARTS.index(part) :]

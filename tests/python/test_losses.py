@@ -2,6 +2,7 @@
 
 import math
 import pathlib
+import random
 from unittest import mock
 
 import pytest
@@ -223,7 +224,7 @@ class TestTerms:
             "contrastive": losses.Contrastive(tau=0.1, negatives=3, every=1),
             "features": "last",
         }
-        step = recipes.Cycle(there, back, for_a, for_b, (1, 4, 4), **options)
+        step = recipes.Cycle(there, back, for_a, for_b, **options)
         drawn = self.spy(step)
         found = step.g({"a": self.inputs, "b": self.targets})["contra"]
         to_b = compute_equation_3(there, lambda image, _: for_b.describe(image), self.inputs, drawn[0], 0.1)
@@ -249,7 +250,7 @@ class TestTerms:
     def test_each_domain_has_its_own_head_for_latent_regression(self):
         there, back, for_a, for_b = Translator(), Translator(), Critic(1), Critic(1)
         heads = [nn.Linear(3 * 2 * 2, 2) for _ in "ab"]
-        step = recipes.Cycle(there, back, for_a, for_b, (1, 4, 4), latent_dim=2, latent_head=heads, features="last")
+        step = recipes.Cycle(there, back, for_a, for_b, latent_dim=2, latent_head=heads, features="last")
         latents = torch.randn(2, 3, 2)
         with mock.patch("torch.randn", side_effect=list(latents)):
             found = step.g({"a": self.inputs, "b": self.targets})["latent"]
@@ -287,13 +288,13 @@ class Formula(nn.Module):
 class TestRecipeParts:
     def test_the_cycle_recipe_has_the_losses_of_the_paper(self):
         paper = cyclegan.Step()
-        recipe = recipes.Cycle(paper.G, paper.F, paper.D_X, paper.D_Y, (1, 32, 32), identity=True)
+        recipe = recipes.Cycle(paper.G, paper.F, paper.D_X, paper.D_Y, identity=True)
         batch = {domain: torch.randn(2, 1, 32, 32) for domain in "ab"}
         assert_close(recipe.g(batch), paper.g(batch))
         assert_close(sum(recipe.weights[name] * term for name, term in recipe.d(batch).items()), paper.d(batch))
 
     def test_one_direction_of_a_sample_needs_only_its_generator_and_has_the_same_images(self):
-        step = recipes.Cycle(Translator(), Translator(), None, None, (1, 4, 4), latent_dim=2)
+        step = recipes.Cycle(Translator(), Translator(), None, None, latent_dim=2)
         batch = {domain: torch.randn(2, 1, 4, 4) for domain in "ab"}
         torch.manual_seed(1)
         both = step.sample(batch)
@@ -302,18 +303,17 @@ class TestRecipeParts:
         assert_close(step.sample(batch, names=["a"]), {"a": both["a"]}, rtol=0, atol=0)
 
     def test_a_pool_fills_and_then_swaps_half_of_the_images(self):
-        pool = ImagePool(5, (1, 1, 1))
+        random.seed(0)
+        pool = ImagePool(6)
         swaps = 0
         batches = torch.arange(1.0, 601).view(-1, 3, 1, 1, 1)
         for new in batches[:2]:
             assert_close(pool(new), new)
-        assert pool.images.flatten().tolist() == [1, 2, 3, 4, 5]
+        assert list(map(float, pool.images)) == [1, 2, 3, 4, 5, 6]
         for new in batches[2:]:
-            before = pool.images.clone()
+            before = list(pool.images)
             shown = pool(new)
-            is_replaced = pool.images != before
-            assert set(shown[shown != new].tolist()) == set(before[is_replaced].tolist())
-            assert set(pool.images[is_replaced].tolist()) <= set(new[shown != new].tolist())
+            assert sorted([*shown, *pool.images]) == sorted([*new, *before])
             swaps += int((shown != new).sum())
         assert swaps == pytest.approx(300, abs=40)
 

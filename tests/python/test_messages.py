@@ -41,7 +41,7 @@ def test_a_new_child_names_the_message_that_creates_a_role(name, needed):
 
 def test_a_role_names_the_message_that_must_come_first():
     worker = Trial(ordinary_steps.Logs).worker
-    assert_needs(ask(worker, "apply", unreached=[], rates={}, decays=None, shares=False), "compute")
+    assert_needs(ask(worker, "apply", unreached=[], rates={}, decays=None, shares=False, changes=[]), "compute")
     assert_needs(ask(worker, "exchange"), "open_route")
     assert_needs(ask(worker, "read_watched_state"), "watch_state")
 

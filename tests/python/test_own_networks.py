@@ -171,7 +171,7 @@ class TestTrainings:
             discriminators = [models.PatchDiscriminator(3, 0, 2) for _ in "ab"]
             contrast = {"contrastive": losses.Contrastive(), "encoder": nn.Conv2d(3, 2, 8, 8)}
             options = {"mode_seeking": True} if seeks_modes else contrast
-            return recipes.Cycle(*generators, *discriminators, (3, 16, 16), latent_dim=2, **options)
+            return recipes.Cycle(*generators, *discriminators, latent_dim=2, **options)
 
         generators = tuple(Translator(nn.Conv2d(3 + 2, 3, 1)) for _ in "ab")
         nn.init.constant_(generators[1].layers[0].bias, 5)

@@ -45,7 +45,7 @@ WHEN_ABSENT = {
 
 def create_recipe(task, **options):
     if task == "unpaired":
-        return recipes.Cycle(*[nn.Identity()] * 4, (1, 1, 1), **options)
+        return recipes.Cycle(*[nn.Identity()] * 4, **options)
     if task == "paired":
         return recipes.Pairs(nn.Identity(), nn.Identity(), **options)
     return recipes.Classes(nn.Identity(), nn.Identity(), 2, **options)

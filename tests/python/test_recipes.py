@@ -51,7 +51,7 @@ def create_pairs():
 def create_cycle():
     generators = [models.Translator(1, 4, blocks=1) for _ in "ab"]
     discriminators = [models.PatchDiscriminator(1, 0, 4) for _ in "ab"]
-    step = recipes.Cycle(*generators, *discriminators, (1, 16, 16), pool_size=3, identity=True, losses={"edges": edges})
+    step = recipes.Cycle(*generators, *discriminators, pool_size=3, identity=True, losses={"edges": edges})
     return step, draw_images("a", "b", side=16)
 
 
@@ -59,7 +59,7 @@ def create_diverse_cycle():
     generators = [models.ModulatedUNet(8, 1, 1, 4) for _ in "ab"]
     discriminators = [models.PatchDiscriminator(1, 0, 4) for _ in "ab"]
     contrastive = losses.Contrastive(tau=0.01, negatives=2)
-    step = recipes.Cycle(*generators, *discriminators, (1, 8, 8), latent_dim=8, pool_size=0, contrastive=contrastive)
+    step = recipes.Cycle(*generators, *discriminators, latent_dim=8, pool_size=0, contrastive=contrastive)
     return step, draw_images("a", "b", side=8)
 
 

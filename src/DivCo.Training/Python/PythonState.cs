@@ -47,6 +47,7 @@ internal sealed class PythonState : IDisposable
             Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
+            Changes = Own(new SharedFile());
             Configure();
             var steps = config.Steps - StartFields.GetFirstStep(config.Spec);
             Probe = Python.Child.Call(
@@ -75,6 +76,9 @@ internal sealed class PythonState : IDisposable
     public PythonStepBatches Batches { get; }
 
     public PythonStepSums Sums { get; }
+
+    /// <summary>The file of <see cref="ShardChanges"/>.</summary>
+    public SharedFile Changes { get; }
 
     public ProbeResult Probe { get; }
 
@@ -258,8 +262,7 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
     /// <param name="step">The checkpoint's step.</param>
-    /// <returns>The networks whose own schedulers start again.</returns>
-    public List<string> StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
+    public RestartedParts StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
     {
         SetProgress((long)step * PythonStepFields.MaxUpdates, history);
         using var loan = Python.Borrow(CancellationToken.None);
@@ -272,7 +275,7 @@ internal sealed class PythonState : IDisposable
             taken
         );
         var restarted = Python.Child.Call(request);
-        return [.. Definition.OwnOptimizers.Intersect(restarted)];
+        return restarted with { Schedulers = [.. Definition.OwnOptimizers.Intersect(restarted.Schedulers)] };
     }
 
     public void Dispose()
@@ -308,6 +311,7 @@ internal sealed class PythonState : IDisposable
             new SetupRole.Configure(
                 Sums.File.Handle,
                 Batches.File.Handle,
+                Changes.Handle,
                 Sums.SlotLength,
                 weights,
                 optimizers,

@@ -130,11 +130,13 @@ internal sealed class PythonStepRunner : IStepRunner
         // 2. Exchange the results with the other ranks.
         var stop = _communicator.Rank == 0 && stopRequested();
         ShardResults[] all = [own];
+        long[] changes = [];
         if (_shares)
         {
             var ranks = _messages.Gather(new RankResults(own, stop));
             all = [.. ranks.Select(rank => rank.Shards)];
             stop = ranks[0].Stop;
+            changes = ExchangeChanges([.. all.Select(rank => rank.ChangedBytes)]);
             if (!_direct.IsOpen)
             {
                 AddUp(update);
@@ -149,10 +151,29 @@ internal sealed class PythonStepRunner : IStepRunner
         var unreached = all.Select(rank => rank.Unreached).Aggregate((one, other) => [.. one.Intersect(other)]);
         var rates = _state.Schedule.ListRates(update, step);
         var decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null;
-        var applied = Child.Call(new TrainingRole.Apply(unreached, rates, decays, _shares));
+        var applied = Child.Call(new TrainingRole.Apply(unreached, rates, decays, _shares, changes));
         _state.Commit(_shares ? [.. all.SelectMany(rank => rank.Losses ?? [])] : null, applied.Record);
         _communicator.Kill?.TriggerAt(_communicator.Device, number, KillPhase.AfterCommit);
         return stop;
+    }
+
+    private long[] ExchangeChanges(long[] lengths)
+    {
+        if (lengths.Any(length => length < 0) || lengths[_communicator.Rank] > _state.Changes.Length)
+        {
+            throw Child.Reject($"the changes to the shards' state have {string.Join(", ", lengths)} bytes");
+        }
+
+        if (lengths.Max() > ShardChanges.MaxBytes)
+        {
+            throw new ChildException(
+                ChildFault.Refused,
+                $"an update changes {lengths.Max()} bytes of the state in per_shard, but a worker can send at most {ShardChanges.MaxBytes}; "
+                    + "keep less there, or use one worker"
+            );
+        }
+
+        return ShardChanges.Exchange(_state.Changes, lengths, _communicator, () => _messages.Next());
     }
 
     private void AddUp(UpdateDefinition update)

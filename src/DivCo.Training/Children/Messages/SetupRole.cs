@@ -26,6 +26,7 @@ internal static class SetupRole
     /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/> and the <see cref="StateRole"/>.</summary>
     /// <param name="SumsFile">The slots in which the child adds up its shards.</param>
     /// <param name="BatchesFile">The file for the tensors of each later <see cref="ServedBatch"/>.</param>
+    /// <param name="ChangesFile">The file in which workers exchange the changes to the state of their shards.</param>
     /// <param name="SlotLength">Number of elements in a slot.</param>
     /// <param name="Weights">The weights of the terms.</param>
     /// <param name="Optimizers">The settings of each network.</param>
@@ -33,6 +34,7 @@ internal static class SetupRole
     public sealed record Configure(
         SafeFileHandle SumsFile,
         SafeFileHandle BatchesFile,
+        SafeFileHandle ChangesFile,
         int SlotLength,
         IReadOnlyDictionary<string, double> Weights,
         IReadOnlyDictionary<string, OptimizerSettings> Optimizers,

@@ -29,7 +29,7 @@ internal static class StateRole
     public sealed record ListTensors(SafeFileHandle OptimizerFile, IReadOnlyList<TensorEntry> Entries)
         : ChildRequest<List<TensorShape>>;
 
-    /// <summary>Takes parts of another trial's checkpoint into the initial state. Returns the networks whose own schedulers start again.</summary>
+    /// <summary>Takes parts of another trial's checkpoint into the initial state.</summary>
     /// <param name="Starts">The steps at which weights and averages were new, by their names.</param>
     /// <param name="Step">The checkpoint's step.</param>
     public sealed record StartFrom(
@@ -39,7 +39,7 @@ internal static class StateRole
         IReadOnlyDictionary<string, int> Starts,
         int Step,
         TakenTensors Taken
-    ) : ChildRequest<List<string>>, IReplayed;
+    ) : ChildRequest<RestartedParts>, IReplayed;
 }
 
 /// <summary>The tensors in the two files of a checkpoint.</summary>
@@ -58,3 +58,8 @@ internal sealed record ListedState(
     IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
     IReadOnlyList<string> NonFinite
 );
+
+/// <summary>The parts of a step that don't continue from another trial's checkpoint.</summary>
+/// <param name="Schedulers">The networks whose own schedulers start again.</param>
+/// <param name="State">The paths of the declared state that the checkpoint lacks, or has in other shapes.</param>
+internal sealed record RestartedParts(IReadOnlyList<string> Schedulers, IReadOnlyList<string> State);

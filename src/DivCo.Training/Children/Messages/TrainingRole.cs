@@ -23,11 +23,13 @@ internal static class TrainingRole
     /// <param name="Unreached">Positions of the update's weights for which no shard had a gradient.</param>
     /// <param name="Rates">The learning rate of each network.</param>
     /// <param name="Decays">The share of its average that each network keeps. Null unless the update is the last of its step.</param>
+    /// <param name="Changes">The offsets of other workers' changes in <see cref="SetupRole.Configure.ChangesFile"/>.</param>
     public sealed record Apply(
         IReadOnlyList<int> Unreached,
         IReadOnlyDictionary<string, double> Rates,
         IReadOnlyDictionary<string, double>? Decays,
-        bool Shares
+        bool Shares,
+        IReadOnlyList<long> Changes
     ) : ChildRequest<AppliedUpdate>, IReplayed;
 
     /// <summary>Returns the records that a GPU has kept since the last call, oldest first.</summary>
@@ -61,7 +63,8 @@ internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList
 /// <param name="Unreached">Positions of the update's weights for which no shard of the rank had a gradient.</param>
 /// <param name="Losses">The losses of each shard. Null if the child keeps them.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>
-internal sealed record ShardResults(int[] Unreached, List<ShardLosses>? Losses, double DataSeconds);
+/// <param name="ChangedBytes">Length of the changes that the child has left at the start of <see cref="SetupRole.Configure.ChangesFile"/>.</param>
+internal sealed record ShardResults(int[] Unreached, List<ShardLosses>? Losses, double DataSeconds, long ChangedBytes);
 
 /// <param name="Curves">The loss and the terms of one shard, by the names of their curves.</param>
 /// <param name="Count">The number of things, such as tokens, that they are the means of. 1 unless the update states it.</param>

@@ -23,7 +23,16 @@ from divco._bundle.own_modules import OwnModules, is_script, parse
 from divco.steps import Update
 
 _MEASURING = {"sample", "measure", "reduce_measures", "goal", "sample_rate", "tiling"}
-_READ_BY_TRAINER = {"create_optimizers", "load_data", "optimizers", "per_shard", "summed", "weights", *dir(nn.Module)}
+_READ_BY_TRAINER = {
+    "create_optimizers",
+    "load_data",
+    "optimizers",
+    "per_shard",
+    "replicated",
+    "summed",
+    "weights",
+    *dir(nn.Module),
+}
 _VARYING = {"initial_seed", "manual_seed", "number", "seed"}
 _READING_VARIABLES = {"eval", "exec", "globals"}
 _ATTRIBUTE_READS = {"LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR"}

@@ -28,6 +28,7 @@ from divco._child.training.gradient_sums import Slots
 from divco._child.training.losses import Losses
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
+from divco._child.training.shard_states import ShardStates
 from divco._child.training.state import State, StoredFile
 from divco._child.training.step import Step
 from divco._child.training.updates import Places, Training
@@ -149,6 +150,7 @@ class Worker(messages.Child):
         step = Step(module, device, shards, precision)
         Generators(device=device).seed(seed, "optimizers")
         optimizers = Optimizers(step)
+        step.declare_state([one for entry in optimizers.entries for one in (entry.optimizer, *entry.schedulers)])
         buffers = BufferChanges(step)
         first_buffers = copy_buffers(step)
         places = {name: Places(step, name, buffers) for name in step.updates}
@@ -168,6 +170,7 @@ class Worker(messages.Child):
         *,
         sums_file: int,
         batches_file: int,
+        changes_file: int,
         slot_length: int,
         weights: dict[str, float],
         optimizers: dict[str, messages.OptimizerSettings],
@@ -192,15 +195,16 @@ class Worker(messages.Child):
             opened.optimizers,
             Losses(step.updates, weights),
             opened.buffers,
+            ShardStates(step, opened.is_exact),
             opened.places,
             Slots(sums_file, slot_length, self.device),
             Generators(roots, self.device.name),
             opened.switches,
         )
-        state = State(step, opened.optimizers, opened.is_exact)
+        state = State(step, opened.optimizers, training.states, opened.is_exact)
         auditor = Auditor(training, state)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
-        self._training = Trainer(training, batches, self.device)
+        self._training = Trainer(training, batches, os.dup(changes_file), self.device)
         self._checks = Checks(self._training, state, auditor, opened.source, self.device, self._group_users)
         self._state = StateFiles(self._training, state, auditor)
 

@@ -138,6 +138,7 @@ class Replayer(Worker):
             channel.call(self, message["name"], message["fields"], files)
         if message["name"] == "configure":
             self._cleanup.callback(os.close, self.training.batches.file)
+            self._cleanup.callback(os.close, self.training.changes_file)
         elif message["name"] == "apply":
             self._report_update()
 

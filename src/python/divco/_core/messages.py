@@ -423,6 +423,7 @@ class SetupRole(Protocol):
         *,
         sums_file: File,
         batches_file: File,
+        changes_file: File,
         slot_length: int,
         weights: dict[str, float],
         optimizers: dict[str, OptimizerSettings],
@@ -505,6 +506,11 @@ class TakenTensors(TypedDict):
     is_fork: bool
 
 
+class RestartedParts(TypedDict):
+    schedulers: list[str]
+    state: list[str]
+
+
 class StateRole(Protocol):
     def inspect_state(self) -> InspectedState: ...
 
@@ -530,7 +536,7 @@ class StateRole(Protocol):
         starts: dict[str, int],
         step: int,
         taken: TakenTensors,
-    ) -> list[str]: ...
+    ) -> RestartedParts: ...
 
     def write_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
 
@@ -558,6 +564,7 @@ class ShardResults(TypedDict):
     unreached: list[int]
     losses: list[ShardLosses] | None
     data_seconds: float
+    changed_bytes: int
 
 
 class RouteMembership(TypedDict):
@@ -577,6 +584,7 @@ class TrainingRole(Protocol):
         rates: dict[str, float],
         decays: dict[str, float] | None,
         shares: bool,
+        changes: list[int],
     ) -> AppliedUpdate: ...
 
     def close_route(self) -> None: ...

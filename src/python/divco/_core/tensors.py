@@ -4,6 +4,7 @@ import ctypes
 import hashlib
 import itertools
 import os
+import urllib.parse
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
@@ -37,6 +38,7 @@ _Key = TypeVar("_Key")
 _TYPE_NAMES = {dtype: name for name, dtype in TYPES.items()}
 _CLOSE_ON_EXEC = 1
 _DIGITS = 16
+_LONGEST_PATH = 400
 _COLUMNS = 512  # of the 64-bit words that a checksum adds up
 
 
@@ -69,9 +71,38 @@ def place(form: messages.TensorForm, offset: int) -> messages.TensorEntry:
     return {"name": form["name"], "dtype": form["dtype"], "shape": form["shape"], "offset": offset}
 
 
+def add_named(found: dict[str, Tensor], path: str, tensor: Tensor) -> str:
+    """Adds a tensor under a new name that a file accepts, and returns that name."""
+    name = urllib.parse.quote(path, safe="+'")[:_LONGEST_PATH]
+    while name in found:
+        name += "'"
+    found[name] = tensor
+    return name
+
+
+def is_expanded(tensor: Tensor) -> bool:
+    """Returns True if several elements share their memory, so that nothing can write to the tensor."""
+    return any(stride == 0 and size > 1 for size, stride in zip(tensor.shape, tensor.stride()))
+
+
+def read_order(tensor: Tensor) -> list[int] | None:
+    """Returns the strides of a tensor's order in memory, on which kernels depend. None for row-major order."""
+    has_order = tensor.layout == torch.strided and not tensor.is_contiguous() and not is_expanded(tensor)
+    return list(torch.empty_like(tensor, device="meta").stride()) if has_order else None
+
+
+def arrange(tensor: Tensor, device: str, strides: list[int] | None) -> Tensor:
+    """Returns a tensor on a device, in an order of `read_order`. Copies it only if it must move."""
+    if strides is None or list(tensor.stride()) == strides:
+        return tensor.to(device)
+    if sum((size - 1) * stride for size, stride in zip(tensor.shape, strides, strict=True)) != tensor.numel() - 1:
+        raise ValueError(f"the strides {strides} don't fit the shape {list(tensor.shape)}")
+    return torch.empty_strided(tensor.shape, strides, dtype=tensor.dtype, device=device).copy_(tensor)
+
+
 def write(file: int, offset: int, tensor: Tensor) -> None:
     """Writes the values of a tensor on any device, in row-major order."""
-    dense = _flatten(tensor).cpu()
+    dense = flatten(tensor).cpu()
     rest = view_memory(dense)
     while rest:
         written = os.pwrite(file, rest, offset)
@@ -81,7 +112,7 @@ def write(file: int, offset: int, tensor: Tensor) -> None:
 
 def to_bytes(tensor: Tensor) -> bytes:
     """Returns the values of a tensor on any device, in row-major order."""
-    dense = _flatten(tensor).cpu()
+    dense = flatten(tensor).cpu()
     return bytes(view_memory(dense))
 
 
@@ -139,7 +170,7 @@ def combine(texts: Iterable[str]) -> str:
     return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:_DIGITS]
 
 
-def _flatten(tensor: Tensor) -> Tensor:
+def flatten(tensor: Tensor) -> Tensor:
     """Returns the bytes of a tensor in row-major order, on its device."""
     plain = tensor.detach().resolve_conj().resolve_neg()
     if plain.layout != torch.strided:
@@ -154,7 +185,7 @@ def _condense(tensor: Tensor) -> Tensor:
     """Arranges a tensor's words in a table, and returns the sums of its rows and columns with the remaining bytes."""
     if hasattr(tensor, "__tensor_flatten__"):  # a quantized weight that wraps plain tensors
         return torch.cat([_condense(getattr(tensor, name)) for name in tensor.__tensor_flatten__()[0]])
-    data = _flatten(tensor.dequantize() if tensor.is_quantized else tensor)
+    data = flatten(tensor.dequantize() if tensor.is_quantized else tensor)
     whole = len(data) - len(data) % (8 * _COLUMNS)
     if whole <= 16 * _COLUMNS:
         return data

@@ -1,6 +1,7 @@
 """CycleGAN (Zhu et al., ICCV 2017), with or without latents."""
 
 import functools
+import random
 from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
@@ -21,7 +22,6 @@ class Cycle(Gan):
         a_to_b, b_to_a: The generators. They take images, and latents [rows, latent_dim] unless `latent_dim` is 0.
             The way back and the identity loss use latent 0.
         discriminator_a, discriminator_b: They take images of their domain.
-        image_shape: (C, H, W) of the training images.
         pool_size: The number of earlier translations that each shard keeps for each discriminator; 0 for none.
         identity: True to add the identity loss, which keeps colours.
         latent_head: As for `Gan`, but two layers: (for images of a, for images of b).
@@ -50,7 +50,6 @@ class Cycle(Gan):
         b_to_a: nn.Module,
         discriminator_a: nn.Module,
         discriminator_b: nn.Module,
-        image_shape: Sequence[int],
         *,
         latent_dim: int = 0,
         pool_size: int = 50,
@@ -70,7 +69,7 @@ class Cycle(Gan):
         self.D = nn.ModuleDict({"a": discriminator_a, "b": discriminator_b})
         self.pools = nn.ModuleDict()
         for domain in "ab":
-            self.pools[domain] = ImagePool(pool_size, image_shape) if pool_size else nn.Identity()
+            self.pools[domain] = ImagePool(pool_size) if pool_size else nn.Identity()
         self.identity = identity
         if identity:
             self.weights = {"identity": 5} | self.weights
@@ -132,33 +131,23 @@ def add_directions(compute_terms: Callable[[Batch, str, str], Tensors], batch: B
 
 
 class ImagePool(nn.Module):
-    """A history of `size` generated images of the shape (C, H, W) (Shrivastava et al., CVPR 2017)."""
+    """A history of `size` generated images (Shrivastava et al., CVPR 2017)."""
 
-    per_shard = ("images", "count")
-    images: Tensor
-    count: Tensor
+    per_shard = ("images",)
 
-    def __init__(self, size: int, image_shape: Sequence[int]) -> None:
+    def __init__(self, size: int) -> None:
         super().__init__()
-        self.register_buffer("images", torch.zeros(size, *image_shape))
-        self.register_buffer("count", torch.zeros((), dtype=torch.int64))
+        self.size = size
+        self.images: list[Tensor] = []
 
-    @torch.no_grad()
     def forward(self, new: Tensor) -> Tensor:
         """Stores and returns images until the pool is full. Then swaps each for a stored one, with probability 1/2."""
-        if new.shape[1:] != self.images.shape[1:]:
-            raise ValueError(f"image_shape: expected {tuple(new.shape[1:])}, found {tuple(self.images.shape[1:])}")
-        new = new.to(self.images.dtype)
-        size = len(self.images)
-        rows = torch.arange(len(new), device=new.device)
-        is_swapped = (self.count == size) & (torch.rand(len(new), device=new.device) < 0.5)
-        drawn = torch.randint(size, rows.shape, device=new.device)
-        shown = torch.where(is_swapped.view(-1, 1, 1, 1), self.images.index_select(0, drawn), new)
-
-        # Slots past the end store nothing. If several rows draw one slot, the last one gets it, on any device.
-        slots = torch.where(is_swapped, drawn, self.count + rows)
-        is_chosen = torch.arange(size, device=new.device)[:, None] == slots
-        incoming = new.index_select(0, (is_chosen * rows).amax(1))
-        self.images.copy_(torch.where(is_chosen.any(1).view(-1, 1, 1, 1), incoming, self.images))
-        self.count.copy_((self.count + len(new)).clamp(max=size))
-        return shown
+        shown = []
+        for image in new.detach().contiguous():
+            if len(self.images) < self.size:
+                self.images.append(image)
+            elif random.random() < 0.5:
+                slot = random.randrange(self.size)
+                image, self.images[slot] = self.images[slot], image
+            shown.append(image)
+        return torch.stack(shown)

@@ -138,10 +138,11 @@ class Auditor:
         state = self._state
         self._keep_originals()
         changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
-        groups = [changing, state.copies, state.capture().tensors, self._training.optimizers.averages]
+        groups = [changing, state.capture().tensors, self._training.optimizers.averages]
         live = [tensor for group in groups for tensor in group.values() if _is_writable(tensor)]
         copies = [tensor.detach().to("cpu", copy=True) for tensor in live]
         now = self._take_snapshot(live)
+        declared = self._training.step.declared.capture().copy_on_write()
 
         def undo() -> None:
             self._training.step.prepare(None)
@@ -152,6 +153,7 @@ class Auditor:
                         _restore(tensor, copy)
                     for name in self._originals.keys() - state.list_unchanged(self._originals):
                         _restore(state.mutable[name], self._originals[name])
+                self._training.step.declared.install(declared.tree, declared.tensors.__getitem__)
             except (torch.OutOfMemoryError, MemoryError) as error:
                 raise LostStateError("the step ran out of memory while it undid a rehearsal") from error
 
@@ -231,19 +233,16 @@ class Auditor:
 
     @contextlib.contextmanager
     def _refusing_writes(self, update: str, is_checked: bool) -> Iterator[None]:
-        """Raises StepError if an update changes a weight or the extra state, which only `apply` may do."""
+        """Raises StepError if an update changes a weight, which only `apply` may do."""
         if not is_checked or not self._training.is_exact:
             yield
             return
         before = tensors.checksum_each(self._state.mutable)
-        extra = self._state.capture_extra_state().checksum()
         yield
         self._training.step.check_parameters(update)
         for name, checksum in tensors.checksum_each(self._state.mutable).items():
             if checksum != before[name]:
                 raise refuse_write(update, name)
-        if self._state.capture_extra_state().checksum() != extra:
-            raise refuse_write(update, "what get_extra_state returns")
 
     def _explain(
         self, plan: Plan, undo: Callable[[], None], proof: messages.StateProof, new: messages.StateProof | str

@@ -14,9 +14,10 @@ from divco._child.training.gradient_sums import as_real
 from divco._child.training.losses import Outcome
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.state import State
-from divco._child.training.step import CONSTANT
+from divco._child.training.step import CONSTANT, FIRST
 from divco._child.training.updates import Record, Training
 from divco._core import messages
+from divco._state.encoding import PREFIX
 
 
 def examine_shard(
@@ -36,6 +37,8 @@ def examine_shard(
     """
     tracer = None if seconds is None else _create_tracer(training, state, rows, seconds)
     buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}
+    if shard > 0:
+        buffers = {name: buffer for name, buffer in buffers.items() if buffer.rule != FIRST}
     before = finite.read_grades({name: buffer.tensor for name, buffer in buffers.items()})
     spoiled: dict[str, Tensor] = {}
     gradients: dict[str, Tensor] = {}
@@ -53,6 +56,10 @@ def examine_shard(
         values = {name: buffer.take() for name, buffer in buffers.items()}
         worse = [name for name, grade in finite.read_grades(values).items() if grade > before.get(name, finite.FINITE)]
         spoiled.update({f"the buffer {name}": values[name] for name in worse})
+        declared = training.step.declared.capture().tensors
+        spoiled.update(
+            {f"the state {name.removeprefix(PREFIX)}": declared[name] for name in state.list_non_finite(declared)}
+        )
         origins.extend(tracer.find_origin(tensor) for tensor in spoiled.values() if tracer)
 
     with auditor.experiment(), _without_loss_scale(training, update), tracer or contextlib.nullcontext():
@@ -79,7 +86,7 @@ class StateWatch:
             result = apply()
 
         averages = {name + AVERAGE: tensor for name, tensor in self._training.optimizers.averages.items()}
-        tensors = self._state.mutable | self._state.copies | self._state.capture().tensors | averages
+        tensors = self._state.mutable | self._state.capture().tensors | averages
         if names := self._state.list_non_finite(tensors):
             origin = tracer.find_origin(tensors[names[0]])
             afters = self._training.step.afters[update]

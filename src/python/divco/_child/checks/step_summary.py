@@ -7,14 +7,15 @@ from torch import Tensor, nn
 from torch.optim.lr_scheduler import OneCycleLR
 
 from divco._child.training.losses import Outcome
-from divco._child.training.step import CONSTANT, MEAN, PER_SHARD, SUMMED, find_attribute, is_inside
+from divco._child.training.step import CONSTANT, FIRST, SUMMED, find_attribute, is_inside
 from divco._child.training.updates import Training
 from divco._core.errors import format_names
 from divco._core.frozen import Frozen
+from divco._state.places import PER_SHARD, REPLICATED
 
 _LIGHTNING_CLOCK = ("global_step", "current_epoch")
 _RULES = {
-    MEAN: "get the mean of the shards",
+    FIRST: "take the values of shard 0",
     SUMMED: "add up the changes of all shards",
     PER_SHARD: "have a copy for each shard",
     CONSTANT: "are constants",
@@ -56,6 +57,9 @@ class Summary:
         for rule, text in _RULES.items():
             if names := [name for name, buffer in step.buffers.items() if buffer.rule == rule]:
                 lines.append(f"buffers that {text}: {format_names(names)}")
+        for rule, owner in ((REPLICATED, "the whole step"), (PER_SHARD, "each shard")):
+            if paths := [path for path, own in step.declared.paths.items() if own == rule and path not in step.buffers]:
+                lines.append(f"state of {owner}: {format_names(paths)}")
         return lines
 
     def list_warnings(self, training: Training, steps: int, group_users: list[str]) -> list[str]:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 from torch.utils import _pytree as pytree
 
 from divco._child.data.loaders import Loaders
@@ -20,7 +20,7 @@ from divco._child.evaluation.measuring import PROBE, REDUCE, Measurer, Measures
 from divco._child.evaluation.tiling import read_tiling
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
-from divco._child.training import object_graph, serialization
+from divco._child.training import object_graph
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.seeds import Generators
 from divco._child.training.state import StoredFile, read_tree
@@ -133,14 +133,14 @@ class Session(messages.SamplingRole):
 
     @property
     def has_extra_state(self) -> bool:
-        kinds = [type(layer) for layer in self._step.module.modules()]
-        return any(kind.get_extra_state is not nn.Module.get_extra_state for kind in kinds)
+        return bool(self._step.declared)
 
     def load_extra_state(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> None:
         optimizer = StoredFile(optimizer_file, entries)
-        for path, state in read_tree(optimizer)["extra_state"].items():
-            layer = self._step.module.get_submodule(path)
-            layer.set_extra_state(serialization.decode(state, optimizer.read, self._step.device))
+        declared = self._step.declared
+        own = declared.capture().copy()
+        self._undo.callback(declared.install, own.tree, own.tensors.__getitem__)
+        declared.install(declared.select(read_tree(optimizer)["declared"]), optimizer.read)
 
     def close(self) -> None:
         """Gives the step its own state back. Raises StepError if that's impossible."""

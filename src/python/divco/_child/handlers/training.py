@@ -72,9 +72,10 @@ class Trainer(messages.TrainingRole):
         watch: None unless the server looks for the update that spoils the state.
     """
 
-    def __init__(self, training: Training, batches: Batches, device: Device):
+    def __init__(self, training: Training, batches: Batches, changes_file: int, device: Device):
         self.training = training
         self.batches = batches
+        self.changes_file = changes_file
         self.unread: list[Record] = []
         self.route: Route | None = None
         self.watch: StateWatch | None = None
@@ -108,15 +109,24 @@ class Trainer(messages.TrainingRole):
             "unreached": sorted(computed.unreached),
             "losses": tensors.read_numbers(computed.curves) if shares else None,
             "data_seconds": self.batches.seconds - seconds_before,
+            "changed_bytes": computed.changes.write(self.changes_file) if shares else 0,
         }
 
     def apply(
-        self, *, unreached: list[int], rates: dict[str, float], decays: dict[str, float] | None, shares: bool
+        self,
+        *,
+        unreached: list[int],
+        rates: dict[str, float],
+        decays: dict[str, float] | None,
+        shares: bool,
+        changes: list[int],
     ) -> messages.AppliedUpdate:
         training = self.training
         computed = self.latest.computed
         if shares and not self.route:
             training.slots.upload(self._sum_length)
+        for offset in changes:
+            computed.changes.read(self.changes_file, offset)
 
         def change_state() -> Record:
             record = training.apply(computed, training.step.shards, set(unreached), rates)

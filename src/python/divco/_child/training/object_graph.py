@@ -14,6 +14,7 @@ from torch import Tensor, nn
 
 from divco._bundle.bundle import is_own
 from divco._core import tensors
+from divco._core.tensors import is_expanded as is_expanded
 
 if TYPE_CHECKING:
     import numpy as numpy
@@ -247,11 +248,6 @@ def _can_rewind(array: Any, taken: set[int]) -> bool:
     if isinstance(array, nn.Parameter) or not _is_plain(array) or array.is_inference():
         return False
     return array.grad_fn is None and not is_expanded(array) and array.untyped_storage().data_ptr() not in taken
-
-
-def is_expanded(tensor: Tensor) -> bool:
-    """Returns True if several elements share their memory, so that nothing can write to the tensor."""
-    return any(stride == 0 and size > 1 for size, stride in zip(tensor.shape, tensor.stride()))
 
 
 def _find_copy(value: Any) -> "type[_Copy] | None":

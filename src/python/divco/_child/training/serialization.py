@@ -1,21 +1,20 @@
-"""Nested Python values as JSON and named tensors, without pickle. Equal values give equal bytes."""
+"""The `state_dict` of an optimizer or a scheduler as JSON and named tensors, without pickle."""
 
 import collections
-import urllib.parse
 from collections.abc import Callable
 from typing import Any
 
 import torch
 from torch import Tensor
 
-from divco._child.training.object_graph import is_expanded, numpy
+from divco._child.training.object_graph import numpy
+from divco._core import tensors
 from divco._core.errors import StepError
 
 _MAPPINGS = {kind.__name__: kind for kind in (dict, collections.OrderedDict, collections.Counter)}
 _SEQUENCES = {kind.__name__: kind for kind in (list, tuple, torch.Size)}
 _SETS = {kind.__name__: kind for kind in (set, frozenset)}
 _FACTORIES = {kind.__name__: kind for kind in (dict, float, int, list)}
-_LONGEST_NAME = 400
 
 
 class Encoder:
@@ -40,7 +39,7 @@ class Encoder:
         if isinstance(value, Tensor):
             return {"tensor": self._encode_tensor(value, path)}
         if numpy is not None and isinstance(value, (numpy.ndarray, numpy.generic)):
-            stored = self._keep(torch.from_numpy(numpy.array(value)), path)
+            stored = tensors.add_named(self.tensors, path, torch.from_numpy(numpy.array(value)))
             return {"array": [stored, isinstance(value, numpy.generic)]}
         if _MAPPINGS.get(name) is kind:
             return {name: self._encode_items(value, path)}
@@ -64,17 +63,8 @@ class Encoder:
         return [self.encode(part, f"{path}.{position}") for position, part in enumerate(parts)]
 
     def _encode_tensor(self, tensor: Tensor, path: str) -> list[Any]:
-        """Keeps the order in memory, because kernels depend on it."""
-        has_order = tensor.layout == torch.strided and not tensor.is_contiguous() and not is_expanded(tensor)
-        strides = list(torch.empty_like(tensor, device="meta").stride()) if has_order else None
-        return [self._keep(tensor, path), tensor.device.type == self._device, strides]
-
-    def _keep(self, tensor: Tensor, path: str) -> str:
-        name = urllib.parse.quote(path, safe="+'")[:_LONGEST_NAME]
-        while name in self.tensors:
-            name += "'"
-        self.tensors[name] = tensor
-        return name
+        name = tensors.add_named(self.tensors, path, tensor)
+        return [name, tensor.device.type == self._device, tensors.read_order(tensor)]
 
 
 def decode(tree: Any, read: Callable[[str], Tensor], device: str) -> Any:
@@ -93,7 +83,7 @@ def decode(tree: Any, read: Callable[[str], Tensor], device: str) -> Any:
                 return {str(one): one for one in vars(torch).values() if type(one) is torch.dtype}[f"torch.{content}"]
             case "tensor":
                 name, is_on_device, strides = content
-                return _place(read(name), device if is_on_device else "cpu", strides)
+                return tensors.arrange(read(name), device if is_on_device else "cpu", strides)
             case "array":
                 name, is_scalar = content
                 array = read(name).numpy()
@@ -107,9 +97,3 @@ def decode(tree: Any, read: Callable[[str], Tensor], device: str) -> Any:
         return (_SEQUENCES | _SETS)[kind](map(visit, content))
 
     return visit(tree)
-
-
-def _place(tensor: Tensor, device: str, strides: list[int] | None) -> Tensor:
-    if strides is None or list(tensor.stride()) == strides:
-        return tensor.to(device)
-    return torch.empty_strided(tensor.shape, strides, dtype=tensor.dtype, device=device).copy_(tensor)

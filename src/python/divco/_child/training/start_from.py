@@ -58,11 +58,8 @@ def compare(state: State, optimizer: StoredFile) -> list[messages.TensorShape]:
 
 
 @torch.no_grad()
-def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source: Source) -> list[str]:
-    """Takes parts of another trial's checkpoint into a new state. Rates and schedulers stay this trial's.
-
-    Returns the networks whose own schedulers start again.
-    """
+def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source: Source) -> messages.RestartedParts:
+    """Takes parts of another trial's checkpoint into a new state. Rates and schedulers stay this trial's."""
     live = state.step.tensors
     taken = source.taken
     for name, rows in taken.items():
@@ -74,11 +71,6 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
         average.copy_(live[name])
         if name in taken and name + AVERAGE in weights:
             average.copy_(_merge(average, weights.read(name + AVERAGE), taken[name]))
-    for buffer in state.step.buffers.values():
-        for shard, copy in enumerate(buffer.others, 1):
-            name = f"shard{shard}.{buffer.name}"
-            is_stored = name in optimizer and taken.get(buffer.name, False) is None
-            copy.copy_(optimizer.read(name) if is_stored else buffer.tensor)
 
     tree = _read_source_tree(optimizer)
 
@@ -92,14 +84,13 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
         if entry.schedulers and not _continue_schedulers(entry, state.step, tree["optimizers"], source):
             restarted += entry.name.rstrip("'").split("+")
         _continue_optimizer(entry, state.step, tree["optimizers"], decode, source, before)
-    for path in state.layers_with_extra_state.keys() & tree["extra_state"].keys():
-        state.layers_with_extra_state[path].set_extra_state(decode(tree["extra_state"][path]))
-    return restarted
+    whole = {name for name, rows in taken.items() if rows is None}
+    return {"schedulers": restarted, "state": state.shards.start_from(tree, optimizer.read, whole)}
 
 
 def _read_source_tree(optimizer: StoredFile) -> dict[str, Any]:
     """Like `read_tree`, but the checkpoint may be that of a built-in task."""
-    empty: dict[str, Any] = {"optimizers": {}, "extra_state": {}, "frozen": {}, "trained": []}
+    empty: dict[str, Any] = {"optimizers": {}, "frozen": {}, "trained": []}
     return empty | read_tree(optimizer) if TREE in optimizer else empty
 
 

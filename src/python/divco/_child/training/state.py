@@ -4,35 +4,25 @@ The weights' file has the module's tensors by their names, except for large froz
 the rest, and a JSON text that says what its tensors are.
 """
 
-import dataclasses
 import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from divco._child.training import finite, object_graph, serialization
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
+from divco._child.training.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, tensors
 from divco._core.errors import ChangedError, format_names
+from divco._state.captured import Captured
 
 TREE = "state.json"
 
 FROZEN_BYTES = 64 << 20
 """The room that a checkpoint has for tensors that the training hasn't changed."""
-
-
-@dataclasses.dataclass
-class Captured:
-    """The state outside the module's tensors. It refers to the live tensors, and doesn't copy them."""
-
-    tree: dict[str, Any]
-    tensors: dict[str, Tensor]
-
-    def checksum(self) -> str:
-        return tensors.combine([json.dumps(self.tree), *tensors.checksum_each(self.tensors).values()])
 
 
 class StoredFile:
@@ -63,7 +53,8 @@ class State:
         mutable: The tensors that the training may change. All others are only checked, because they can be huge.
     """
 
-    def __init__(self, step: Step, optimizers: Optimizers, is_exact: bool):
+    def __init__(self, step: Step, optimizers: Optimizers, shards: ShardStates, is_exact: bool):
+        self.shards = shards
         self._step = step
         self._optimizers = optimizers
         untrained = {name: tensor for name, tensor in step.tensors.items() if name not in step.trained}
@@ -73,12 +64,7 @@ class State:
         may_change_all = any(step.afters.values()) or not is_exact
         self.mutable = step.tensors if may_change_all else step.trained | watched
         self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
-        self.layers_with_extra_state = {
-            path: layer
-            for path, layer in step.module.named_modules()
-            if type(layer).get_extra_state is not nn.Module.get_extra_state
-        }
-        self._first_grades = finite.read_grades(self.mutable | self.copies | self.capture().tensors)
+        self._first_grades = finite.read_grades(self.mutable | shards.capture_others().tensors | self.capture().tensors)
 
     @property
     def step(self) -> Step:
@@ -87,12 +73,6 @@ class State:
     @property
     def optimizers(self) -> Optimizers:
         return self._optimizers
-
-    @property
-    def copies(self) -> dict[str, Tensor]:
-        """The buffers of shards 1, 2 and so on."""
-        buffers = self._step.buffers.values()
-        return {f"shard{i}.{one.name}": copy for one in buffers for i, copy in enumerate(one.others, 1)}
 
     def list_changed_constants(self) -> list[str]:
         """Returns the tensors that the training has changed, although they aren't mutable."""
@@ -125,20 +105,14 @@ class State:
         # A hook may put copies of parameters into the state_dict. Only a buffer can be left out of it.
         return {name: own for name, own in keys.items() if own != [name] and (own or name in self._step.buffers)}
 
-    def capture_extra_state(self) -> Captured:
-        encoder = serialization.Encoder(self._step.device)
-        layers = self.layers_with_extra_state.items()
-        tree = {path: encoder.encode(layer.get_extra_state(), f"extra_state.{path}") for path, layer in layers}
-        return Captured(tree, encoder.tensors)
-
     def capture(self) -> Captured:
-        """Returns the state of the optimizers and schedulers, and the extra state of the modules."""
-        extra = self.capture_extra_state()
+        """Returns the state of the optimizers and schedulers, and the declared state with shard 0's values."""
+        declared = self._step.declared.capture()
         encoder = serialization.Encoder(self._step.device)
         optimizers = {entry.name: _encode_optimizer(entry, encoder) for entry in self._optimizers.entries}
         controls = self._optimizers.controls
-        tree = {"optimizers": optimizers, "extra_state": extra.tree, "controls": list(controls)}
-        return Captured(tree, extra.tensors | encoder.tensors | controls)
+        tree = {"optimizers": optimizers, "declared": declared.tree, "controls": list(controls)}
+        return Captured(tree, declared.tensors | encoder.tensors | controls)
 
     def install(self, tree: Mapping[str, Any], read: Any) -> None:
         """Reverses `capture`. `read` returns a tensor by its name."""
@@ -152,8 +126,8 @@ class State:
             load_optimizer(entry, self._step, decode(stored["rest"]), states)
             for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"])):
                 scheduler.load_state_dict(state)
-        for path, layer in self.layers_with_extra_state.items():
-            layer.set_extra_state(decode(tree["extra_state"][path]))
+        declared = self._step.declared
+        declared.install(declared.select(tree["declared"]), read)
         self.take_controls(tree, read)
 
     def list_files(self) -> tuple[dict[str, Tensor], dict[str, Tensor], dict[str, str]]:
@@ -164,11 +138,12 @@ class State:
         weights = {name: tensor for name, tensor in live.items() if name in small or name not in frozen}
         weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
         captured = self.capture()
+        others = self.shards.capture_others()
         text = json.dumps(
-            captured.tree | {"frozen": frozen, "trained": list(self._step.trained)}, separators=(",", ":")
+            captured.tree | others.tree | {"frozen": frozen, "trained": list(self._step.trained)}, separators=(",", ":")
         )
         tree = torch.frombuffer(bytearray(text.encode()), dtype=torch.uint8)
-        return weights, captured.tensors | self.copies | {TREE: tree}, frozen
+        return weights, captured.tensors | others.tensors | {TREE: tree}, frozen
 
     @torch.no_grad()
     def load(self, weights: StoredFile, optimizer: StoredFile) -> None:
@@ -180,9 +155,8 @@ class State:
                 self.overwrite(name, tensor, weights.read(name))
         for name, average in self._optimizers.averages.items():
             average.copy_(weights.read(name + AVERAGE))
-        for name, copy in self.copies.items():
-            copy.copy_(optimizer.read(name))
         self.install(tree, optimizer.read)
+        self.shards.load_others(tree, optimizer.read)
 
     def take_controls(self, tree: Mapping[str, Any], read: Any) -> None:
         for name, control in self._optimizers.controls.items():

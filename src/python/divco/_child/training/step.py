@@ -11,11 +11,12 @@ from torch import Tensor, nn
 from divco._child.training import object_graph
 from divco._core import messages
 from divco._core.errors import StepError, format_names
+from divco._state.declared import DeclaredState
+from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 from divco.steps import After, Update
 
-MEAN = "mean"
+FIRST = "first"
 SUMMED = "summed"
-PER_SHARD = "per_shard"
 CONSTANT = "constant"
 
 _AUTOCAST_TYPES: dict[messages.Precision, torch.dtype] = {"bf16": torch.bfloat16, "fp16": torch.float16}
@@ -29,26 +30,28 @@ class Buffer:
 
     Attributes:
         places: Each layer that has the buffer, with its name there.
-        others: The copies of shards 1, 2 and so on, if each shard has its own.
     """
 
     name: str
     tensor: Tensor
     rule: str
     places: list[tuple[nn.Module, str]]
-    others: list[Tensor]
 
     def take(self) -> Tensor:
         """Returns the value that the user's code has left, and puts `tensor` back in its places."""
         value = self.tensor
         for layer, key in self.places:
-            assigned = layer._buffers[key]
-            if assigned is not self.tensor:
-                layer._buffers[key] = self.tensor
+            if (assigned := layer._buffers[key]) is not self.tensor:
                 value = self._convert(assigned)
+        self.put_back()
+        return value
+
+    def put_back(self) -> None:
+        """Drops whatever the user's code has assigned in place of `tensor`."""
+        for layer, key in self.places:
+            layer._buffers[key] = self.tensor
         if self.tensor.grad_fn is not None:
             self.tensor.detach_()
-        return value
 
     def _convert(self, assigned: Tensor | None) -> Tensor:
         shape = None if assigned is None else list(assigned.shape)
@@ -74,7 +77,10 @@ class Step:
         parameters, buffers: By their names in checkpoints. A tensor with several names has the one in a network.
         networks: The trained weights of each network that an update names.
         unnamed: The weights that the user hasn't frozen, but that no update names.
+        declared: The state outside the module's tensors. It exists after `declare_state`.
     """
+
+    declared: DeclaredState
 
     def __init__(self, module: nn.Module, device: str, shards: int, precision: messages.Precision):
         self.module = module
@@ -101,6 +107,11 @@ class Step:
     def tensors(self) -> dict[str, Tensor]:
         """All parameters, and the buffers that belong to the state."""
         return self.parameters | {name: buffer.tensor for name, buffer in self.buffers.items()}
+
+    def declare_state(self, optimizers: list[object]) -> None:
+        """Call it after create_optimizers, which may assign attributes too, with its optimizers and schedulers."""
+        self.declared = DeclaredState(self.module, self.device, optimizers)
+        self.declared.move_to_device()
 
     def list_weights(self, update: str) -> dict[str, Tensor]:
         """Returns the weights that an update trains."""
@@ -203,18 +214,24 @@ class Step:
         for name, tensor in _name(self.module.named_buffers(remove_duplicate=False), networks).items():
             rule = listed.get(id(tensor)) or _choose_rule(tensor, places[id(tensor)])
             if rule is not None:
-                others = [tensor.clone() for _ in range(1, self.shards)] if rule == PER_SHARD else []
-                buffers[name] = Buffer(name, tensor, rule, places[id(tensor)], others)
+                buffers[name] = Buffer(name, tensor, rule, places[id(tensor)])
         return buffers
 
     def _read_listed_rules(self) -> dict[int, str]:
-        """Returns the rules that modules give their buffers in the attributes summed and per_shard."""
+        """Returns the rules that modules give buffers in the attributes replicated, per_shard and summed."""
         rules: dict[int, str] = {}
+        named = set()
+        for path, rule in sorted(read_declarations(self.module).items()):
+            with contextlib.suppress(StepError):  # declare_state checks the paths
+                value = Place(self.module, path.split("."), rule).read()
+                named.add(id(value))
+                inside = value.buffers() if isinstance(value, nn.Module) else [value]
+                rules |= {id(tensor): PER_SHARD if rule == PER_SHARD else FIRST for tensor in inside}
         for layer in self.module.modules():
-            for rule in (SUMMED, PER_SHARD):
-                for name, tensor in _list_named_buffers(layer, rule):
-                    if rules.setdefault(id(tensor), rule) != rule:
-                        raise StepError(f"{name} is listed in both summed and per_shard; remove it from one of them")
+            for name, tensor in _list_summed(layer):
+                if id(tensor) in named and rules[id(tensor)] == PER_SHARD:
+                    raise StepError(f"{name} is listed in both summed and per_shard; remove it from one of them")
+                rules[id(tensor)] = SUMMED
         return rules
 
 
@@ -238,16 +255,12 @@ def _name(named: Iterator[tuple[str, Tensor]], networks: list[str]) -> dict[str,
     return {min(aliases, key=is_outside): tensor for tensor, aliases in names.items()}
 
 
-def _list_named_buffers(layer: nn.Module, attribute: str) -> Iterator[tuple[str, Tensor]]:
-    listed = getattr(layer, attribute, ())
-    names = [listed] if isinstance(listed, str) else listed
-    if not isinstance(names, (list, tuple, set)) or not names:
-        return
-    buffers = dict(layer.named_buffers(remove_duplicate=False))
-    for name in names:
+def _list_summed(layer: nn.Module) -> Iterator[tuple[str, Tensor]]:
+    for name in read_listed(layer, SUMMED):
+        buffers = dict(layer.named_buffers(remove_duplicate=False))
         if name not in buffers:
             known = format_names(buffers) or "none; call register_buffer"
-            raise StepError(f"{type(layer).__name__}.{attribute}: {name!r} is no buffer; it has {known}")
+            raise StepError(f"{type(layer).__name__}.summed: {name!r} is no buffer; it has {known}")
         yield name, buffers[name]
 
 
@@ -258,4 +271,4 @@ def _choose_rule(tensor: Tensor, places: list[tuple[nn.Module, str]]) -> str | N
     if tensor.layout != torch.strided or object_graph.is_expanded(tensor) or tensor.is_inference():
         return CONSTANT
     is_frozen = tensor.element_size() == 1 or not any(layer.training for layer, _ in places)
-    return CONSTANT if is_frozen and tensor.numel() > _LARGEST_WATCHED else MEAN
+    return CONSTANT if is_frozen and tensor.numel() > _LARGEST_WATCHED else FIRST

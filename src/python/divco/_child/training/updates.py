@@ -14,6 +14,7 @@ from divco._child.training.gradient_sums import Layout, Slots, as_real, measure_
 from divco._child.training.losses import Losses, Outcome, watch_backward
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
+from divco._child.training.shard_states import ShardStates, StateChanges
 from divco._child.training.step import Step
 from divco._core import messages
 from divco._core.batch import create_batch, create_number
@@ -88,6 +89,7 @@ class Computed:
     step: int
     update: str
     unreached: set[int]
+    changes: StateChanges
     curves: list[dict[str, Any]] = dataclasses.field(default_factory=list)
 
 
@@ -101,6 +103,7 @@ class Training:
     optimizers: Optimizers
     losses: Losses
     buffers: BufferChanges
+    states: ShardStates
     places: dict[str, Places]
     slots: Slots
     generators: Generators
@@ -116,9 +119,10 @@ class Training:
     ) -> Computed:
         """Leaves the sum of each node in the slot of its position. `read_rows` returns new tensors for a shard."""
         places = self.places[update]
-        computed = Computed(step, update, set(range(len(places.weights))))
+        computed = Computed(step, update, set(range(len(places.weights))), self.states.begin_update())
 
         def add_shard(shard: int, slot: int, combine: Callable[[Tensor, dict[int, Tensor]], None]) -> None:
+            self.states.begin_shard(computed.changes, shard)
             outcome = self._run_shard(step, update, shard, read_rows(shard))
             observe(outcome)
             gradients = {i: weight.grad for i, weight in enumerate(places.weights) if weight.grad is not None}
@@ -128,6 +132,7 @@ class Training:
                 parts = self._weigh(parts, places, outcome.count)
                 parts |= self.buffers.describe(shard, places.buffers)
                 combine(self.slots[slot], parts)
+            self.states.end_shard(computed.changes, shard)
             self.buffers.end_shard()
             computed.unreached -= gradients.keys()
             count = 1.0 if outcome.count is None else outcome.count
@@ -147,8 +152,9 @@ class Training:
 
         self.buffers.begin_update()
         try:
-            for slot, pairs in enumerate(nodes):
-                add_up(pairs, slot)
+            with self.states.computing(update, computed.changes):
+                for slot, pairs in enumerate(nodes):
+                    add_up(pairs, slot)
         except BaseException:
             # After a lack of memory, a new child takes this one's state.
             self.step.prepare(None)
@@ -160,7 +166,7 @@ class Training:
     def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> Record:
         """Applies the sum over so many shards, which is in slot 0. Skips it as a whole if it isn't finite.
 
-        A GPU skips without a wait, unless the user's optimizer or a method with @divco.after needs the decision.
+        A GPU skips without a wait, unless the user's optimizer, Python state or @divco.after needs the decision.
 
         Args:
             unreached: The positions of the weights that no shard has reached. They keep None, as in PyTorch.
@@ -177,15 +183,16 @@ class Training:
             self.slots[0][: places.end].div_(torch.where(count == 0, 1, count))
         elif shards > 1:
             self.slots[0][: places.end].div_(shards)
-        buffers = self.buffers.combine(views, places.buffers, shards)
+        buffers = self.buffers.combine(views, places.buffers)
         norms = self._measure_norms(update)
         record, is_bad = self._examine(computed, rates, views[places.loss], buffers, norms)
 
         is_skipped: Tensor | None = is_bad
         self.optimizers.hold_averages(update, is_bad)
-        if not is_bad.is_cuda or self.step.afters[update] or not self.optimizers.can_skip_on_device(update):
+        if not is_bad.is_cuda or not self._can_skip_on_device(computed):
             [record] = download_records([record])
             if record.has_bad_gradient or record.has_bad_buffers:
+                computed.changes.release()
                 return record
             is_skipped = None
 
@@ -197,15 +204,23 @@ class Training:
                 weight.grad = gradient.to(weight.dtype, copy=must_copy)
 
         self.buffers.assign(buffers, is_skipped)
+        self.states.commit(computed.changes, is_skipped)
+        computed.changes.release()
         self.generators.seed(self.seed, computed.step, update, "apply")
         self.optimizers.clip(update, norms)
         self.optimizers.step(rates, views[places.loss], is_skipped)
         self.step.prepare(None)
         for method in self.step.afters[update]:
-            self.buffers.call_after(method, create_number(computed.step))
+            with self.states.sharing(method, is_rehearsal=shards < self.step.shards):
+                self.buffers.call_after(method, create_number(computed.step))
             self.switches.check(method)
             self.step.check_flags(method)
         return record
+
+    def _can_skip_on_device(self, computed: Computed) -> bool:
+        if self.step.afters[computed.update]:
+            return False
+        return self.optimizers.can_skip_on_device(computed.update) and computed.changes.can_skip_on_device
 
     def _weigh(self, means: dict[int, Tensor], places: Places, count: Tensor | None) -> dict[int, Tensor]:
         """Returns a shard's means as sums over its count, with that count. The mean of nothing may be a NaN."""
@@ -239,7 +254,7 @@ class Training:
         scale = self.optimizers.scales.get(computed.update)
         first, *others = norms.values()
         has_bad_gradient = ~(sum(others, first) < math.inf)  # cheaper than isfinite
-        has_bad_buffers = self.buffers.are_spoiled(buffers)
+        has_bad_buffers = self.states.include_spoiled(computed.changes, self.buffers.are_spoiled(buffers))
         loss_scale = scale.value.clone() if scale else None
         has_overflowed = scale.adapt(has_bad_gradient & loss.isfinite() & ~has_bad_buffers) if scale else False
         used_rates = self.optimizers.read_rates(computed.update, rates)
@@ -250,7 +265,6 @@ class Training:
 
     def _run_shard(self, step: int, update: str, shard: int, rows: Mapping[str, Any]) -> Outcome:
         self.step.prepare(update)
-        self.buffers.begin_shard(shard)
         versions = [weight._version for weight in self.step.trained.values()]
         self.generators.seed(self.seed, step, update, shard)
         scale = self.optimizers.scales[update].value if self.optimizers.scales else None

@@ -1,0 +1,263 @@
+"""Captures and installs the state that a module declares."""
+
+import dataclasses
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from torch import Tensor, nn
+
+from divco._core.errors import ChangedError, StepError, format_names, summarize
+from divco._state import objects
+from divco._state.captured import Captured
+from divco._state.catalog import LAYER_INTERNALS, Catalog, Names
+from divco._state.decoding import Decoder
+from divco._state.encoding import Encoder, UnstorableError
+from divco._state.places import ABSENT, PER_SHARD, REPLICATED, Place, join, read_declarations
+
+EXTRA_STATE = "get_extra_state"
+_RULES = (REPLICATED, PER_SHARD)
+_ABSENT_NODE = {"absent": True}
+
+
+@dataclasses.dataclass
+class _Attribute:
+    place: Place
+
+    def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
+        value = self.place.read()
+        return {} if value is ABSENT else {path: value}
+
+    def encode(self, encoder: Encoder, path: str) -> Any:
+        value = self.place.read()
+        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path)
+
+    def decode(self, decoder: Decoder, node: Any) -> None:
+        if not decoder.is_kept(node):
+            self.place.write(ABSENT if node == _ABSENT_NODE else decoder.decode(node))
+
+
+@dataclasses.dataclass
+class _Layer:
+    """The plain attributes of one of the step's layers. Checkpoints have its weights and buffers anyway."""
+
+    layer: nn.Module
+
+    def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
+        attributes = objects.read_attributes(self.layer, catalog.get_hidden(self.layer))
+        return {f"{path}.{name}": value for name, value in attributes.items()}
+
+    def encode(self, encoder: Encoder, path: str) -> Any:
+        return encoder.encode_attributes(self.layer, path)
+
+    def decode(self, decoder: Decoder, node: Any) -> None:
+        decoder.decode_attributes(node, self.layer)
+
+
+@dataclasses.dataclass
+class _ExtraState:
+    layer: nn.Module
+
+    def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
+        return {}
+
+    def encode(self, encoder: Encoder, path: str) -> Any:
+        return encoder.encode_copy(self.layer.get_extra_state(), path)
+
+    def decode(self, decoder: Decoder, node: Any) -> None:
+        self.layer.set_extra_state(decoder.decode_copy(node))
+
+
+class DeclaredState:
+    """The attributes in `replicated` and `per_shard`, and the extra state of all layers.
+
+    Create it before the first call of the step's methods. The objects that exist then are restored in place.
+
+    Args:
+        optimizers: The optimizers and schedulers that checkpoints hold anyway. None outside a training.
+        inside, paths: For a single network, its path in the step, and the step's declarations.
+
+    Attributes:
+        paths: The rule of each declared path.
+
+    Raises StepError if a path is wrong.
+    """
+
+    def __init__(
+        self,
+        module: nn.Module,
+        device: str = "cpu",
+        optimizers: Sequence[object] | None = None,
+        inside: str = "",
+        paths: Mapping[str, str] | None = None,
+    ):
+        self._module = module
+        self._inside = inside
+        self.paths = read_declarations(module) if paths is None else dict(paths)
+        layers = {join(inside, path): layer for path, layer in module.named_modules()}
+        self._sources: dict[str, dict[str, _Attribute | _Layer | _ExtraState]] = {rule: {} for rule in _RULES}
+        for path, layer in layers.items():
+            if type(layer).get_extra_state is not nn.Module.get_extra_state:
+                self._sources[REPLICATED][join(path, EXTRA_STATE)] = _ExtraState(layer)
+
+        self._catalog = Catalog(layers if self or self.paths else {}, device, is_complete=optimizers is not None)
+        for path, layer in module.named_modules():
+            self._catalog.links.add(f"compiled {join(inside, path)}", layer)
+        for position, optimizer in enumerate(optimizers or ()):
+            self._catalog.links.add(f"optimizer {position}", optimizer)
+        saved = set(self._catalog.links.by_id)
+        places = {path: self._find_place(path, rule) for path, rule in sorted(self.paths.items())}
+        for path, place in places.items():
+            self._add(path, place, saved)
+        self._originals = self._survey(saved)
+        for place in places.values():
+            self._check(place)
+
+    def __bool__(self) -> bool:
+        return any(self._sources.values())
+
+    def has(self, rule: str) -> bool:
+        return bool(self._sources[rule])
+
+    def move_to_device(self) -> None:
+        """Moves the tensors as `Module.to` moves buffers. A constructor runs before the step has a device."""
+        for originals in self._originals.values():
+            for value in originals.objects.values():
+                if isinstance(value, Tensor):
+                    value.data = value.data.to(self._catalog.device)
+
+    def capture(self) -> Captured:
+        """Returns the present values. Raises StepError if a checkpoint can't hold them."""
+        if not self:
+            return Captured({}, {})
+        found: dict[str, Tensor] = {}
+        trees = {rule: self._encode(rule, self._create_encoder(rule, found)) for rule in _RULES}
+        return Captured({"paths": self.paths, **trees}, found)
+
+    def capture_rule(self, rule: str) -> Captured:
+        """Returns a part of `capture`. Its tree has a node for each path."""
+        found: dict[str, Tensor] = {}
+        return Captured(self._encode(rule, self._create_encoder(rule, found)), found)
+
+    def list_objects(self) -> list[Any]:
+        """Returns the live objects whose content `capture` holds."""
+        found = []
+        for rule in _RULES:
+            encoder = self._create_encoder(rule, {})
+            self._encode(rule, encoder)
+            found += encoder.list_objects()
+        return found
+
+    def select(self, tree: Mapping[str, Any]) -> dict[str, Any]:
+        """Returns the part of a tree that the module declares. Its code may have changed since the checkpoint."""
+        stored = tree.get(REPLICATED, {}) | tree.get(PER_SHARD, {})
+        return {rule: {path: stored[path] for path in stored if path in self._sources[rule]} for rule in _RULES}
+
+    def check(self, tree: Mapping[str, Any]) -> None:
+        """Raises ChangedError if a tree has state that the module doesn't declare. Other state keeps its value."""
+        for rule in _RULES:
+            if gone := [path for path in tree.get(rule, {}) if path not in self._sources[rule]]:
+                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the step's {rule} state doesn't")
+
+    def install(self, tree: Mapping[str, Any], read: Callable[[str], Tensor], inside: str = "") -> None:
+        """Reverses `capture`. Raises ChangedError if the tree is damaged, or belongs to another step.
+
+        Args:
+            read: Returns a tensor by its name.
+            inside: If the module is only a network of the step, its path there.
+        """
+        try:
+            state = self
+            if inside:
+                tree = {key: _select(part, inside) for key, part in tree.items()}
+                state = DeclaredState(self._module, self._catalog.device, None, inside, tree.get("paths", {}))
+            state.check(tree)
+            for rule in _RULES:
+                state.install_rule(rule, tree.get(rule, {}), read)
+        except (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError) as error:
+            raise ChangedError(f"the checkpoint's declared state doesn't fit the step: {summarize(error)}") from error
+
+    def install_rule(self, rule: str, tree: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
+        """Reverses `capture_rule`."""
+        decoder = Decoder(self._catalog, self._originals[rule], read)
+        for path, node in tree.items():
+            self._sources[rule][path].decode(decoder, node)
+
+    def _create_encoder(self, rule: str, found: dict[str, Tensor]) -> Encoder:
+        return Encoder(self._catalog, self._originals[rule], found, stacks=rule == PER_SHARD)
+
+    def _encode(self, rule: str, encoder: Encoder) -> dict[str, Any]:
+        tree = {}
+        for path, source in self._sources[rule].items():
+            try:
+                tree[path] = source.encode(encoder, path)
+            except RecursionError:
+                raise UnstorableError(path, "nested hundreds of levels deep") from None
+        return tree
+
+    def _find_place(self, path: str, rule: str) -> Place:
+        if not self._inside:
+            return Place(self._module, path.split("."), rule)
+
+        # These paths come from a checkpoint. They must not lead into Python's own objects, or into a library.
+        place = Place({"": self._module}, path.removeprefix(self._inside).split("."), rule)
+        is_special = any(key.startswith("__") or key in LAYER_INTERNALS - {"training"} for key in place.keys)
+        if is_special or any(isinstance(holder, objects.CONSTANTS) for holder in place.list_holders()):
+            raise ChangedError(f"the checkpoint declares {path!r:.100}, which is no attribute of the network")
+        return place
+
+    def _add(self, path: str, place: Place, saved: set[int]) -> None:
+        """Call it for shorter paths first. A longer path takes its attribute out of an object that is declared too."""
+        value = place.read()
+        sources = self._sources[place.rule]
+        if id(value) in saved and isinstance(value, nn.Module):
+            for name, layer in {join(path, name): layer for name, layer in value.named_modules()}.items():
+                self._catalog.hide(layer, LAYER_INTERNALS)
+                for others in self._sources.values():
+                    others.pop(name, None)
+                sources[name] = _Layer(layer)
+        elif id(value) in saved and not isinstance(value, objects.CODE):
+            if place.rule == PER_SHARD and (isinstance(value, nn.Parameter) or not isinstance(value, Tensor)):
+                raise StepError(
+                    f"per_shard has {path!r}, but all shards share the step's weights, optimizers and schedulers; "
+                    "remove it there, and change it in a method with @divco.after"
+                )
+        else:
+            if default := place.find_default():
+                sources[f"{path}.default"] = _Attribute(default)
+            sources[path] = _Attribute(place)
+            self._catalog.hide(place.holder, frozenset(place.keys[-1:]))
+            self._link_holders(path, place)
+
+    def _link_holders(self, path: str, place: Place) -> None:
+        """A pool that refers back to its model must not take all of the model into the state."""
+        keys = path.split(".")
+        for length, holder in enumerate(place.list_holders(), len(keys) - len(place.keys)):
+            name = join(*keys[:length])
+            if name in self.paths:
+                return
+            self._catalog.add_holder(name, holder)
+
+    def _survey(self, saved: set[int]) -> dict[str, Names]:
+        """An object that both rules reach is replicated, unless `per_shard` names it."""
+        roots: dict[str, dict[str, Any]] = {rule: {} for rule in _RULES}
+        for rule, sources in self._sources.items():
+            for path, source in sources.items():
+                values = source.list_values(path, self._catalog)
+                roots[rule] |= {name: value for name, value in values.items() if id(value) not in saved}
+        named = Names()
+        for path, value in roots[PER_SHARD].items():
+            named.add(path, value)
+        replicated = self._catalog.survey(roots[REPLICATED], foreign=named)
+        return {REPLICATED: replicated, PER_SHARD: self._catalog.survey(roots[PER_SHARD], foreign=replicated)}
+
+    def _check(self, place: Place) -> None:
+        """An attribute may be absent at first, if some code can assign it. A single network lacks the step's code."""
+        place.check_writable()
+        key = place.keys[-1]
+        is_absent = place.read() is ABSENT and not place.find_default()
+        if is_absent and not self._inside and key not in self._catalog.mentions.names:
+            raise place.refuse(place.holder, key)
+
+
+def _select(by_path: Mapping[str, Any], network: str) -> dict[str, Any]:
+    return {path: value for path, value in by_path.items() if f"{path}.".startswith(f"{network}.")}

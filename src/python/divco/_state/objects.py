@@ -1,0 +1,141 @@
+"""Reads and writes the content of Python objects, without calling their code."""
+
+import collections
+import contextlib
+import enum
+import functools
+import logging
+import random
+import re
+import sys
+import types
+import weakref
+from collections.abc import Collection, Iterable
+from typing import Any
+
+import numpy
+import torch
+from torch.utils.data import DataLoader, Dataset
+
+ATOMS = frozenset({type(None), bool, int, float, str})
+GENERATORS = (random.Random, torch.Generator, numpy.random.Generator, numpy.random.RandomState)
+CONTAINERS = (collections.OrderedDict, dict, list, collections.deque, set, frozenset, tuple, bytearray)
+CODE = (type, types.FunctionType, types.BuiltinFunctionType, types.MethodType, functools.partial, numpy.ufunc)
+CONSTANTS = (
+    *CODE,
+    DataLoader,
+    Dataset,
+    enum.Enum,
+    logging.Logger,
+    numpy.dtype,
+    re.Pattern,
+    slice,
+    torch.layout,
+    torch.memory_format,
+    types.MappingProxyType,
+    types.ModuleType,
+    weakref.ref,
+)
+"""A state may refer to such an object, but doesn't hold its content."""
+
+_PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
+_HEAP_TYPE = 1 << 9
+
+
+def is_standard(module: object) -> bool:
+    """Returns True if this is the name of a module of Python, NumPy or PyTorch."""
+    package = str(module).partition(".")[0]
+    return package in sys.stdlib_module_names or package in ("numpy", "torch")
+
+
+@functools.cache
+def name_class(kind: type) -> str:
+    """The user's module has no part in the name, because a script has another name when it's imported."""
+    has_module = is_standard(kind.__module__) and kind.__module__ != "builtins"
+    return f"{kind.__module__}.{kind.__qualname__}" if has_module else kind.__qualname__
+
+
+@functools.cache
+def find_plain_base(kind: type) -> Any:
+    """Returns the base that allocates instances. None if these have more content than items and attributes."""
+    for base in kind.__mro__:
+        if not base.__flags__ & _HEAP_TYPE or isinstance(vars(base).get("__new__"), types.BuiltinFunctionType):
+            return base if base in _PLAIN_BASES else None
+    return None
+
+
+@functools.cache
+def find_container(kind: type) -> Any:
+    """Returns the base whose methods read and write the items, even those of a frozen dictionary. None without one."""
+    return next((base for base in CONTAINERS if issubclass(kind, base)), None)
+
+
+def has_state_dict(value: object) -> bool:
+    return all(callable(getattr(type(value), name, None)) for name in ("state_dict", "load_state_dict"))
+
+
+def read_items(value: Any) -> tuple[list[Any] | None, list[Any]]:
+    """Returns the keys and the items of a container. The keys are None unless it's a dictionary."""
+    kind: type = type(value)
+    base = find_container(kind)
+    if isinstance(value, dict):
+        return list(base.keys(value)), list(base.values(value))
+    if isinstance(value, (set, frozenset)):
+        return None, sorted(value, key=repr)
+    return None, list(base.__iter__(value))
+
+
+def write_items(value: Any, keys: list[Any] | None, items: list[Any]) -> None:
+    kind: type = type(value)
+    base = find_container(kind)
+    base.clear(value)
+    if keys is not None:
+        for key, item in zip(keys, items, strict=True):
+            base.__setitem__(value, key, item)
+    elif base is set:
+        set.update(value, items)
+    else:
+        base.extend(value, items)
+
+
+def label_items(keys: list[Any] | None, count: int) -> Iterable[object]:
+    """Returns a name for each item that's the same in all processes."""
+    return range(count) if keys is None else (key if type(key) in ATOMS else at for at, key in enumerate(keys))
+
+
+def read_attributes(value: object, hidden: Collection[str] = ()) -> dict[str, Any]:
+    kind: type = type(value)
+    found = dict(_get_dictionary(value))
+    for name, slot in _list_slots(kind).items():
+        with contextlib.suppress(AttributeError):
+            found[name] = slot.__get__(value)
+    return {name: part for name, part in found.items() if name not in hidden}
+
+
+def write_attributes(value: object, attributes: dict[str, Any], hidden: Collection[str]) -> None:
+    """Replaces all attributes but the hidden ones."""
+    kind: type = type(value)
+    slots = _list_slots(kind)
+    dictionary = _get_dictionary(value)
+    for name in read_attributes(value, hidden):
+        if name in slots:
+            slots[name].__delete__(value)
+        else:
+            del dictionary[name]
+    for name, part in attributes.items():
+        if name in slots:
+            slots[name].__set__(value, part)
+        elif name not in hidden:
+            dictionary[name] = part
+
+
+def _get_dictionary(value: object) -> dict[str, Any]:
+    dictionary = object.__getattribute__(value, "__dict__") if type(value).__dictoffset__ else {}
+    return {} if dictionary is value else dictionary  # some configs are their own __dict__
+
+
+@functools.cache
+def _list_slots(kind: type) -> dict[str, types.MemberDescriptorType]:
+    owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner) or owner is collections.defaultdict]
+    members = [member for owner in owners for member in vars(owner).items()]
+    return {name: member for name, member in members if type(member) is types.MemberDescriptorType}
