@@ -129,5 +129,6 @@ def remote_server(shared_folder):
 
 @pytest.fixture
 def unchecked_rows(monkeypatch):
-    """Leaves out a worker's check of the Dataset. It forks twice, which takes half of a quick test's time."""
+    """Leaves out a worker's checks of the Dataset. They fork, which takes half of a quick test's time."""
     monkeypatch.setattr("divco._child.data.rows.Rows.fingerprint", lambda *_, **__: "")
+    monkeypatch.setattr("divco._child.data.rows.Rows.audit", lambda *_: None)

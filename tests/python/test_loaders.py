@@ -1,6 +1,8 @@
 """Compares the batches of a child's loaders with those of a DataLoader without workers."""
 
 import contextlib
+import dataclasses
+import gc
 import gzip
 import io
 import multiprocessing
@@ -11,6 +13,7 @@ import select
 import signal
 import sqlite3
 import subprocess
+import sys
 import tarfile
 import tempfile
 import zipfile
@@ -37,6 +40,14 @@ PATIENCE_SECONDS = 120
 COUNT = 64
 SIZE = 3000
 VALUES = np.random.default_rng(0).integers(256, size=(COUNT, SIZE), dtype="uint8")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def frozen_imports():
+    """As in a child. Otherwise, each loader would search all of PyTorch's objects for pools."""
+    gc.freeze()
+    yield
+    gc.unfreeze()
 
 
 class Records(Dataset):
@@ -115,10 +126,10 @@ def open_hdf5():
     return Records(h5py.File("rows")["x"].__getitem__)
 
 
-def open_lmdb():
+def open_lmdb(lock=False):
     import lmdb
 
-    base = lmdb.open(os.path.abspath("rows"))
+    base = lmdb.open(os.path.abspath("rows"), lock=lock)
     with base.begin(write=True) as writing:
         for index, row in enumerate(VALUES):
             writing.put(bytes([index]), row.tobytes())
@@ -219,6 +230,12 @@ class TestSources:
             file.seek(1)
             assert run_in_fork(file.read) == file.read() == b"bcd"
 
+    @pytest.mark.long
+    @pytest.mark.needs("lmdb")
+    def test_lmdb_with_its_lock_gets_the_fix(self):
+        with open_rows(open_lmdb(lock=True), loaders=1) as rows, pytest.raises(StepError, match="lock=False"):
+            read_all(rows, [to_request([0] * 200)])
+
     def test_forks_do_not_overwrite_a_log(self):
         with open("log", "wb", buffering=0) as log:
             run_in_fork(lambda: log.write(b"a"))
@@ -253,7 +270,54 @@ def get_row(index):
     return VALUES[index]
 
 
+SCRIPT_WITH_POOLS = """
+import collections, multiprocessing, divco, torch
+
+Pair = collections.namedtuple("Pair", "x y")
+
+def prepare(number):
+    global factor
+    factor = number
+
+def scale(number):
+    return Pair(number, factor * number)
+
+def scale_all(method, numbers):
+    with multiprocessing.get_context(method).Pool(1, prepare, [2.0]) as pool:
+        return pool.map(scale, numbers)
+
+class Scaled(torch.utils.data.Dataset):
+    def __len__(self):
+        return 4
+
+    def __getitem__(self, index):
+        return {"pair": scale_all("fork", [index])[0]}
+
+class Step(torch.nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.net = torch.nn.Linear(1, 1)
+
+    def load_data(self):
+        for method in ["spawn"] + ["fork"] * 5:
+            assert scale_all(method, [3]) == [(3, 6)]
+        return Scaled()
+
+    @divco.update("net")
+    def fit(self, batch):
+        return self.net(batch["pair"].y.float()[:, None]).square()
+
+if __name__ == "__main__":
+    divco.run(step=Step, steps=2, batch_size=2, shards={"data": 1}, devices="cpu:1", progress=False)
+"""
+
+
 class TestProcesses:
+    @pytest.mark.long
+    def test_pools_call_the_functions_of_a_script(self):
+        pathlib.Path("script.py").write_text(SCRIPT_WITH_POOLS)
+        subprocess.run([sys.executable, "script.py"], check=True)
+
     @pytest.mark.parametrize(
         "create", [FORKING.Pool, ThreadPoolExecutor, lambda count: ProcessPoolExecutor(count, FORKING)]
     )
@@ -456,7 +520,20 @@ class TestSamplers:
         assert_mentions(refuse(data), "changes the rows", "(row, size)")
 
 
+@dataclasses.dataclass
+class Boxes:
+    corners: object
+
+
 class TestAudits:
+    def test_objects_in_a_batch_count_by_their_content(self):
+        def collate(_):
+            return {"captions": np.array(["a cat"], dtype=object), "boxes": Boxes(os.getpid())}
+
+        with open_rows(divco.Data(range(4), collate_fn=collate)) as rows:
+            with pytest.raises(StepError, match="values of boxes for row 1, row 2"):
+                rows.audit(to_request([1, 2]))
+
     @staticmethod
     def create_unsteady():
         """The first check doesn't read row 9."""

@@ -30,6 +30,7 @@ import torch
 from torch import nn
 from torch.nn.utils import parametrize
 
+from divco._bundle import script_names
 from divco._bundle.module_variables import compare_variables, describe_variables
 from divco._bundle.sources import BundledSources, is_own, remember_lines
 from divco._core.arguments import decode_all
@@ -77,11 +78,20 @@ class Bundle:
         if not self._is_installed and self._replacement is None:
             self._install()
         target, self.data = self._unpickle()
+        script_names.publish(self._file)
         if self._replacement is not None:
             target = self._replacement
         if target is None:
             target = import_target(self._contents["module"], self._contents["attribute"], self.name)
         return construct(target, arguments, self.name)
+
+    def load_definitions(self) -> dict[str, object]:
+        """Returns the script's functions and classes in a spawned process, which already has its working folder."""
+        folder = os.getcwd()
+        self._install()
+        self._objects = self._unpickle()  # the definitions only live as long as these
+        os.chdir(folder)
+        return script_names.find_definitions()
 
     def replace_step(self, target: Any) -> None:
         """Makes `create` use a class, a function or an instance of this process, and none of the bundle's sources."""

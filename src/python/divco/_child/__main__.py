@@ -130,5 +130,16 @@ def end_with_owner() -> int:
     return lifeline
 
 
+def stand_in_for_script() -> None:
+    """A pool's spawned worker imports this file, and expects the definitions of the user's script in it."""
+    from divco._bundle import bundle, script_names
+
+    if path := os.environ.get(script_names.BUNDLE_VARIABLE):
+        with open(path, "rb") as file:
+            globals().update(bundle.load(file).load_definitions())
+
+
 if __name__ == "__main__":
     main()
+elif __name__ == "__mp_main__":
+    stand_in_for_script()

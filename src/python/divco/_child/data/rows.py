@@ -139,6 +139,8 @@ class Rows:
     def audit(self, request: Request) -> None:
         """Reads a batch again in another process. Raises StepError if that gives other values."""
         first = self.loaders.get(request, _HOST)
+        if self._epochs.followers and not self._witness:
+            self.keep_witness()  # each new process would repeat all epochs
         if self._witness:
             second = self._witness.get(request, _HOST)
             self._witness.forget(request)
@@ -308,6 +310,8 @@ class Rows:
             start = f"{'held-out ' * request.is_held_out}{names} of the Dataset can't be read"
             if lack := explain_lack(error):
                 raise MissingRowError(f"{start}: {lack}") from None
+            if "MDB_READERS_FULL" in str(error):  # in a fork, py-lmdb never frees a reader's slot
+                raise StepError(f"{start}: {summarize(error)}; open it with readonly=True, lock=False") from None
             raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}") from None
 
 
@@ -346,6 +350,10 @@ def checksum_batch(value: Any) -> str:
         return tensors.combine(f"{name} {checksum_batch(part)}" for name, part in value.items())
     if isinstance(value, (list, tuple)):
         return tensors.combine(map(checksum_batch, value))
+    if dataclasses.is_dataclass(value):
+        return checksum_batch([getattr(value, field.name, None) for field in dataclasses.fields(value)])
+    if getattr(getattr(value, "dtype", None), "hasobject", False):  # its bytes are addresses
+        return checksum_batch(value.tolist())
     if hasattr(value, "tobytes"):  # arrays and Pillow's images
         return tensors.combine([value.tobytes().hex()])
     return repr(value) if isinstance(value, (int, float, str, bytes)) else type(value).__name__
