@@ -370,19 +370,6 @@ internal static class CommandTree
                 Arguments.TrustCode,
                 Arguments.Workers,
             }.WithAction(invoke, PlanCommand.RunAsync),
-            new Subcommand(
-                "first-trial",
-                SweepSource.NamesImages,
-                "Print the arguments of the first trial for Python's divco.run."
-            )
-            {
-                Arguments.Source,
-                Arguments.Set,
-                FirstTrialCommand.ForRun,
-                Arguments.OneDevice,
-            }
-                .WithAction(invoke, FirstTrialCommand.RunAsync)
-                .Hide(),
             new Subcommand("batch", Computes.Never, "Write the rows of a step for Python's Trial.batch.")
             {
                 Arguments.Trial,

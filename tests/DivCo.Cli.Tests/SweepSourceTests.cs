@@ -216,18 +216,6 @@ public sealed class SweepSourceTests : IDisposable
     }
 
     [Fact]
-    public async Task The_first_trial_has_fixed_and_searched_arguments_before_the_step_is_packed()
-    {
-        const string Sweep =
-            "{dataset: {name: python}, arguments: {depth: 4}, parameters: {arguments.table: [a.csv, b.csv]}}";
-        var trial = JsonNode.Parse((await Divco.RunAsync("first-trial", Sweep, "-o", "json")).Out)!;
-        Assert.Equal(4, (int)trial["arguments"]!["depth"]!);
-        Assert.Equal("a.csv", (string?)trial["arguments"]!["table"]);
-        Assert.Equal(["b.csv"], trial["named_files"]!.AsArray().GetValues<string>());
-        Assert.True((bool)trial["loads_data"]!);
-    }
-
-    [Fact]
     public async Task A_pack_of_another_kind_than_images_is_refused()
     {
         var description = """{"kind": "tensors", "names": [], "parts": [], "streams": []}"""u8.ToArray();
@@ -249,7 +237,7 @@ public sealed class SweepSourceTests : IDisposable
     {
         Assert.Mentions((await Divco.RunAsync("validate", "{task: tensors}")).Error, "trial.step", "tensors");
 
-        var refused = await Divco.RunAsync("first-trial", "{task: tensors}", "--set", change);
+        var refused = await Divco.RunAsync("validate", "{task: tensors, step: train.py:Step}", "--set", change);
         Assert.Mentions(refused.Error, change.Split('=')[0], advice);
     }
 

@@ -14,6 +14,7 @@ from unittest import mock
 
 import plain_loop
 import torch
+from divco._bundle.reads import Reads
 from divco._child.worker import Worker
 from divco._core import messages, tensors
 from torch import Tensor, nn
@@ -61,7 +62,15 @@ class Child:
         self, create: Create, shards: int, precision: messages.Precision, is_exact: bool, device: messages.ChildDevice
     ):
         self.worker = Worker()
-        bundle = types.SimpleNamespace(create=lambda _: create(), data=None, list_warnings=list)
+        reads = Reads(os.getcwd())
+        bundle = types.SimpleNamespace(
+            create=lambda _: create(),
+            data=None,
+            list_warnings=list,
+            expect=lambda *_: None,
+            reads=reads,
+            watch=reads.watch,
+        )
         with mock.patch.object(self.worker, "_load_bundle", return_value=bundle):
             self.opened = send(
                 self.worker.open,

@@ -55,7 +55,6 @@ PROJECT = {
     "extras/late.py": "def scale():\n    return 3\n",
     "plots.py": "COLOUR = 1\n",
     "base.txt": "1",
-    "rows/500.txt": "a",
 }
 
 CELL = """
@@ -104,7 +103,7 @@ for name, (old, new) in json.loads(sys.argv[2]).items():
     packed = packing.pack(packing.Request(step, data=rows))
     assert torch.equal(state, torch.get_rng_state()) and not rows.cache
     assert packing.pack(packing.Request(step, data=rows)).value == packed.value
-    found[name] = [packed.value, packed.remark]
+    found[name] = packed.value
 found["loss"] = step.eval().fit(torch.ones(2)).tolist()
 print(json.dumps(found))
 """
@@ -184,8 +183,7 @@ from divco._bundle.packing import Request, pack
 class Step(torch.nn.Module):
     @divco.update("G")
     def fit(self, batch):
-        seen = os.environ.get("MARGIN"), os.getenv("SLURM_JOB_ID"), os.getenv("HUB_TOKEN")
-        return settings.activate(settings.SCALE * settings.OPTIONS.rates["G"] * settings.Sizes.width), seen
+        return settings.activate(settings.SCALE * settings.OPTIONS.rates["G"] * settings.Sizes.width)
 
 def halve(x):
     return x / 2
@@ -212,8 +210,8 @@ class InProject:
         assert ended.returncode == 0, ended.stderr
         return json.loads(ended.stdout)
 
-    def pack(self, **arguments):
-        request = {"step": f"{self.project}/train.py:Step", "arguments": arguments, "loads_data": True}
+    def pack(self):
+        request = {"step": f"{self.project}/train.py:Step"}
         return self.python("-c", "from divco._bundle import packing; packing.main()", input=json.dumps(request))
 
     def edit(self, name, old, new):
@@ -264,27 +262,18 @@ class TestFiles(InProject):
         code = 'result = list(bundle.create({"width": 5}).fit({"x": torch.ones(2)}).shape)'
         assert self.open(packed["value"], code) == [5]
 
-    def test_code_weights_and_data_count_but_comments_and_unused_files_do_not(self):
-        values = [self.pack()["value"]]
+    def test_code_counts_but_comments_and_unused_files_do_not(self):
+        first = self.pack()
         self.edit("train.py", "import time", "# why\n\nimport time")
         self.edit("plots.py", "1", "2")
-        (self.project / "rows/500.txt").write_text("a")
-        assert {"value": values[0], "remark": None} == self.pack()
+        assert self.pack() == first
 
-        for file, old, new, part in [
-            ("extras/late.py", "3", "4", "extras/late.py"),
-            ("base.txt", "1", "2", "step.base"),
-            ("rows/500.txt", "a", "b", "the files of the data"),
-        ]:
-            self.edit(file, old, new)
-            packed = self.pack()
-            assert packed["value"] not in values
-            assert packed["remark"].endswith(f" in {part}"), packed["remark"]
-            values.append(packed["value"])
+        self.edit("extras/late.py", "3", "4")
+        assert self.pack() != first
 
     def test_an_error_starts_at_the_users_line(self):
-        self.edit("nets/wide.py", "Linear", "Lineal")
-        assert re.search(r'(?s)\ATraceback[^\n]*\n  File "[^"]*train.py".*wide.py.*Lineal', self.pack()["error"])
+        self.edit("nets/__init__.py", "listdir", "listing")
+        assert re.search(r'(?s)\ATraceback[^\n]*\n  File "[^"]*train.py".*__init__.py.*listing', self.pack()["error"])
 
 
 class TestNotebooks(InProject):
@@ -329,14 +318,6 @@ class TestNotebooks(InProject):
         assert "settings.activate is __main__.halve" in warning
         assert "settings.Sizes.width is 3" in list_warnings("settings.Sizes.width = 3")[0]
 
-    def test_an_environment_variable_counts_unless_it_is_a_secret_or_describes_the_job(self):
-        (self.project / "settings.py").write_text(SETTINGS)
-        first = self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="1", HUB_TOKEN="1")
-        assert first == self.python("-c", ASSIGNING, "", MARGIN="1", SLURM_JOB_ID="2", HUB_TOKEN="2")
-        changed = self.python("-c", ASSIGNING, "", MARGIN="2")
-        assert first["value"] != changed["value"]
-        assert re.search(" in the environment variable MARGIN$", changed["remark"])
-
     def test_two_kernels_agree_and_every_edit_counts(self):
         same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}
         edits = {
@@ -349,13 +330,12 @@ class TestNotebooks(InProject):
         }
         first = self.python("-c", KERNEL, CELL, json.dumps({"none": ["", ""]}), PYTHONHASHSEED="1")
         second = self.python("-c", KERNEL, CELL, json.dumps(edits | same), PYTHONHASHSEED="2")
-        assert [first["none"][0]] * 2 == [second[name][0] for name in same]
-        assert len(edits) + 1 == len({second[name][0] for name in [*edits, "none"]})
-        assert "the code of Step.fit" in second["a global"][1]
+        assert [first["none"]] * 2 == [second[name] for name in same]
+        assert len(edits) + 1 == len({second[name] for name in [*edits, "none"]})
 
         self.edit("extras/late.py", "3", "4")
         result = self.open(
-            first["none"][0],
+            first["none"],
             """
             step = bundle.create({}).eval()
             result = [step.fit(torch.ones(2)).tolist(), len(bundle.data), inspect.getsource(step.fit)]

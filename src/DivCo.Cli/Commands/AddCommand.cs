@@ -128,7 +128,7 @@ internal static class AddCommand
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
         foreach (var (field, code) in UploadFields.ListCode(spec).Where(one => !UploadFields.IsUpload(one.Value)))
         {
-            var answer = await CodePacker.PackAsync(field, code, Environment.CurrentDirectory, spec, cancel);
+            var answer = await CodePacker.PackAsync(field, code, Environment.CurrentDirectory, cancel);
             var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{field}: {answer.Error}");
             spec = UploadFields.ReplaceValues(spec, value => value == code ? packed : value);
             foreach (var (_, value) in files.Where(file => file.Value.StringValue == code))

@@ -6,20 +6,21 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
-using Google.Protobuf;
 
 namespace DivCo.Cli.Spec;
 
 /// <summary>
 /// Packs the steps, metrics and networks for features that a sweep names as <c>train.py:Step</c> into the <see cref="BundleStore"/>. The user's
-/// Python does that, and runs their constructors for it.
+/// Python does that, and imports their files for it.
 /// </summary>
 internal static class CodePacker
 {
+    /// <summary>Python sets it to 1 if its script has arguments, which no child gets.</summary>
+    private const string ArgumentsVariable = "DIVCO_CALLER_HAS_ARGUMENTS";
+
     private const int ShownLines = 20;
     private const string Start =
         "import sys; sys.path[0] = sys.argv.pop(); from divco._bundle import packing; packing.main()";
@@ -57,7 +58,7 @@ internal static class CodePacker
             var answer =
                 isForeign && !trustsCode
                     ? new Answer(Error: BundleStore.DescribeDistrust(Violation.Shorten(step)))
-                    : await PackAsync(field, step, folder, file.Spec, cancel);
+                    : await PackAsync(field, step, folder, cancel);
             if (answer.Remark is { } remark)
             {
                 terminal.WriteRemark(remark);
@@ -91,14 +92,7 @@ internal static class CodePacker
     /// <param name="field">The field or the option that names it.</param>
     /// <param name="step">A file or a module, a colon, and a name in it.</param>
     /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
-    /// <param name="spec">A sweep whose arguments have no errors.</param>
-    public static async Task<Answer> PackAsync(
-        string field,
-        string step,
-        string folder,
-        SweepSpec spec,
-        CancellationToken cancel
-    )
+    public static async Task<Answer> PackAsync(string field, string step, string folder, CancellationToken cancel)
     {
         var isStep = PythonStepFields.IsStepField(field);
         var colon = step.LastIndexOf(':');
@@ -120,34 +114,17 @@ internal static class CodePacker
             }
         }
 
-        var request = isStep ? DescribeTrials(spec) : new() { ["is_step"] = false };
-        request["step"] = module + step[colon..];
+        var request = new JsonObject
+        {
+            ["step"] = module + step[colon..],
+            ["is_step"] = isStep,
+            ["has_arguments"] = Environment.GetEnvironmentVariable(ArgumentsVariable) == "1",
+        };
         return await RunPythonAsync(request.ToJsonString(), folder, cancel);
     }
 
-    /// <summary>Returns what the packing must know about a sweep, as the fields of <c>divco._bundle.packing.Request</c>.</summary>
-    public static JsonObject DescribeTrials(SweepSpec spec)
-    {
-        var first = CheckedTrials.Select(SweepDefaults.Apply(WithoutSearchedSteps(spec))).First();
-        var later =
-            from parameter in spec.Parameters
-            where parameter.Key.StartsWith("arguments.", StringComparison.Ordinal)
-            from value in parameter.Value.Values.Skip(1)
-            where value.HasStringValue
-            select JsonValue.Create(value.StringValue);
-        var arguments = first.Arguments.Select(one =>
-            KeyValuePair.Create(one.Key, JsonNode.Parse(JsonFormatter.Default.Format(one.Value)))
-        );
-        return new()
-        {
-            ["arguments"] = new JsonObject(arguments),
-            ["named_files"] = new JsonArray([.. later]),
-            ["loads_data"] = PythonStepFields.HasPythonData(first),
-        };
-    }
-
     /// <summary>Returns true for a field whose errors may vanish once the step's attribute <c>goal</c> is known.</summary>
-    public static bool IsAboutGoal(string field) => field.StartsWith("metric", StringComparison.Ordinal);
+    private static bool IsAboutGoal(string field) => field.StartsWith("metric", StringComparison.Ordinal);
 
     /// <summary>Converts a message that may start with a field of the trial.</summary>
     /// <param name="otherwise">The field of a message that names none.</param>
@@ -155,16 +132,6 @@ internal static class CodePacker
         message.Split(": ", 2) is [var field, var rest] && field.StartsWith("trial.", StringComparison.Ordinal)
             ? new(field, rest)
             : new(otherwise, message);
-
-    /// <summary>Their values may be invalid until they are packed.</summary>
-    private static SweepSpec WithoutSearchedSteps(SweepSpec spec)
-    {
-        var copy = spec.Clone();
-        copy.Parameters.Remove(PythonStepFields.Path);
-        copy.Trial ??= new();
-        copy.Trial.Step = "any";
-        return copy;
-    }
 
     private static string GetFolder(string file) => Path.GetDirectoryName(Path.GetFullPath(file))!;
 
@@ -202,6 +169,6 @@ internal static class CodePacker
     }
 
     /// <param name="Value">The step's name with the hash of its bundle. Null after an error.</param>
-    /// <param name="Remark">The parts in which the step differs from the last one of its name. Null if it doesn't.</param>
+    /// <param name="Remark">A warning about the bundle. Null if there is none.</param>
     internal sealed record Answer(string? Value = null, string? Remark = null, string? Error = null);
 }

@@ -8,15 +8,55 @@ namespace DivCo.Cli.Spec;
 /// <summary>Completes the metrics of a sweep from its step's attribute <c>goal</c>.</summary>
 internal static class PythonStepGoals
 {
-    /// <summary>Gives a sweep without a metric its step's default, and metrics without a goal the step's. Does nothing before the packing.</summary>
-    public static void Apply(SweepSpec spec)
+    /// <summary>Applies the goals that the step's bundle knows. Does nothing before the packing.</summary>
+    public static void Assume(SweepSpec spec)
     {
         if (FindBundle(spec) is not { } bundle)
         {
             return;
         }
 
-        if (spec.Metrics.Count == 0 && spec.Metric?.HasName != true && bundle.Metric is { } name)
+        Apply(spec, bundle.Goals);
+        if (bundle.IsConstructed)
+        {
+            return;
+        }
+
+        // A constructor may still set a missing goal, so the rules must let the sweep pass until Confirm.
+        foreach (var metric in spec.Metrics.Append(spec.Metric))
+        {
+            if (metric is { HasName: true } && SweepFields.GoalOf(spec, metric) is null)
+            {
+                metric.Goal = SweepSpecRules.Minimize;
+            }
+        }
+    }
+
+    /// <summary>Replaces the assumed goals with those of the constructed step, and checks them.</summary>
+    public static SweepFile Confirm(SweepFile file, StepGoals goals)
+    {
+        if (file.WithoutStepGoals is not { } written)
+        {
+            return file;
+        }
+
+        var spec = file.Spec.Clone();
+        Copy(written, spec);
+        Apply(spec, goals);
+        return (file with { Spec = spec, WithoutStepGoals = null }).With(SweepSpecRules.Check(spec), []);
+    }
+
+    public static void Copy(SweepSpec source, SweepSpec target)
+    {
+        target.Metric = source.Metric?.Clone();
+        target.Metrics.Clear();
+        target.Metrics.AddRange(source.Metrics.Clone());
+    }
+
+    /// <summary>Gives a sweep without a metric its step's default, and metrics without a goal the step's.</summary>
+    private static void Apply(SweepSpec spec, StepGoals goals)
+    {
+        if (spec.Metrics.Count == 0 && spec.Metric?.HasName != true && goals.Metric is { } name)
         {
             spec.Metric ??= new();
             spec.Metric.Name = name;
@@ -24,7 +64,7 @@ internal static class PythonStepGoals
 
         foreach (var metric in spec.Metrics.Append(spec.Metric))
         {
-            if (metric is { HasGoal: false } && bundle.Directions.TryGetValue(metric.Name, out var goal))
+            if (metric is { HasGoal: false } && goals.Directions.TryGetValue(metric.Name, out var goal))
             {
                 metric.Goal = goal;
             }

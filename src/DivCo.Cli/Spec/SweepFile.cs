@@ -24,6 +24,9 @@ internal sealed record SweepFile(
     /// <summary>The fields of the trial whose values divco chose, by path, such as <c>optimizer.lr</c>.</summary>
     public IReadOnlyDictionary<string, string> Suggestions { get; init; } = new Dictionary<string, string>();
 
+    /// <summary>The spec before its step has added any goals. Null once a check has confirmed them.</summary>
+    public SweepSpec? WithoutStepGoals { get; init; }
+
     /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
 
@@ -121,7 +124,8 @@ internal sealed record SweepFile(
         var ambiguous = DatasetPaths.Resolve(spec, FindFolder);
         spec = LocateWeights(spec, FindFolder, reader);
         spec = UploadFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
-        PythonStepGoals.Apply(spec);
+        var written = spec.Clone();
+        PythonStepGoals.Assume(spec);
         errors.AddRange(
             SweepSpecRules
                 .Check(spec)
@@ -132,7 +136,7 @@ internal sealed record SweepFile(
             errors.Count > 0
                 ? []
                 : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
-        return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places };
+        return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places, WithoutStepGoals = written };
 
         string FindFolder(string field) =>
             reader.Places.GetValueOrDefault(field).Kind == PlaceKind.File

@@ -131,6 +131,7 @@ public static partial class Deletion
         """
             \A( \.
               | (spec\.yaml | identity | sweep\.json | trials\.csv | optuna\.log | history\.parquet | decisions\.jsonl) (\.deleting | \.old-\d+)?
+              | reads\.json
               | datasets (/(places | [0-9a-f]{16})\.json)?
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
               | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?

@@ -26,6 +26,9 @@ public sealed partial record SweepFolder(string Root)
     /// <summary>File with the sweep as the API returns it.</summary>
     public string Summary => Path.Combine(Root, "sweep.json");
 
+    /// <summary>The files and environment variables that the sweep's Python steps have read.</summary>
+    public string Reads => Path.Combine(Root, "reads.json");
+
     public string TrialTable => Path.Combine(Root, "trials.csv");
 
     public string History => Path.Combine(Root, "history.parquet");

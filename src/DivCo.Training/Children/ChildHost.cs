@@ -19,6 +19,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>The sample of the step's own Dataset for the report on the data. Null for no report.</summary>
     public SurveyLimit? Survey { get; init; }
 
+    /// <summary>The results folder, near which a step without a sweep finds its moved project. Null if there is none.</summary>
+    public string? Results { get; init; }
+
     /// <summary>The name of the child in error messages.</summary>
     public string Title { get; init; } = "the step's Python";
 

@@ -45,7 +45,7 @@ public sealed class StepRecording(string folder)
 
         switch (request)
         {
-            case SetupRole.Open:
+            case SetupRole.Expect:
                 _messages.Clear(); // a new child replaces the one before
                 _hasComputed = false;
                 break;

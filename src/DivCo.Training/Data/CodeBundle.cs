@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using DivCo.Protocol;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 
@@ -11,7 +11,7 @@ namespace DivCo.Training.Data;
 /// process may read.
 /// </summary>
 /// <param name="Name">The name that the user knows, such as <c>train.py:Step</c>.</param>
-/// <param name="Identity">A digest of the step's code, weights and data. It makes the bytes of different steps differ.</param>
+/// <param name="Identity">A digest of the code and the variables in it, without places. That of a metric covers its weights and libraries.</param>
 /// <param name="Directions">The goal, minimize or maximize, of each metric that the step's attribute <c>goal</c> names.</param>
 /// <param name="Metric">The metric of a sweep that names none. Null for the usual default.</param>
 public sealed record CodeBundle(
@@ -23,7 +23,7 @@ public sealed record CodeBundle(
 )
 {
     private const int CurrentVersion = 1;
-    private const int MaxDescriptionBytes = 64 << 10;
+    private const int MaxDescriptionBytes = 1 << 20;
     private const int MaxDirectoryBytes = 8 << 20;
     private const int HeaderBytes = 30;
     private const int EndBytes = 22;
@@ -31,10 +31,17 @@ public sealed record CodeBundle(
     private static readonly JsonSerializerOptions _json = new(UntrustedJson.Strict)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
     };
 
-    /// <summary>A digest that steps share if they differ only in how they sample and measure. Null for a metric.</summary>
-    public string? Training { get; init; }
+    /// <summary>The sources and the variables in the bundle.</summary>
+    public IReadOnlyList<Observation> Observations { get; init; } = [];
+
+    /// <summary>False for a class or a function, whose call may still set other goals.</summary>
+    public bool IsConstructed { get; init; } = true;
+
+    [JsonIgnore]
+    public StepGoals Goals => new(Directions, Metric);
 
     /// <summary>Returns true if a file begins like a bundle.</summary>
     /// <exception cref="IOException">The file can't be read.</exception>
@@ -104,19 +111,6 @@ public sealed record CodeBundle(
             return $"it has format {Version}, but this release reads {CurrentVersion}; pack it with the same release";
         }
 
-        if (Training is not null && !UploadName.IsHash(Training))
-        {
-            return "the digest of its training is no SHA-256";
-        }
-
-        var names = Directions.Keys.Append(Metric).OfType<string>();
-        if (names.FirstOrDefault(name => !PythonStepFields.IsMetric(name)) is { } invalid)
-        {
-            return $"its goal '{Violation.Shorten(HiddenCharacters.Reveal(invalid))}' can't be the name of a metric";
-        }
-
-        return Directions.Values.All(goal => goal is SweepSpecRules.Minimize or SweepSpecRules.Maximize)
-            ? null
-            : "one of its goals is neither minimize nor maximize";
+        return Observations.All(one => one.IsValid()) ? Goals.FindError() : "one of its observations is impossible";
     }
 }

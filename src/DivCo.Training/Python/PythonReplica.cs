@@ -60,6 +60,9 @@ public sealed class PythonReplica : Replica
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 
+    /// <summary>The checksums of the rehearsal from the initial weights.</summary>
+    internal StateProof FirstProof => _state.Probe.Proof;
+
     /// <inheritdoc cref="PythonState.Files"/>
     internal StateFiles Files => _state.Files;
 

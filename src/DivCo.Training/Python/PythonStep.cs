@@ -55,7 +55,14 @@ internal sealed class PythonStep : IDisposable
                 host.Device,
                 Loaders: loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : null
             );
+            var known = SweepReads.Read(config.Step.Sweep);
+            child.Call(new SetupRole.Expect(known.Reads, config.Step.Sweep?.Root ?? host.Results));
             var definition = child.Call(request);
+            if (known.FindRefusal(ListReads(child)) is { } refusal)
+            {
+                throw ChildException.Missing(refusal);
+            }
+
             return new(child, definition, new PythonStepFit(definition).ReadSettings(config));
         }
         catch
@@ -65,6 +72,9 @@ internal sealed class PythonStep : IDisposable
             throw;
         }
     }
+
+    /// <inheritdoc cref="SetupRole.ListReads"/>
+    public IReadOnlyList<StepRead> ListReads() => ListReads(Child);
 
     /// <summary>Waits until no other thread uses the child, and reserves it until the result is disposed. Waiting threads take turns.</summary>
     /// <remarks>A thread that has borrowed the child may borrow it again.</remarks>
@@ -93,6 +103,12 @@ internal sealed class PythonStep : IDisposable
         Child.Dispose();
         _next.Dispose();
         _user.Dispose();
+    }
+
+    private static IReadOnlyList<StepRead> ListReads(PythonChild child)
+    {
+        var reads = child.Call(new SetupRole.ListReads());
+        return SweepReads.AreValid(reads) ? reads : throw child.Reject("it lists impossible files");
     }
 
     private void TakeBack()

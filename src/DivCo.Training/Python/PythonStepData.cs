@@ -20,14 +20,6 @@ public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Wa
         return string.Join('\n', lines);
     }
 
-    /// <summary>Checks the own Dataset of a trial's step in a new child, which trains nothing.</summary>
-    /// <inheritdoc cref="Check(PythonStep, TrainingConfig, Dataset?, SurveyLimit?)" path="/exception"/>
-    public static PythonStepData Check(TrainingConfig config, ChildHost host, CancellationToken cancel)
-    {
-        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
-        return Check(step, config, dataset: null, host.Survey);
-    }
-
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <param name="limit">Null to check only the ranges.</param>
     /// <exception cref="ChildException">The child has failed, or rows of its Dataset can't be used.</exception>

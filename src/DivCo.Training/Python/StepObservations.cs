@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Children;
+using DivCo.Training.Data;
 
 namespace DivCo.Training.Python;
 
@@ -19,8 +20,6 @@ public sealed record StepObservations(
 )
 {
     public const int MaxBytes = 1 << 20;
-
-    private const int MaxLetters = 300;
 
     /// <summary>A digest of the code, its variables, the libraries and the rows. Seeds, rates and the hardware don't change it.</summary>
     [JsonIgnore]
@@ -46,7 +45,7 @@ public sealed record StepObservations(
         }
 
         var parsed = UntrustedJson.Parse<StepObservations>(json, ChildRequest.Json);
-        return parsed.Items.All(item => IsPrintable(item.Name) && IsPrintable(item.Value))
+        return parsed.Items.All(item => item.IsValid())
             ? parsed
             : throw new InvalidDataException("one of its observations is too long, or has a control character");
     }
@@ -92,6 +91,4 @@ public sealed record StepObservations(
     private static bool IsComputed(Observation item) => item.Kind is ObservationKind.State or ObservationKind.Proof;
 
     private static bool IsRead(Observation item) => item.Kind is ObservationKind.File or ObservationKind.Environment;
-
-    private static bool IsPrintable(string text) => text.Length <= MaxLetters && !text.Any(char.IsControl);
 }

@@ -107,6 +107,11 @@ def main() -> NoReturn:
     os.execv(program, ["divco", *sys.argv[1:]])
 
 
+def has_arguments() -> bool:
+    """Returns True if the user's script has arguments. Those of a notebook's kernel aren't the user's."""
+    return len(sys.argv) > 1 and "ipykernel" not in sys.modules
+
+
 def to_options(**options: object) -> list[str]:
     """Returns the words for a command line.
 
@@ -148,6 +153,7 @@ def execute(
     # With ours it would have two signals, and would quit without saving.
     process = subprocess.Popen(
         [sys.executable, "-I", "-S", __file__, *arguments, "--output", "json", "--message-format", "json"],
+        env=os.environ | {"DIVCO_CALLER_HAS_ARGUMENTS": str(int(has_arguments()))},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

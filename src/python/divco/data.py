@@ -1,7 +1,8 @@
 """The data of your own step. docs/steps.md is the guide."""
 
 import dataclasses
-from collections.abc import Callable, Iterable
+import os
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 __all__ = ["Data"]
@@ -22,9 +23,14 @@ class Data:
             or else PyTorch's `default_collate`.
         batch_sampler: Yields the indexes of each batch, as for a DataLoader in a single process. Each of its batches
             is one shard, whatever `batch_size` says. By default, divco shuffles the rows in each epoch.
+        files: The files and folders from which the rows come. divco compares all their bytes with those of an earlier
+            call. Without them, it only compares a sample of the rows.
+        version: A string or number that you change whenever the data change. Unlike `files`, it costs no reading.
     """
 
     train: Any
     held_out: Any = None
     collate_fn: Callable[[list[Any]], Any] | None = None
     batch_sampler: Iterable[Iterable[Any]] | None = None
+    files: str | os.PathLike[str] | Sequence[str | os.PathLike[str]] = ()
+    version: str | int | None = None

@@ -27,8 +27,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private static readonly TimeSpan _datasetDeadline = TimeSpan.FromMinutes(5);
 
     /// <summary>
-    /// True to always start a child, and to show what it prints. Otherwise a check that has passed before is skipped, and the output only appears
-    /// after an error, because the training will print it again.
+    /// True to read more rows, to check the metrics again, and to show what the child prints. Otherwise the output only appears after an error,
+    /// because the training will print it again.
     /// </summary>
     public bool IsThorough { get; init; }
 
@@ -72,26 +72,69 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
     }
 
-    /// <summary>Checks only the own Dataset of a sweep's step, because a cluster will run the step. Anything else that fails here is a warning.</summary>
+    /// <summary>
+    /// Observes a sweep's steps, and checks only their own Datasets, because a cluster will run them. Anything else that fails here is a warning.
+    /// </summary>
     /// <param name="file">A sweep without errors.</param>
     public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
     {
-        var trial = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
-        if (!PythonStepFields.HasPythonData(trial) || file.FindUntrustedCode().Any())
+        if (TrainingWay.Of(file.Spec) != TrainingWay.Python || file.FindUntrustedCode().Any())
         {
             return file;
         }
 
-        var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        deadline.CancelAfter(_datasetDeadline);
+        foreach (var trial in SelectTrials(file))
+        {
+            file = await Computation.RunAsync(() => CheckWithoutRehearsal(file, trial, cancel), cancel);
+        }
+
+        return file;
+    }
+
+    /// <summary>Returns the files and environment variables that any trial of an earlier sweep has read, and that differ now.</summary>
+    /// <param name="file">A checked sweep without errors.</param>
+    /// <exception cref="CommandException">They can't be compared.</exception>
+    public static IReadOnlyList<Observation> ListChangedReads(
+        SweepFile file,
+        SweepFolder earlier,
+        CancellationToken cancel
+    )
+    {
+        var bundle = PythonStepFields
+            .ListSteps(file.Spec)
+            .Select(step => BundleStore.Find(step.Value))
+            .FirstOrDefault();
         try
         {
-            var data = await Computation.RunAsync(() => ReadDataset(trial, deadline.Token, cancel), cancel);
-            return file.With([], data.Warnings.Select(warning => new Violation(field, warning))) with
-            {
-                DatasetSurvey = data.Survey,
-            };
+            return bundle is null ? [] : PythonStepInputs.ListChanged(earlier, bundle, cancel);
+        }
+        catch (ChildException e)
+        {
+            throw new CommandException(ExitCode.Failed, e.Message);
+        }
+    }
+
+    private static List<TrialSpec> SelectTrials(SweepFile file) =>
+        [.. CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step)];
+
+    private static string FindField(SweepFile file, TrialSpec trial) =>
+        PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+
+    private static SweepFile CheckWithoutRehearsal(SweepFile file, TrialSpec trial, CancellationToken cancel)
+    {
+        var field = FindField(file, trial);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(_datasetDeadline);
+        var host = new ChildHost(HardwareClass: "")
+        {
+            Loaders = 0,
+            Survey = SurveyLimit.Quick,
+            Kill = deadline.Token,
+        };
+        try
+        {
+            var (observations, goals) = PythonStepInputs.Observe(Parse(trial), host, AddData, cancel);
+            return AddObservations(file, observations, goals);
         }
         catch (ChildException e) when (e.IsBadRow)
         {
@@ -99,35 +142,27 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
         catch (ChildException e)
         {
-            return file.With(
-                [],
-                [new(field, $"its Dataset wasn't checked on this machine: {e.Message.Split('\n')[0]}")]
-            );
+            var bundle = CodeBundle.Read(BundleStore.LocateTrusted(trial.Step));
+            var warning = $"its files and its Dataset weren't checked on this machine: {e.Message.Split('\n')[0]}";
+            return AddObservations(file, new(bundle.Observations), bundle.Goals).With([], [new(field, warning)]);
         }
         catch (TrainingConfigException e)
         {
             return file.With(SplitErrors(e, field), []);
         }
-    }
 
-    private static PythonStepData ReadDataset(TrialSpec trial, CancellationToken kill, CancellationToken cancel)
-    {
-        var key = $"dataset {TrialHash.CanonicalText(trial)} {typeof(PythonReplica).Module.ModuleVersionId}";
-        if (CheckCache.Read<PythonStepData>(key) is { } earlier)
+        void AddData(PythonStepData data)
         {
-            return earlier;
+            file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
+            file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
-
-        var host = new ChildHost(HardwareClass: "")
-        {
-            Loaders = 0,
-            Survey = SurveyLimit.Quick,
-            Kill = kill,
-        };
-        var data = PythonStepData.Check(Parse(trial), host, cancel);
-        CheckCache.Write(key, data);
-        return data;
     }
+
+    private static SweepFile AddObservations(SweepFile file, StepObservations observations, StepGoals goals) =>
+        PythonStepGoals.Confirm(file, goals) with
+        {
+            Observations = file.Observations?.Join(observations) ?? observations,
+        };
 
     private static IEnumerable<Violation> SplitErrors(TrainingConfigException errors, string field) =>
         errors.Message.Split('\n').Select(line => CodePacker.SplitField(line.TrimEnd('.'), field));
@@ -149,8 +184,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     {
         var (slots, _, _) = await LocalMachine.FindAsync(devices, cancel, TrialRuntime.Python);
         var device = new CheckDevice(Results, TrialRuntime.Python, terminal, cancel);
-        var trials = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step);
-        foreach (var trial in trials.ToList())
+        foreach (var trial in SelectTrials(file))
         {
             file = await device.RunAsync(slots, (gpu, kill) => Check(file, trial, gpu, kill));
         }
@@ -215,7 +249,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, CancellationToken kill)
     {
-        var field = PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
+        var field = FindField(file, trial);
         ConcurrentQueue<string> printed = [];
         try
         {
@@ -225,9 +259,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
                 Survey = limit,
                 Instructions = Instructions,
+                Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = kill,
             };
             var rehearsal = Rehearse(trial, host);
+            file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
@@ -242,10 +278,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         catch (ChildException e) when (gpu is not null && e.Fault is ChildFault.Shortage or ChildFault.Device)
         {
             // A training may be using the GPU's memory. That says nothing about the step.
-            return file.With(
-                [],
-                [new(field, $"wasn't checked, because it couldn't use cuda:{gpu.Number}: {e.Message}")]
-            );
+            return CheckWithoutRehearsal(file, trial, cancel)
+                .With([], [new(field, $"wasn't checked, because it couldn't use cuda:{gpu.Number}: {e.Message}")]);
         }
         catch (ChildException e)
         {
@@ -259,7 +293,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
         catch (DatasetException)
         {
-            return file.With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
+            return CheckWithoutRehearsal(file, trial, cancel)
+                .With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
         }
 
         void Keep(string line)
@@ -274,34 +309,20 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var config = Parse(trial);
         var rows = OpenRows(config, trial);
         var heldOut = rows is null ? null : FindHeldOut(config);
-        string?[] inputs =
-        [
-            TrialHash.CanonicalText(trial),
-            rows?.Sha256,
-            heldOut?.Sha256,
-            host.HardwareClass,
-            ChildEnvironment.Python,
-            $"{typeof(PythonReplica).Module.ModuleVersionId}",
-        ];
-        var key = $"step {string.Join('\n', inputs)}";
-        if (!IsThorough && CheckCache.Read<Rehearsal>(key) is { } earlier)
-        {
-            return earlier;
-        }
-
         using var replica = new PythonReplica(config, rows, host, cancel);
+        var (observations, goals) = PythonStepInputs.Observe(replica);
         var samples = replica.CheckSamples(heldOut, cancel);
         string[] losses = replica.LossNames.Count > 0 ? [.. replica.LossNames, MetricNames.RecentLoss] : [];
-        var rehearsal = new Rehearsal(
+        return new(
             [.. replica.Summary, .. samples.Remarks],
             [.. replica.Warnings, .. samples.Warnings],
             [.. samples.Metrics, .. losses],
             replica.Survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses,
-            replica.HasSampler
+            replica.HasSampler,
+            observations,
+            goals
         );
-        CheckCache.Write(key, rehearsal);
-        return rehearsal;
     }
 
     private static Dataset? FindHeldOut(TrainingConfig config)
@@ -329,6 +350,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Metrics,
         DataSurvey? Survey,
         int Passes,
-        bool HasSampler
+        bool HasSampler,
+        StepObservations Observations,
+        StepGoals Goals
     );
 }

@@ -74,7 +74,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
     /// <summary>Like <see cref="OpenAsync"/>, but doesn't pack the sweep's code, and so runs none of it.</summary>
     /// <inheritdoc cref="OpenAsync" path="/param|/exception"/>
-    public static async Task<SweepSource> ReadAsync(
+    private static async Task<SweepSource> ReadAsync(
         ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel,
@@ -208,7 +208,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     private SweepFile ResolveAgain(SweepFile before, ImageProposal proposal)
     {
         var file = (this with { Proposal = proposal }).Resolve();
-        file.Spec.Metric = before.Spec.Metric;
+        PythonStepGoals.Copy(before.Spec, file.Spec);
         return file;
     }
 }

@@ -222,7 +222,7 @@ internal static class EvaluateCommand
             );
         }
 
-        var answer = await CodePacker.PackAsync(option.Name, value, Environment.CurrentDirectory, new(), cancel);
+        var answer = await CodePacker.PackAsync(option.Name, value, Environment.CurrentDirectory, cancel);
         var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{option.Name}: {answer.Error}");
         return ModuleFile.Parse(packed, BundleStore.LocateTrusted);
     }

@@ -167,7 +167,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
         var bundle = BundleStore.Locate(StepName, Folder, trustsCode);
-        return this with { Config = Config with { Step = Config.Step! with { File = bundle } } };
+        // Other code reads its files as they are now.
+        var sweep = StepName == Trial?.Step ? Sweep ?? SweepFolder.Containing(Folder) : null;
+        return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = sweep } } };
     }
 
     /// <summary>Returns this checkpoint with the bundle of another step, which gets the trial's arguments.</summary>
@@ -177,13 +179,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         var answer = UploadFields.IsUpload(step)
             ? new(step)
-            : await CodePacker.PackAsync(
-                $"trial.{PythonStepFields.Path}",
-                step,
-                Environment.CurrentDirectory,
-                new() { Trial = Trial },
-                cancel
-            );
+            : await CodePacker.PackAsync($"trial.{PythonStepFields.Path}", step, Environment.CurrentDirectory, cancel);
         var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{step}: {answer.Error}");
         return (this with { StepName = packed }).LocateCode(trustsCode: false);
     }

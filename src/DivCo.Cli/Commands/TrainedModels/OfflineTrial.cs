@@ -189,7 +189,7 @@ internal sealed class OfflineTrial(
         {
             var results = connection.Folder ?? _downloads;
             var bundle = BundleStore.Locate(spec.Step, results, arguments.GetValue(Arguments.TrustCode));
-            config = config with { Step = config.Step! with { File = bundle } };
+            config = config with { Step = config.Step! with { File = bundle, Sweep = Folder } };
         }
 
         var given = arguments.GetValue(Arguments.Dataset);

@@ -22,7 +22,7 @@ internal static class ResultReuse
     /// Returns a key for finding trials with equal weights. If two trials have the same key and images, their weights are equal at every
     /// step that both of them reach, as long as their learning rates are: see <see cref="TrainedTrial.FindLastSharedStep"/>.
     /// </summary>
-    /// <param name="code">The <see cref="CodeBundle.Training"/> of the trial's Python step. Null if there is none.</param>
+    /// <param name="code">The <see cref="CodeBundle.Identity"/> of the trial's Python step. Null if there is none.</param>
     public static string KeyOf(TrialSpec trial, string? code = null)
     {
         var training = SelectTraining(trial);

@@ -273,13 +273,13 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
-    /// <summary>Returns the <see cref="CodeBundle.Training"/> of a trial's step. Null if there is none, so that only the same bundle matches.</summary>
+    /// <summary>Returns the <see cref="CodeBundle.Identity"/> of a trial's step. Null if there is none, so that only the same bundle matches.</summary>
     private string? ReadCode(TrialSpec trial)
     {
         try
         {
             return UploadFields.IsUpload(trial.Step)
-                ? CodeBundle.Read(options.LocateUpload(trial.Step)).Training
+                ? CodeBundle.Read(options.LocateUpload(trial.Step)).Identity
                 : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
@@ -87,7 +88,10 @@ internal sealed class PythonTrial(
             Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
         };
+        var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
+        config = config with { Step = config.Step! with { Sweep = sweep } };
         var replica = new PythonReplica(config, dataset, host, _dismissed);
+        ShareInputs(replica, sweep);
         Fitness = new() { Versions = replica.Versions };
         foreach (var line in replica.Summary)
         {
@@ -205,6 +209,29 @@ internal sealed class PythonTrial(
         }
 
         return (QuorumExit.Failed, failure.Message);
+    }
+
+    /// <summary>Disposes the replica and throws if its inputs aren't those of the sweep's start.</summary>
+    private void ShareInputs(PythonReplica replica, SweepFolder sweep)
+    {
+        try
+        {
+            // A call that continues a sweep starts new servers, perhaps after it has copied the files.
+            using var server = Process.GetCurrentProcess();
+            DateTimeOffset[] starts = [server.StartTime, File.GetLastWriteTimeUtc(sweep.SpecPath)];
+            var trial = TrialId.Parse(Ticket.TrialId).Index;
+            PythonStepInputs.Share(replica, trial, Ticket.GetClaim(Options), starts.Max(), Time.GetUtcNow());
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The training waits for a full or lost disk by itself, and the next child saves them.
+            Log.LogWarning("{Trial}: can't save which files it has read: {Cause}", Ticket.TrialId, e.Message);
+        }
+        catch
+        {
+            replica.Dispose();
+            throw;
+        }
     }
 
     private void ReportRouteFault(string cause)

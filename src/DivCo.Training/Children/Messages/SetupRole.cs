@@ -1,4 +1,5 @@
 using System.Text.Json;
+using DivCo.Training.Data;
 using DivCo.Training.Settings;
 using Microsoft.Win32.SafeHandles;
 
@@ -7,6 +8,14 @@ namespace DivCo.Training.Children;
 /// <summary>The messages that give a child its other roles. <c>divco/_child/worker.py</c> answers them.</summary>
 internal static class SetupRole
 {
+    /// <summary>Prepares a new child for a step of a sweep.</summary>
+    /// <param name="Reads">The inputs that the sweep's trials have read. The step gets their stored contents.</param>
+    /// <param name="Results">A folder of the results, near which the child looks for a project that has moved.</param>
+    public sealed record Expect(IReadOnlyList<StepRead> Reads, string? Results) : ChildRequest, IReplayed;
+
+    /// <summary>Returns the digest that each input of <see cref="Expect"/> has now, without running the bundle's code.</summary>
+    public sealed record ReadAgain(SafeFileHandle BundleFile) : ChildRequest<IReadOnlyList<string>>;
+
     /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
     /// <param name="Arguments">The arguments of the step's constructor.</param>
     /// <param name="Numbers">The trial's values for <c>divco.number</c>.</param>
@@ -22,6 +31,15 @@ internal static class SetupRole
         ChildDevice Device,
         int? Loaders
     ) : ChildRequest<PythonStepDefinition>, IReplayed;
+
+    /// <summary>Returns the files and environment variables that the step has read so far.</summary>
+    public sealed record ListReads : ChildRequest<IReadOnlyList<StepRead>>;
+
+    /// <summary>Returns a checksum of all tensors of the step, also the frozen ones.</summary>
+    public sealed record ChecksumTensors : ChildRequest<string>;
+
+    /// <summary>Describes the step's libraries, and reads a fixed sample of its own Dataset.</summary>
+    public sealed record Observe : ChildRequest<ObservedStep>;
 
     /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/> and the <see cref="StateRole"/>.</summary>
     /// <param name="SumsFile">The slots in which the child adds up its shards.</param>
@@ -77,6 +95,14 @@ internal static class SetupRole
     /// <summary>Fails unless the GPU computes. Such a child gets no other message.</summary>
     public sealed record TestGpu : ChildRequest;
 }
+
+/// <param name="HasDeclaredData">True if the user has declared the files or the version of the data.</param>
+internal sealed record ObservedStep(
+    IReadOnlyList<Observation> Items,
+    int SampledRows,
+    bool HasDeclaredData,
+    StepGoals Goals
+);
 
 /// <summary>The device of a child, by its name in PyTorch. A child sees at most one GPU.</summary>
 internal enum ChildDevice

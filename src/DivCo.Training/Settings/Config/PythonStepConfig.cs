@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
@@ -9,6 +10,9 @@ public sealed record PythonStepConfig(string File)
 {
     /// <summary>The arguments of the step's constructor, by name.</summary>
     public IReadOnlyDictionary<string, Value> Arguments { get; init; } = new Dictionary<string, Value>();
+
+    /// <summary>The sweep whose stored inputs the step gets. Null to read all files as they are now.</summary>
+    public SweepFolder? Sweep { get; init; }
 
     /// <summary>False if the trial trains without audits, proofs and deterministic algorithms.</summary>
     public bool IsExact { get; init; } = true;

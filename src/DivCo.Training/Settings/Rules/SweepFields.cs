@@ -379,7 +379,7 @@ public static class SweepFields
             : $"those that 'divco explain{(group.Length > 0 ? " " + group : "")}' lists";
 
     /// <summary>Returns the goal of a metric. If none is set, returns the direction in which the metric improves, or null for an own metric.</summary>
-    internal static string? GoalOf(SweepSpec spec, Metric metric) =>
+    public static string? GoalOf(SweepSpec spec, Metric metric) =>
         metric.Name switch
         {
             _ when metric.HasGoal => metric.Goal,

@@ -11,7 +11,7 @@ A bundle is a ZIP archive with these entries:
 
 from __future__ import annotations
 
-import functools
+import contextlib
 import hashlib
 import importlib
 import inspect
@@ -23,16 +23,16 @@ import struct
 import sys
 import tempfile
 import zipfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-import torch
 from torch import nn
-from torch.nn.utils import parametrize
 
-from divco._bundle import script_names
+from divco._bundle import command_line, digests, pickling, script_names
 from divco._bundle.module_variables import compare_variables, describe_variables
+from divco._bundle.reads import Reads
 from divco._bundle.sources import BundledSources, is_own, remember_lines
+from divco._core import messages
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
 
@@ -43,6 +43,8 @@ DESCRIPTION = "bundle.json"
 CONTENTS = "contents.json"
 OBJECTS = "objects.pt"
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+_LONGEST_NAME = 120
+_VALUE_DIGITS = 24
 
 IS_LOADING_VARIABLE = "DIVCO_LOADS_STEP"
 """Set in processes that import a step's file, so that a call of divco.run in that file can't start another sweep."""
@@ -54,6 +56,7 @@ class Bundle:
     Attributes:
         name: The name that the user knows, such as train.py:Step.
         data: The Dataset or divco.Data that came with divco.run, or None. Valid after `create`.
+        reads: The files and environment variables that the step has read.
     """
 
     def __init__(self, file: io.BufferedIOBase):
@@ -67,6 +70,21 @@ class Bundle:
         self._contents = json.loads(self._archive.read(CONTENTS))
         self._is_installed = False
         self._replacement: Any = None
+        self._warnings: list[str] = []
+        self.expect([], results=None)
+
+    def expect(self, known: Sequence[messages.StepRead], results: str | None) -> None:
+        """Sets what the sweep's trials have read, and the folder of its results. Call it before `create`."""
+        self._known = known
+        folder = self._contents["folder"]
+        files = [*self._contents["sources"], *self._contents["cells"], *(read["name"] for read in known)]
+        self.reads = Reads(_find_project(folder, files, results) or folder)
+
+    @contextlib.contextmanager
+    def watch(self, is_data: bool = False) -> Iterator[None]:
+        """Surrounds each part of the step's construction: see `Reads.watch`."""
+        with command_line.guard(self._contents["has_arguments"]), self.reads.watch(is_data):
+            yield
 
     def create(self, arguments: Mapping[str, Any]) -> nn.Module:
         """Imports or unpickles the step, and returns it. A class or a function is called with `arguments`.
@@ -77,13 +95,17 @@ class Bundle:
         """
         if not self._is_installed and self._replacement is None:
             self._install()
-        target, self.data = self._unpickle()
-        script_names.publish(self._file)
-        if self._replacement is not None:
-            target = self._replacement
-        if target is None:
-            target = import_target(self._contents["module"], self._contents["attribute"], self.name)
-        return construct(target, arguments, self.name)
+        with self.watch():
+            target, self.data = self._unpickle()
+            script_names.publish(self._file)
+            if self._replacement is not None:
+                target = self._replacement
+            if target is None:
+                target = import_target(self._contents["module"], self._contents["attribute"], self.name)
+            if packed := self._contents.get("variables"):
+                here = describe_variables(self._contents["modules"], set(packed["names"]))
+                self._warnings = compare_variables(packed["values"], here)
+            return construct(target, arguments, self.name)
 
     def load_definitions(self) -> dict[str, object]:
         """Returns the script's functions and classes in a spawned process, which already has its working folder."""
@@ -102,16 +124,23 @@ class Bundle:
         return list(self._contents["modules"])
 
     def list_warnings(self) -> list[str]:
-        """Returns warnings about what the caller has assigned in the own modules that are imported by now."""
-        if "variables" not in self._contents:
-            return []
-        packed = self._contents["variables"]
-        return compare_variables(packed["values"], describe_variables(self._contents["modules"], set(packed["names"])))
+        """Returns warnings about what the caller has assigned in the own modules of the step. Valid after `create`."""
+        return self._warnings
+
+    def describe_libraries(self) -> dict[str, str]:
+        """Returns a digest of each library that the user's code imports, by a readable name."""
+        libraries = digests.hash_libraries(self._contents["libraries"])
+        return {"the version of Python": PYTHON} | {f"the library {name}": one for name, one in libraries.items()}
+
+    def _relocate(self, text: str) -> str:
+        """Returns the path that a file of the project has now. Leaves other strings alone."""
+        folder = self._contents["folder"]
+        return self.reads.project + text.removeprefix(folder) if f"{text}/".startswith(f"{folder}/") else text
 
     def _install(self) -> None:
         contents = self._contents
         texts = {path: self._archive.read(f"sources/{index}") for index, path in enumerate(contents["sources"])}
-        places = _Places(texts)
+        places = _Places(texts, self._relocate)
         modules = {
             name: {
                 "file": module["file"] and places.find_file(module["file"]),
@@ -119,14 +148,17 @@ class Bundle:
             }
             for name, module in contents["modules"].items()
         }
-        BundledSources({places.find_file(path): text for path, text in texts.items()}, modules).install()
+        placed = {places.find_file(path): text for path, text in texts.items()}
+        BundledSources(placed, modules, self.reads.add_source).install()
         for index, file in enumerate(contents["cells"]):
-            remember_lines(file, self._archive.read(f"cells/{index}").decode())
+            remember_lines(self._relocate(file), self._archive.read(f"cells/{index}").decode())
 
         sys.path[:0] = [places.find_folder(folder) for folder in contents["path"]]
         folder = places.find_folder(contents["folder"])
         os.makedirs(folder, exist_ok=True)
         os.chdir(folder)
+        self.reads.project = os.getcwd()
+        self.reads.restore(self._known)
         os.environ[IS_LOADING_VARIABLE] = "1"
         self._is_installed = True
 
@@ -140,7 +172,8 @@ class Bundle:
             )
         try:
             entry = _StoredEntry(self._file, self._archive.getinfo(OBJECTS))
-            return torch.load(io.BufferedReader(entry), map_location="cpu", weights_only=False)
+            has_moved = self.reads.project != self._contents["folder"]
+            return pickling.load(io.BufferedReader(entry), self._relocate if has_moved else None)
         except ModuleNotFoundError as error:
             raise MissingError(
                 f"{self.name} needs the module {error.name}, which {sys.executable} doesn't have; "
@@ -157,6 +190,31 @@ def load(file: io.BufferedIOBase) -> Bundle:
         return Bundle(file)
     except (zipfile.BadZipFile, KeyError, ValueError) as error:
         raise StepError(f"the step's bundle is damaged ({error}); name the step as train.py:Step again") from error
+
+
+def to_observations(kind: messages.ObservationKind, parts: Mapping[str, str]) -> list[messages.Observation]:
+    """Shortens the names and the digests of some parts for a sweep's record."""
+    return [
+        {
+            "kind": kind,
+            "name": "".join(filter(str.isprintable, name[:_LONGEST_NAME])),
+            "value": value if len(value) <= _VALUE_DIGITS else digests.hash_value(value)[:_VALUE_DIGITS],
+        }
+        for name, value in parts.items()
+    ]
+
+
+def describe_goals(step: Any, name: str) -> messages.StepGoals:
+    """Returns the goals of an instance. For a class or a function, returns those that are known without a call."""
+    directions = getattr(step, "goal", None) or {}
+    if not isinstance(step, nn.Module) and not (isinstance(step, type) and isinstance(directions, Mapping)):
+        return {"directions": {}, "metric": None}
+    if not isinstance(directions, Mapping) or not all(one in ("minimize", "maximize") for one in directions.values()):
+        raise StepError(f'{name}: its goal is {directions!r}; expected a dictionary such as {{"psnr": "maximize"}}')
+    metrics = [str(metric) for metric in directions]
+    if not callable(getattr(step, "sample", None)):
+        metrics.append("recent_loss")
+    return {"directions": dict(directions), "metric": metrics[0] if metrics else None}
 
 
 def import_target(module: str, attribute: str, name: str) -> Any:
@@ -190,19 +248,6 @@ def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module
     return step
 
 
-def restore_parametrized(module: nn.Module, state: dict[str, Any]) -> None:
-    """Unpickles a layer with a parametrization, such as spectral_norm, which PyTorch itself refuses to pickle."""
-    vars(module).update(state)
-    parametrize._inject_new_class(module)
-    for name, _ in module.get_submodule("parametrizations").named_children():
-        parametrize._inject_property(module, name)
-
-
-def restore_cached(function: Callable[..., object], parameters: Mapping[str, Any]) -> Callable[..., object]:
-    """Unpickles a function with functools.cache or lru_cache. Its cache starts empty."""
-    return functools.lru_cache(**parameters)(function)
-
-
 def _check_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> None:
     parameters = inspect.signature(target).parameters.values()
     named = {one.name: one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)}
@@ -217,6 +262,27 @@ def _check_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> No
             raise StepError(f"trial.arguments.{key}: is missing, and {name} has no default for it; give it a value")
 
 
+def _find_project(folder: str, files: Iterable[str], results: str | None) -> str | None:
+    """Returns the place of the folder in which a step was packed. None if this machine doesn't have it.
+
+    If it has moved, it's the nearest folder above the results with one of its files, or else the working folder.
+    """
+    if os.access(folder, os.R_OK | os.X_OK):
+        return folder
+    names = [file.removeprefix(f"{folder}/") for file in files]
+    inside = [name for name in names if not name.startswith(("/", "<"))]
+    candidates = [str(parent) for parent in pathlib.Path(results or "/").parents]
+    with contextlib.suppress(OSError):
+        candidates.append(os.getcwd())
+    for candidate in candidates:
+        if any(os.path.isfile(os.path.join(candidate, name)) for name in inside):
+            return candidate
+
+    # A notebook has no files by which to recognize it.
+    is_notebook = not any(name.endswith(".py") for name in inside)
+    return candidates[-1] if is_notebook and candidates and os.access(candidates[-1], os.X_OK) else None
+
+
 class _Places:
     """Decides where the bundled files seem to be.
 
@@ -224,7 +290,8 @@ class _Places:
     written to the cache, because some packages list their own folder to find their modules.
     """
 
-    def __init__(self, texts: Mapping[str, bytes]):
+    def __init__(self, texts: Mapping[str, bytes], relocate: Callable[[str], str]):
+        self._relocate = relocate
         self._texts = texts
         self._copy: str | None = None
 
@@ -233,17 +300,15 @@ class _Places:
         return os.path.join(self.find_folder(folder), name)
 
     def find_folder(self, path: str) -> str:
-        if os.access(path, os.R_OK | os.X_OK):
-            return path
+        if os.access(self._relocate(path), os.R_OK | os.X_OK):
+            return self._relocate(path)
         self._copy = self._copy or self._write_copy()
         return self._copy + path
 
     def _write_copy(self) -> str:
         digest = hashlib.sha256(repr(sorted(self._texts.items())).encode()).hexdigest()
-        caches = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
-        cache = os.environ.get("DIVCO_CACHE") or os.path.join(caches, "divco")
         try:
-            return self._write_into(os.path.join(os.path.abspath(cache), "sources", digest))
+            return self._write_into(os.path.join(digests.find_cache(), "sources", digest))
         except OSError:
             return self._write_into(tempfile.mkdtemp(prefix="divco-sources-"))
 

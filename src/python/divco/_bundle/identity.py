@@ -1,22 +1,26 @@
-"""Digests of what objects are, not of how they were pickled.
+"""Digests of the code and the variables that travel with a step.
 
-Two kernels pickle the same step differently. Here, addresses, line numbers and the order of sets don't count.
+Two kernels pickle the same step differently. Here, addresses, line numbers and the order of sets don't count, nor do
+secrets and the places of files.
 """
 
 from __future__ import annotations
 
+import contextlib
 import copyreg
 import ctypes
-import dis
 import functools
 import hashlib
+import io
+import json
 import os
 import pathlib
 import random
+import re
 import sys
 import types
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable
 from typing import Any
 
 import torch
@@ -24,15 +28,17 @@ from torch import Tensor, nn
 from torch.nn.utils import parametrize
 from torch.utils.hooks import RemovableHandle
 
-from divco._bundle.own_modules import DYNAMIC_IMPORTS
+from divco._bundle import environment, pickling
 from divco._bundle.sources import is_own
+from divco.data import Data
 
 CODE = "the code of "
-"""The start of the parts that describe the user's classes and functions."""
+VARIABLE = "the variable "
+DATA_TENSORS = "the tensors of the data"
 
 _ATOMS = {type(None), bool, int, float, complex, str, bytes, range, slice, type(...), torch.dtype, torch.device}
-_MOST_HASHED_BYTES = 256 << 20
-_MOST_HASHED_FILES = 20_000
+_MOST_WALKED_ITEMS = 1000
+_FOLDER_IN_JSON = re.compile(r'"/[^"]*/')
 
 # The name of an attribute, or None for what has no name of its own, and its value.
 _Member = tuple[str | None, Any]
@@ -43,42 +49,38 @@ class Identity:
 
     Attributes:
         modules: The names of the modules that the objects use.
-        imports: Those of them that a function imports, or that are objects themselves.
-        tensors: The description of each tensor, by its id.
-        texts: The short texts in the objects, and the paths in their code. They may name files or modules.
-        words: The other texts in their code. They may name modules.
-        names: The names of the variables and attributes that the user's functions use.
-        environment: The texts in the user's functions that read environment variables.
-        code_files: The files and cells of the user's functions.
-        generators: The random generators in the objects. Their states don't count, because the trainer seeds them.
-        imports_by_name: True if a function of the user calls one such as import_module.
+        texts: The short strings in the objects. They may name modules.
+        functions: The code of the functions that come from a script or a notebook.
+        secrets: The names of the secret environment variables whose values are in the objects.
+        ignored: A digest of what travels although it's in no part: places, secrets and the attributes of Datasets.
     """
 
-    def __init__(self, is_volatile: Callable[[object], bool] = lambda _: False):
-        """`is_volatile` returns True for numbers that don't count, such as the time at which the object was created."""
+    def __init__(self) -> None:
         self.modules: set[str] = set()
-        self.imports: set[str] = set()
-        self.tensors: dict[int, tuple[str, Tensor]] = {}
         self.texts: set[str] = set()
-        self.words: set[str] = set()
-        self.names: set[str] = set()
-        self.environment: set[str] = set()
-        self.code_files: set[str] = set()
-        self.generators: list[Any] = []
-        self.imports_by_name = False
-        self.is_volatile = is_volatile
+        self.functions: list[types.CodeType] = []
+        self.secrets: set[str] = set()
+        self.ignored = hashlib.sha256()
+        self._known_secrets = environment.list_secrets()
         self._digests: dict[str, Any] = {}
+        self._variables: set[tuple[str, int]] = set()
         self._counts: dict[str, int] = {}
         self._seen: dict[int, tuple[str, Any]] = {}  # keeps the objects alive, so that no other one gets their id
 
     @property
     def parts(self) -> dict[str, str]:
-        """A digest for each part, by a name such as step.G."""
+        """A digest for each part, by a name such as "the variable step.G"."""
         return {name: digest.hexdigest() for name, digest in self._digests.items()}
 
     def add(self, name: str, root: object) -> None:
         """Describes an object and all that it refers to. Each of its own attributes is a part."""
-        pending = [(name, True, root)]
+        self._walk([(VARIABLE + name, True, root)])
+
+    def add_data(self, data: object) -> None:
+        """Describes the code and the tensors in a Dataset. Its rows stand for all else, which can be huge."""
+        self._walk(self._open_data(data))
+
+    def _walk(self, pending: list[tuple[str, bool, Any]]) -> None:
         while pending:
             part, is_root, value = pending.pop()
             if (token := self._describe_leaf(value)) is not None:
@@ -88,20 +90,15 @@ class Identity:
             else:
                 pending += reversed(self._open(part, is_root, value))
 
-    @staticmethod
-    def list_class_members(kind: type) -> dict[str, Any]:
-        """Returns what a class itself defines, without the attributes that Python adds."""
-        return {
-            name: member
-            for name, member in vars(kind).items()
-            if not name.startswith("__") or not name.endswith("__") or isinstance(member, types.FunctionType)
-        }
-
     def _open(self, part: str, is_root: bool, value: Any) -> list[tuple[str, bool, Any]]:
         """Describes an object without its members, and returns these."""
         if type(value) is not tuple:  # whether equal tuples are one object is up to the compiler
             self._counts[part] = self._counts.get(part, 0) + 1
-            self._seen[id(value)] = (f"{part} {self._counts[part]}", value)
+            is_code = isinstance(value, (type, types.FunctionType)) and "<" not in value.__qualname__
+            label = value.__qualname__ if is_code else f"{part} {self._counts[part]}"
+            self._seen[id(value)] = (label, value)
+        if _is_data(value):
+            return self._open_data(value)
         if isinstance(value, (type, types.FunctionType)) and _is_users(value):
             self._write(part, value.__qualname__)
             part, is_root = CODE + value.__qualname__, False
@@ -112,26 +109,64 @@ class Identity:
             return [(f"{part}.{name}" if name else part, False, member) for name, member in members]
         names = [name for name, _ in members]
         self._write(part, f"{token} {names if any(names) else len(names)}")
-        self.texts.update(name for name in names if name and _is_path(name))
-        return [(part, False, member) for _, member in members]
+        found = [(part, False, member) for _, member in members]
+        for name, variable in _list_globals(value):
+            # A variable has one part, however many functions use it.
+            if isinstance(variable, (type, types.FunctionType, types.ModuleType)):
+                found.append((part, False, variable))
+            elif (name, id(variable)) not in self._variables:
+                self._variables.add((name, id(variable)))
+                found.append((VARIABLE + name, False, variable))
+        return found
+
+    def _open_data(self, data: object) -> list[tuple[str, bool, Any]]:
+        """Lets pickle find the code and the tensors, because it passes over plain containers much faster."""
+        found = []
+
+        class Finder(pickling.create_pickler_class()):  # type: ignore[misc]  # cloudpickle has no types
+            def reducer_override(self, value: Any) -> Any:
+                if value is int:
+                    return NotImplemented
+                if isinstance(value, (type, types.FunctionType)):
+                    found.append((CODE + "the data", False, value))
+                elif isinstance(value, Tensor) or _is_numeric_copy(value):
+                    found.append((DATA_TENSORS, False, value))
+                elif not _is_generator(value):
+                    return super().reducer_override(value)
+                return int, ()
+
+        with contextlib.suppress(*pickling.ERRORS):  # writing the bundle explains these
+            Finder(types.SimpleNamespace(write=self._ignore), protocol=4).dump(data)
+        return found
+
+    def _ignore(self, content: bytes) -> None:
+        self.ignored.update(content)
+        self.secrets.update(name for value, name in self._known_secrets.items() if os.fsencode(value) in content)
+
+    def _describe_string(self, text: str) -> str:
+        self._ignore(text.encode(errors="backslashreplace"))
+        if len(text) < 256:
+            self.texts.add(text)
+        for value, name in self._known_secrets.items():
+            text = text.replace(value, name)
+        return repr(environment.remove_place(text))
 
     def _write(self, part: str, token: str) -> None:
         self._digests.setdefault(part, hashlib.sha256()).update(token.encode(errors="backslashreplace") + b"\0")
 
     def _describe_leaf(self, value: Any) -> str | None:
         kind = type(value)
-        if kind is str and len(value) < 1024:
-            self.texts.add(value)
+        if kind is str or isinstance(value, pathlib.PurePath):
+            return self._describe_string(str(value))
         if kind in _ATOMS:
-            return "volatile" if self.is_volatile(value) else repr(value)
-        if isinstance(value, pathlib.PurePath):
-            self.texts.add(str(value))
             return repr(value)
+        if kind in (list, tuple, dict) and len(value) > _MOST_WALKED_ITEMS:
+            with contextlib.suppress(TypeError, ValueError):  # it has more than plain values
+                return _FOLDER_IN_JSON.sub('"', self._describe_string(json.dumps(value)))
         if isinstance(value, types.ModuleType):
             self.modules.add(value.__name__)
-            self.imports.add(value.__name__)
             return f"module {value.__name__}"
-        if isinstance(value, (type, types.FunctionType)) and not _is_users(value) and _is_importable(value):
+        if isinstance(value, (type, types.FunctionType)) and _is_importable(value):
             self.modules.add(value.__module__)
             return f"{value.__module__}.{value.__qualname__}"
         if kind is RemovableHandle:  # its id counts all hooks of the process
@@ -147,15 +182,13 @@ class Identity:
         if kind in (dict, types.MappingProxyType):
             return "dict", _list_items(value)
         if isinstance(value, Tensor):
-            if id(value) not in self.tensors:
-                self.tensors[id(value)] = (_describe_tensor(value), value)
-            return self.tensors[id(value)][0], _without_names([kind, vars(value), *list_hooks(value)])
+            return _describe_tensor(value), _without_names([kind, vars(value), *pickling.list_hooks(value)])
         if isinstance(value, nn.Module):
             return "module", _list_module(value)
         if kind is types.FunctionType:
             return "function", self._list_function(value)
         if kind is types.CodeType:
-            return _describe_code(value), _without_names(map(self._note_constant, value.co_consts))
+            return _describe_code(value), _without_names(value.co_consts)
         if isinstance(value, type):
             return self._list_class(value)
         if isinstance(value, (staticmethod, classmethod)):
@@ -167,8 +200,7 @@ class Identity:
         if isinstance(value, weakref.ref):
             return "reference", _without_names([value()])
         if _is_generator(value):
-            self.generators.append(value)
-            return kind.__name__, []
+            return kind.__name__, []  # the trainer seeds it
         if (numpy := sys.modules.get("numpy")) and isinstance(value, numpy.ndarray):
             return _list_array(value)
         return _list_reduced(value)
@@ -180,41 +212,20 @@ class Identity:
         cells = [_read_cell(cell) for cell in function.__closure__ or ()]
         members = _without_names([code, function.__defaults__, function.__kwdefaults__, cells, vars(function)])
         self.modules.add(function.__module__ or "__main__")
-        if not is_own(code.co_filename):
-            return members
-
-        self.code_files.add(code.co_filename)
-        instructions = list(_list_instructions(code))
-        self.modules.update(_list_imports(instructions))
-        self.imports.update(_list_imports(instructions))
-        names = sorted({one.argval for one in instructions if one.opcode in dis.hasname})
-        self.imports_by_name |= not DYNAMIC_IMPORTS.isdisjoint(names)
-        self.names.update(names)
-        if "environ" in names or "getenv" in names:
-            constants = [one.argval for one in instructions if one.opcode in dis.hasconst]
-            self.environment.update(constant for constant in constants if type(constant) is str)
-        used = {one.argval for one in instructions if one.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-        for name in sorted(used & function.__globals__.keys() - {"__name__", "__file__"}):
-            value = function.__globals__[name]
-            members.append((name, value))
-            if isinstance(value, types.ModuleType) and is_own(vars(value).get("__file__")):
-                members += [(inner, vars(value)[inner]) for inner in names if inner in vars(value)]
-                self.modules.update(f"{value.__name__}.{inner}" for inner in names)
-                self.imports.update(f"{value.__name__}.{inner}" for inner in names)
+        if is_own(code.co_filename):
+            self.functions.append(code)
+            self.modules.update(module.__name__ for module in _read_slots(function).get("_cloudpickle_submodules", ()))
         return members
 
     def _list_class(self, kind: type) -> tuple[str, list[_Member]]:
+        """Leaves out the attributes that Python adds."""
         self.modules.add(kind.__module__)
-        return f"class {kind.__qualname__}", [(None, kind.__bases__), *self.list_class_members(kind).items()]
-
-    def _note_constant(self, constant: Any) -> Any:
-        """Keeps words in code out of `texts`. A key such as "samples" could be the name of an unrelated folder."""
-        if type(constant) is tuple:
-            return tuple(map(self._note_constant, constant))
-        if type(constant) is str and not _is_path(constant):
-            self.words.add(constant)
-            return repr(constant).encode()
-        return constant
+        members = [
+            (name, member)
+            for name, member in vars(kind).items()
+            if not name.startswith("__") or not name.endswith("__") or isinstance(member, types.FunctionType)
+        ]
+        return f"class {kind.__qualname__}", [(None, kind.__bases__), *members]
 
     def _order(self, item: Any) -> str:
         if id(item) in self._seen:
@@ -224,50 +235,34 @@ class Identity:
         return getattr(item, "__qualname__", None) or repr(item)
 
 
-def list_hooks(tensor: Tensor) -> list[Any]:
-    """Returns the functions that a tensor calls in a backward pass."""
-    tables = (tensor._backward_hooks, tensor._post_accumulate_grad_hooks)
-    return [hook for table in tables for hook in (table or {}).values()]
+def _read_slots(function: types.FunctionType) -> dict[str, Any]:
+    """Returns what cloudpickle sends with a function. Empty if a worker imports the function."""
+    with contextlib.suppress(*pickling.ERRORS):
+        match pickling.create_pickler_class()(io.BytesIO()).reducer_override(function):
+            case (_, _, (_, dict() as slots), *_):
+                return slots
+    return {}
 
 
-def find_files(texts: Iterable[str]) -> dict[str, os.stat_result]:
-    """Returns the files that some of the texts name, and all files in the folders that they name, sorted."""
-    return {file: os.stat(file) for file in sorted({file for text in texts for file in _list_files(text)})}
+def _list_globals(value: object) -> list[tuple[str, Any]]:
+    """Returns the global variables that travel with a function of the user."""
+    if not isinstance(value, types.FunctionType) or not is_own(value.__code__.co_filename):
+        return []
+    variables = _read_slots(value).get("__globals__", {})
+    return [(name, variables[name]) for name in sorted(variables.keys() - {"__name__", "__file__"})]
 
 
-def stamp_files(files: Mapping[str, os.stat_result]) -> str:
-    """Returns a digest of files. Their content counts, or else, if that would take long, their sizes and times."""
-    stamps = files.values()
-    is_small = len(files) <= _MOST_HASHED_FILES and sum(stamp.st_size for stamp in stamps) <= _MOST_HASHED_BYTES
-    digest = hashlib.sha256()
-    for file, stamp in zip(files, stamps):
-        digest.update(os.fsencode(f"{file} {stamp.st_size}\0"))
-        if is_small and os.access(file, os.R_OK):
-            digest.update(pathlib.Path(file).read_bytes())
-        else:
-            digest.update(str(stamp.st_mtime_ns).encode())
-    return digest.hexdigest()
+def _is_data(value: object) -> bool:
+    kind = type(value)
+    is_dataset = issubclass(kind, (Data, torch.utils.data.Dataset)) or hasattr(kind, "__getitems__")
+    return is_dataset and not issubclass(kind, nn.Module)
 
 
-def _list_files(text: str) -> Iterator[str]:
-    if not text or "\0" in text or "\n" in text or text.startswith(("/proc", "/sys", "/dev")):
-        return
-    path = os.path.abspath(os.path.expanduser(text))
-    if os.path.isfile(path) and not path.endswith(".py"):
-        yield path
-
-    # The working folder has logs and other files that change all the time, and so have folders of results.
-    if not os.path.isdir(path) or pathlib.Path.cwd().is_relative_to(os.path.realpath(path)):
-        return
-    visited = set()
-    for folder, inner, files in os.walk(path, followlinks=True):
-        if ".divco" in inner or os.path.realpath(folder) in visited:
-            inner.clear()
-            continue
-        visited.add(os.path.realpath(folder))
-        inner[:] = sorted(name for name in inner if not name.startswith(".") and name != "__pycache__")
-        paths = (os.path.join(folder, name) for name in files if not name.startswith(".") and not name.endswith(".py"))
-        yield from filter(os.path.isfile, paths)
+def _is_numeric_copy(value: Any) -> bool:
+    """Returns True for an array of numbers whose values travel."""
+    numpy = sys.modules.get("numpy")
+    is_numeric = numpy is not None and isinstance(value, numpy.ndarray) and value.dtype.kind in "biufc"
+    return is_numeric and pickling.locate_mapped(value) is None
 
 
 def _is_users(value: type | types.FunctionType) -> bool:
@@ -281,10 +276,12 @@ def _is_users_module(name: str | None) -> bool:
 
 
 def _is_importable(value: type | types.FunctionType) -> bool:
+    if value.__module__ == "__main__":
+        return False
     found: object = sys.modules.get(value.__module__)
     for name in value.__qualname__.split("."):
         found = getattr(found, name, None)
-    return found is value or (isinstance(value, type) and "<locals>" not in value.__qualname__)
+    return found is value or (isinstance(value, type) and not _is_users(value) and "<locals>" not in value.__qualname__)
 
 
 def _is_generator(value: object) -> bool:
@@ -346,8 +343,8 @@ def _describe_tensor(tensor: Tensor) -> str:
 
 def _list_array(array: Any) -> tuple[str, list[_Member]]:
     form = f"{array.dtype} {array.shape}"
-    if getattr(array, "filename", None):  # it may be larger than the memory
-        return form, _without_names([os.fspath(array.filename), array.offset, array.strides])
+    if mapped := pickling.locate_mapped(array):  # the child notes its file
+        return form, _without_names(mapped)
     if array.dtype.kind in "OU":
         return form, _without_names(array.ravel().tolist())
     return f"{form} {hashlib.sha256(array.tobytes()).hexdigest()}", []
@@ -356,26 +353,6 @@ def _list_array(array: Any) -> tuple[str, list[_Member]]:
 def _describe_code(code: types.CodeType) -> str:
     signature = (code.co_argcount, code.co_kwonlyargcount, code.co_varnames, code.co_freevars)
     return repr((code.co_code, getattr(code, "co_exceptiontable", b""), signature, code.co_names))
-
-
-def _is_path(text: str) -> bool:
-    return "/" in text or "." in text
-
-
-def _list_instructions(code: types.CodeType) -> Iterator[dis.Instruction]:
-    yield from dis.get_instructions(code)
-    for constant in code.co_consts:
-        if isinstance(constant, types.CodeType):
-            yield from _list_instructions(constant)
-
-
-def _list_imports(instructions: list[dis.Instruction]) -> Iterator[str]:
-    module = ""
-    for instruction in instructions:
-        if instruction.opname == "IMPORT_NAME":
-            module = instruction.argval
-        if module and instruction.opname in ("IMPORT_NAME", "IMPORT_FROM"):
-            yield module if instruction.opname == "IMPORT_NAME" else f"{module}.{instruction.argval}"
 
 
 def _read_cell(cell: types.CellType) -> Any:

@@ -79,6 +79,8 @@ def _describe(path: str, root: object) -> dict[str, str]:
 
 
 def _list_members(value: object) -> list[tuple[str, object]] | None:
+    if isinstance(value, (list, tuple, dict)) and len(value) > _MOST_VALUES:
+        return None
     if isinstance(value, (list, tuple)):
         return [(f"[{index}]", item) for index, item in enumerate(value)]
     if isinstance(value, dict) and all(isinstance(key, (str, int)) for key in value):

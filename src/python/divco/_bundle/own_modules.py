@@ -6,12 +6,13 @@ import ast
 import contextlib
 import hashlib
 import importlib.machinery
-import importlib.metadata
 import importlib.util
+import linecache
 import os
 import pathlib
 import re
 import sys
+import types
 import warnings
 from collections.abc import Iterable, Iterator
 from typing import TypeGuard
@@ -19,7 +20,7 @@ from typing import TypeGuard
 from divco._bundle.sources import is_own
 from divco._program import Json
 
-DYNAMIC_IMPORTS = {"import_module", "__import__", "walk_packages", "iter_modules", "spec_from_file_location", "locate"}
+_DYNAMIC_IMPORTS = {"import_module", "__import__", "walk_packages", "iter_modules", "spec_from_file_location", "locate"}
 _DOTTED_NAME = re.compile(r"[A-Za-z_]\w*(\.\w+)*")
 
 
@@ -29,8 +30,9 @@ class OwnModules:
     Attributes:
         modules: The "file" of each module, and the "folders" of a package, by name.
         texts: The content of each source file, by its path.
-        digests: A digest of each file, by its path. Comments and layout don't count.
+        digests: A digest of each file, by its path. Comments, layout, and what only a script runs don't count.
         libraries: The names of the other packages that these modules import.
+        names: The names of the variables and attributes that their functions use.
     """
 
     def __init__(self) -> None:
@@ -38,21 +40,22 @@ class OwnModules:
         self.texts: dict[str, bytes] = {}
         self.digests: dict[str, str] = {}
         self.libraries: set[str] = set()
+        self.names: set[str] = set()
+        self._scripts: dict[str, ast.Module | None] = {}
         self._pending: list[str] = []
         self._places: dict[str, Json | None] = {}
         self._mentioned: set[str] = set()
         self._imports_by_name = False
 
-    def add(self, names: Iterable[str], mentioned: Iterable[str] = (), imports_by_name: bool = False) -> None:
+    def add(self, names: Iterable[str], mentioned: Iterable[str] = ()) -> None:
         """Adds modules with their packages and imports. Ignores names that are no modules.
 
         Args:
             mentioned: Texts that could name a module, or something in it, such as "models.unet.UNet".
-            imports_by_name: True if some code calls a function such as import_module. Such texts then count too.
+                They count if some code calls a function such as import_module.
         """
         self._pending += names
         self._mentioned.update(mentioned)
-        self._imports_by_name |= imports_by_name
         while self._pending or (self._imports_by_name and self._mentioned):
             if self._pending:
                 self._add_module(self._pending.pop())
@@ -64,15 +67,41 @@ class OwnModules:
         if path in self.texts:
             return
         text = self.texts[path] = pathlib.Path(path).read_bytes()
-        if (tree := parse(text)) is None:  # that only matters if the step imports the file
+        if (tree := _parse(text)) is None:  # that only matters if the step imports the file
             self.digests[path] = hashlib.sha256(text).hexdigest()
             return
 
+        tree.body = [part for one in tree.body for part in (one.orelse if _is_script(one) else [one])]
         self.digests[path] = hashlib.sha256(ast.dump(tree).encode()).hexdigest()
-        nodes = list(_walk_imported_code(tree))
+        self._add_nodes(list(ast.walk(tree)), package)
+
+    def add_function(self, code: types.CodeType) -> None:
+        """Adds the imports inside a function of a script or a notebook. Call `add` afterwards."""
+        file = code.co_filename
+        if file not in self._scripts:
+            self._scripts[file] = _parse("".join(linecache.getlines(file)).encode())
+        self.names.update(code.co_names)
+        if tree := self._scripts[file]:
+            for function in _list_functions(ast.walk(tree)):
+                if function.name == code.co_name and _find_first_line(function) == code.co_firstlineno:
+                    self._add_nodes(list(ast.walk(function)), package="")
+
+    def describe(self) -> dict[str, str]:
+        """Returns the digests by names such as models/unet.py, which are the same wherever the project is."""
+        depths = {one["file"]: name.count(".") + bool(one["folders"]) for name, one in sorted(self.modules.items())}
+        described: dict[str, str] = {}
+        for file, digest in sorted(self.digests.items()):
+            name = "/".join(file.split("/")[-depths.get(file, 0) - 1 :])
+            described[name] = described.get(name, "") + digest
+        return described
+
+    def _add_nodes(self, nodes: list[ast.AST], package: str) -> None:
+        inner = [node for function in _list_functions(nodes) for node in ast.walk(function)]
+        self.names.update(node.id for node in inner if isinstance(node, ast.Name))
+        self.names.update(node.attr for node in inner if isinstance(node, ast.Attribute))
         self._pending += [name for node in nodes for name in _list_imports(node, package)]
         self._mentioned.update(_list_texts(nodes))
-        if any(getattr(node, "id", None) in DYNAMIC_IMPORTS or _is_dynamic_attribute(node) for node in nodes):
+        if any(getattr(node, "id", None) in _DYNAMIC_IMPORTS or _is_dynamic_attribute(node) for node in nodes):
             self._imports_by_name = True
             self._pending += self._list_package(package.partition(".")[0])
 
@@ -142,7 +171,7 @@ class OwnModules:
                 yield from (".".join([*parts, stem]).removesuffix(".__init__") for stem in stems)
 
 
-def parse(text: bytes) -> ast.Module | None:
+def _parse(text: bytes) -> ast.Module | None:
     """Returns None if a source file has errors."""
     with warnings.catch_warnings(), contextlib.suppress(SyntaxError, ValueError):
         warnings.simplefilter("ignore")
@@ -150,36 +179,9 @@ def parse(text: bytes) -> ast.Module | None:
     return None
 
 
-def is_script(statement: ast.stmt) -> TypeGuard[ast.If]:
+def _is_script(statement: ast.stmt) -> TypeGuard[ast.If]:
     """Returns True for the statement whose body only runs if its file is a script."""
     return isinstance(statement, ast.If) and ast.unparse(statement.test) == "__name__ == '__main__'"
-
-
-def read_version(library: str) -> str | None:
-    """Returns a text that changes with a library's version, whether it's imported or not. None for Python's own."""
-    if library in sys.stdlib_module_names:
-        return None
-    if library == "divco":
-        package = pathlib.Path(__file__).parents[1]
-        files = [
-            package / "losses.py",
-            package / "models.py",
-            package / "_core/frozen.py",
-            *sorted(package.glob("recipes/*.py")),
-        ]
-        return hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
-    with contextlib.suppress(importlib.metadata.PackageNotFoundError):
-        return importlib.metadata.version(library)
-
-    # The library has another name than its distribution, like PIL. Searching all distributions would take seconds.
-    digest = hashlib.sha256()
-    with contextlib.suppress(ImportError, ValueError, AttributeError, TypeError, OSError):
-        spec = importlib.util.find_spec(library)
-        if spec is not None and spec.origin is not None:
-            file = pathlib.Path(spec.origin)
-            for one in (file, file.with_name("_version.py"), file.with_name("version.py")):
-                digest.update(one.read_bytes() if one.is_file() else b"")
-    return digest.hexdigest()
 
 
 def _describe_place(file: object, folders: Iterable[str] | None) -> Json | None:
@@ -195,11 +197,12 @@ def _is_own_place(place: Json) -> bool:
     return is_own(place["file"]) if place["file"] else all(map(is_own, place["folders"]))
 
 
-def _walk_imported_code(tree: ast.Module) -> Iterator[ast.AST]:
-    """Like ast.walk, without the code that only runs if the file is a script."""
-    for statement in tree.body:
-        for part in statement.orelse if is_script(statement) else [statement]:
-            yield from ast.walk(part)
+def _list_functions(nodes: Iterable[ast.AST]) -> list[ast.FunctionDef]:
+    return [node for node in nodes if isinstance(node, ast.FunctionDef)]
+
+
+def _find_first_line(function: ast.FunctionDef) -> int:
+    return min([function.lineno, *(decorator.lineno for decorator in function.decorator_list)])
 
 
 def _list_imports(node: ast.AST, package: str) -> list[str]:
@@ -225,4 +228,4 @@ def _list_texts(nodes: Iterable[ast.AST]) -> list[str]:
 
 
 def _is_dynamic_attribute(node: ast.AST) -> bool:
-    return isinstance(node, ast.Attribute) and node.attr in DYNAMIC_IMPORTS
+    return isinstance(node, ast.Attribute) and node.attr in _DYNAMIC_IMPORTS

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import functools
 import importlib.machinery
 import importlib.util
@@ -11,12 +12,13 @@ import pathlib
 import sys
 import time
 from collections.abc import Callable, Mapping
-from types import CodeType
+from types import CodeType, FrameType
 from typing import Any
 
 from divco._core.errors import StepError
 
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages", ".cache"}
+_WATCHING_MODULES = ("divco._bundle.reads", "divco._bundle.command_line")
 _CACHE_VARIABLES = ("HF_HOME", "HF_MODULES_CACHE", "TORCH_HOME", "TORCHINDUCTOR_CACHE_DIR", "XDG_CACHE_HOME")
 
 
@@ -51,6 +53,31 @@ def _has_installed_packages(folder: str) -> bool:
         return False
 
 
+class Caller(enum.Enum):
+    """The code for which Python's own modules do something."""
+
+    USER = enum.auto()
+    LIBRARY = enum.auto()  # the user's code or a bundle has called it
+    IMPORT = enum.auto()  # a library is being imported
+
+
+def find_caller() -> Caller:
+    caller = Caller.USER
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        module = str(frame.f_globals.get("__name__"))
+        if module == "divco._bundle.bundle":
+            break
+        if is_own(frame.f_code.co_filename):
+            return caller
+        if frame.f_code.co_name == "<module>" and module != "__main__":
+            return Caller.IMPORT
+        if module.partition(".")[0] not in sys.stdlib_module_names and module not in _WATCHING_MODULES:
+            caller = Caller.LIBRARY
+        frame = frame.f_back
+    return Caller.LIBRARY
+
+
 def replace_texts(read: Callable[[str], bytes | None]) -> None:
     """Makes Python compile what `read` returns for the path of a source file. With None, Python reads the file itself.
 
@@ -80,9 +107,13 @@ class BundledSources:
     Args:
         texts: The content of each source file, by its path.
         modules: For each module's name, its "file", and for a package its "folders". A namespace package has no file.
+        admit: Returns True if another file of the user may be imported, because its changes will be noticed.
     """
 
-    def __init__(self, texts: Mapping[str, bytes], modules: Mapping[str, Mapping[str, Any]]):
+    def __init__(
+        self, texts: Mapping[str, bytes], modules: Mapping[str, Mapping[str, Any]], admit: Callable[[str], bool]
+    ):
+        self._admit = admit
         self._texts = {os.path.realpath(path): text for path, text in texts.items()}
         self._modules = modules
         self._installed_at = time.time()
@@ -105,6 +136,8 @@ class BundledSources:
     def _read(self, path: str) -> bytes | None:
         text = self._texts.get(os.path.realpath(path))
         if text is None and is_own(path) and not self._is_generated(path):
+            if self._admit(path):
+                return pathlib.Path(path).read_bytes()
             raise StepError(
                 f"the step imports {path}, but divco didn't find this file when it packed the step, so an edit could "
                 "change the training unnoticed; import it with an import statement in one of the step's files, "

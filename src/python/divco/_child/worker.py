@@ -12,6 +12,7 @@ from torch import Tensor
 from divco._bundle import bundle
 from divco._child.checks import process_group
 from divco._child.checks.audit import Auditor
+from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
 from divco._child.evaluation.sampling import Checkpoint, Session, copy_buffers
@@ -32,7 +33,7 @@ from divco._child.training.shard_states import ShardStates
 from divco._child.training.state import State, StoredFile
 from divco._child.training.step import Step
 from divco._child.training.updates import Places, Training
-from divco._core import messages
+from divco._core import messages, tensors
 from divco._core.errors import (
     OrderError,
     RowError,
@@ -67,6 +68,8 @@ class Worker(messages.Child):
         self.device = Device("cpu")
         self._opened: _Opened | None = None
         self._group_users: list[str] = []
+        self._known_reads: list[messages.StepRead] = []
+        self._results: str | None = None
         self._bad_row: RowError | None = None
         self._dataset: OwnDataset | None = None
         self._training: Trainer | None = None
@@ -115,6 +118,15 @@ class Worker(messages.Child):
     def metric(self) -> Metric:
         return require(self._metric, after="open_metric")
 
+    def expect(self, *, reads: list[messages.StepRead], results: str | None) -> None:
+        self._known_reads = reads
+        self._results = results
+
+    def read_again(self, *, bundle_file: int) -> list[str]:
+        source = self._load_bundle(bundle_file)
+        source.expect(self._known_reads, self._results)
+        return [source.reads.read_again(read) for read in self._known_reads]
+
     def open(
         self,
         *,
@@ -131,6 +143,7 @@ class Worker(messages.Child):
         self.device = self._create_device(device)
         Switches(precision, is_exact)
         source = self._load_bundle(bundle_file)
+        source.expect(self._known_reads, self._results)
         needs_data = loaders is not None
         with process_group.watch(process_group.is_in_constructor) as self._group_users:
             module, data = construction.create_module(source, arguments, numbers, seed, device, needs_data)
@@ -149,7 +162,8 @@ class Worker(messages.Child):
         self.device.start(is_exact)
         step = Step(module, device, shards, precision)
         Generators(device=device).seed(seed, "optimizers")
-        optimizers = Optimizers(step)
+        with source.watch():
+            optimizers = Optimizers(step)
         step.declare_state([one for entry in optimizers.entries for one in (entry.optimizer, *entry.schedulers)])
         buffers = BufferChanges(step)
         first_buffers = copy_buffers(step)
@@ -163,6 +177,23 @@ class Worker(messages.Child):
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
             "versions": construction.list_versions(module, data),
+        }
+
+    def list_reads(self) -> list[messages.StepRead]:
+        return require(self._opened, after="open").source.reads.list_all()
+
+    def checksum_tensors(self) -> str:
+        return tensors.combine(tensors.checksum_each(self.step.tensors).values())
+
+    def observe(self) -> messages.ObservedStep:
+        source = require(self._opened, after="open").source
+        rows, sampled = describe_rows(self._dataset.rows) if self._dataset else ({}, 0)
+        libraries = bundle.to_observations("library", source.describe_libraries())
+        return {
+            "items": libraries + bundle.to_observations("rows", rows),
+            "sampled_rows": sampled,
+            "has_declared_data": bool(self._dataset and self._dataset.rows.declared),
+            "goals": bundle.describe_goals(self.step.module, source.name),
         }
 
     def configure(

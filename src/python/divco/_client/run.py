@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from divco._client.settings import to_changes, to_mapping
 from divco._client.sweep import Sweep, follow
-from divco._program import AnyPath, InputError, Json, Message, call, to_options, write_remark
+from divco._program import AnyPath, InputError, Json, Message, call, has_arguments, to_options, write_remark
 
 if TYPE_CHECKING:
     from torch.nn import Module
@@ -130,8 +130,7 @@ def run(
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
     data = source if has_python_data else None
     if step is not None:
-        planned = [*sweep, *to_options(for_run=results if server is None else None)]
-        sweep += to_changes([("step", _pack_step(step, data, planned, has_python_data))])
+        sweep += to_changes([("step", pack_step(step, data))])
 
     sweep += to_options(trust_code=trust_code, approximate=approximate)
     if server is None:
@@ -156,34 +155,14 @@ def _describe_source(source: Any) -> str:
     return path
 
 
-def _pack_step(step: Any, data: Any, sweep: list[str], has_python_data: bool) -> str:
+def pack_step(step: Any, data: Any) -> str:
     """Returns the value of the field `step`. Packs the step here, unless the program can do it from its file."""
     if isinstance(step, str) and data is None:
         return step
 
-    from torch.nn import Module
-
     from divco._bundle.packing import Request
 
-    step = _locate_step(step)
-
-    # Only the program knows the first trial's arguments, and whether a sweep file names other data.
-    trial: Json = {"loads_data": has_python_data}
-    if not isinstance(step, Module) or (hasattr(step, "load_data") and not has_python_data):
-        trial = call("first-trial", *sweep)
-    return _pack(Request(step, data=data, **trial))
-
-
-def pack_for_trial(step: Any, data: Any, trial: Json, parameters: Mapping[str, Any]) -> str:
-    """Packs another step for an existing trial. `trial` is that section of its sweep's spec."""
-    if isinstance(step, str) and data is None:
-        return step
-
-    from divco._bundle.packing import Request
-
-    searched = {path.partition(".")[2]: value for path, value in parameters.items() if path.startswith("arguments.")}
-    arguments = trial.get("arguments", {}) | searched
-    return _pack(Request(_locate_step(step), arguments, data=data, loads_data=trial["dataset"]["name"] == "python"))
+    return _pack(Request(_locate_step(step), data, has_arguments=has_arguments()))
 
 
 def _locate_step(step: Any) -> Any:

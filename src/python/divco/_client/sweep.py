@@ -207,7 +207,6 @@ class Trial:
 
     def __init__(self, sweep: Sweep, status: Json):
         self._sweep = sweep
-        self._encoded_parameters: Json = status["parameters"]
         self.id: str = status["id"]
         self.index: int = read_index(status)
         self.state: str = read_state(status)
@@ -286,11 +285,10 @@ class Trial:
 
         Raises RuntimeError if `using` has other trained tensors than the checkpoint.
         """
-        from divco._client.run import pack_for_trial
+        from divco._client.run import pack_step
 
         if using is not None:
-            trial = self._sweep._get()["spec"]["trial"]
-            using = pack_for_trial(using, self._sweep._data if data is None else data, trial, self._encoded_parameters)
+            using = pack_step(using, self._sweep._data if data is None else data)
         elif data is not None:
             raise ValueError("data= needs using=; give it your step")
         result = self._sweep._call("evaluate", self._address(step), *to_options(using=using, **options))

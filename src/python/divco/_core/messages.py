@@ -35,11 +35,16 @@ Name = Literal[
     "reduce_measures",
     "sample",
     "begin_sampling",
+    "checksum_tensors",
     "configure",
     "end_sampling",
+    "expect",
+    "list_reads",
+    "observe",
     "open",
     "open_features",
     "open_metric",
+    "read_again",
     "test_gpu",
     "inspect_state",
     "list_state",
@@ -375,6 +380,38 @@ class OptimizerSettings(TypedDict):
     has_average: bool
 
 
+ReadKind = Literal["file", "data_file", "variable"]
+
+
+class StepRead(TypedDict):
+    kind: ReadKind
+    name: str
+    digest: str
+    text: str | None
+    seconds: float | None
+
+
+ObservationKind = Literal["source", "variable", "library", "file", "environment", "rows", "state", "proof"]
+
+
+class Observation(TypedDict):
+    kind: ObservationKind
+    name: str
+    value: str
+
+
+class StepGoals(TypedDict):
+    directions: dict[str, str]
+    metric: str | None
+
+
+class ObservedStep(TypedDict):
+    items: list[Observation]
+    sampled_rows: int
+    has_declared_data: bool
+    goals: StepGoals
+
+
 Precision = Literal["tf32", "float32", "bf16", "fp16"]
 
 
@@ -418,6 +455,8 @@ class SetupRole(Protocol):
         step: int,
     ) -> BegunSampling: ...
 
+    def checksum_tensors(self) -> str: ...
+
     def configure(
         self,
         *,
@@ -431,6 +470,12 @@ class SetupRole(Protocol):
     ) -> None: ...
 
     def end_sampling(self) -> None: ...
+
+    def expect(self, *, reads: list[StepRead], results: str | None) -> None: ...
+
+    def list_reads(self) -> list[StepRead]: ...
+
+    def observe(self) -> ObservedStep: ...
 
     def open(
         self,
@@ -458,6 +503,8 @@ class SetupRole(Protocol):
     ) -> None: ...
 
     def open_metric(self, *, file: File | None, is_code: bool, name: str) -> None: ...
+
+    def read_again(self, *, bundle_file: File) -> list[str]: ...
 
     def test_gpu(self) -> None: ...
 
@@ -658,11 +705,16 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "reduce_measures": lambda child: child.sampling.reduce_measures,
     "sample": lambda child: child.sampling.sample,
     "begin_sampling": lambda child: child.begin_sampling,
+    "checksum_tensors": lambda child: child.checksum_tensors,
     "configure": lambda child: child.configure,
     "end_sampling": lambda child: child.end_sampling,
+    "expect": lambda child: child.expect,
+    "list_reads": lambda child: child.list_reads,
+    "observe": lambda child: child.observe,
     "open": lambda child: child.open,
     "open_features": lambda child: child.open_features,
     "open_metric": lambda child: child.open_metric,
+    "read_again": lambda child: child.read_again,
     "test_gpu": lambda child: child.test_gpu,
     "inspect_state": lambda child: child.state.inspect_state,
     "list_state": lambda child: child.state.list_state,

@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import itertools
 import os
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -11,6 +12,7 @@ from torch import Tensor
 from torch.utils._pytree import tree_map_only
 from torch.utils.data import DataLoader, Dataset, IterableDataset, Subset, default_collate
 
+from divco._bundle import digests, environment
 from divco._child.data import epochs
 from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
 from divco._child.data.loaders import Loaders
@@ -90,8 +92,8 @@ class Rows:
         self.count = _count(data.train, "train")
         self.held_out_count = 0 if data.held_out is None else _count(data.held_out, "held_out")
 
-        self._first_batches = self._list_first_batches() if self.has_sampler and may_fork else []
-        drawn = list(dict.fromkeys(itertools.chain(*self._first_batches)))
+        self.first_batches = self._list_first_batches() if self.has_sampler and may_fork else []
+        drawn = list(dict.fromkeys(itertools.chain(*self.first_batches)))
         numbers = [index for index in drawn if isinstance(index, int)]
         self._keys = [] if numbers else drawn
         self.first_drawn = numbers or list(range(min(len(drawn), self.count)))
@@ -115,6 +117,17 @@ class Rows:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
         return SampledBatches(self._create_pages(seed), self._may_fork) if self.has_sampler else None
 
+    @functools.cached_property
+    def declared(self) -> dict[str, str]:
+        """Digests of the files and the version that the user has declared, by readable names."""
+        files, version = self._data.files, self._data.version
+        parts = {}
+        if roots := [files] if isinstance(files, (str, os.PathLike)) else list(files):
+            parts["the declared files of the data"] = digests.hash_declared_files(roots)
+        if version is not None:
+            parts["the version of the data"] = digests.hash_value(str(version))
+        return parts
+
     def fingerprint(self, is_exact: bool) -> str:
         """Returns a checksum of the numbers of rows, the sampler's first batches, and a few fixed rows.
 
@@ -130,7 +143,8 @@ class Rows:
                 raise self._refuse_state(later)
         if is_exact and self.has_sampler:
             self._refuse_steering()
-        return tensors.combine([f"{self.count} {self.held_out_count} {self._first_batches or ''}", *found])
+        counts = f"{self.count} {self.held_out_count} {self.first_batches or ''}"
+        return tensors.combine([counts, *found, *self.declared.values()])
 
     def keep_witness(self) -> None:
         """Starts one process for all later audits. A Dataset can only use CUDA in forks from before its start."""
@@ -354,9 +368,11 @@ def checksum_batch(value: Any) -> str:
         return checksum_batch([getattr(value, field.name, None) for field in dataclasses.fields(value)])
     if getattr(getattr(value, "dtype", None), "hasobject", False):  # its bytes are addresses
         return checksum_batch(value.tolist())
+    if isinstance(value, str):  # many rows have the path of their file
+        return repr(environment.remove_place(value))
     if hasattr(value, "tobytes"):  # arrays and Pillow's images
         return tensors.combine([value.tobytes().hex()])
-    return repr(value) if isinstance(value, (int, float, str, bytes)) else type(value).__name__
+    return repr(value) if isinstance(value, (int, float, bytes)) else type(value).__name__
 
 
 def _check_kind(dataset: Any, field: str) -> None:

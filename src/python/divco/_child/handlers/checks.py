@@ -47,7 +47,7 @@ class Checks(messages.ChecksRole):
             row[:] = _describe_row(found)
             return found
 
-        with process_group.watch() as group_users:
+        with process_group.watch() as group_users, self.bundle.reads.watch_variables():
             plan = Plan(updates, None, read)
             proof = self.auditor.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
         self.device.check()

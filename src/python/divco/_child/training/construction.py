@@ -51,7 +51,8 @@ def create_module(
     # All trials get the same data, even if load_data splits them at random.
     Generators().seed("data")
     try:
-        return module, load_data()
+        with source.watch(is_data=True):
+            return module, load_data()
     except (StepError, MemoryError):
         raise
     except Exception as error:

@@ -3,6 +3,7 @@
 import collections
 import dataclasses
 import functools
+import itertools
 import random
 import sys
 import types
@@ -46,6 +47,9 @@ _OPAQUE_MODULES = (
     "torch.jit",
     "torch.utils.tensorboard",
 )
+
+_MOST_ITEMS = 10_000
+"""The walk enters this many items of a container. Larger ones hold data, such as a million captions."""
 
 _MOST_COPIED_BYTES = 256 << 20
 """A snapshot copies loose tensors and arrays up to this size in all, the smallest first."""
@@ -123,7 +127,7 @@ def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
 def _name_parts(path: str, parts: Iterable[tuple[object, object]]) -> list[tuple[str, object]]:
     return [
         (f"{path}.{_name_key(key)}", part)
-        for key, part in list(parts)
+        for key, part in list(itertools.islice(parts, _MOST_ITEMS))
         if type(part) not in _ATOMS and not _is_special(key)
     ]
 

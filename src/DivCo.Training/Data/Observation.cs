@@ -1,9 +1,16 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Training.Data;
 
 /// <summary>One fact about a step or its data, by which two calls are compared.</summary>
 /// <param name="Name">Its name in a message, such as "the file config.json".</param>
 /// <param name="Value">A digest, or a short value such as a version. It's never a secret.</param>
-public sealed record Observation(ObservationKind Kind, string Name, string Value);
+public sealed record Observation(ObservationKind Kind, string Name, string Value)
+{
+    private const int MaxLetters = 300;
+
+    internal bool IsValid() => IsPrintable(Name) && IsPrintable(Value);
+
+    private static bool IsPrintable(string text) => text.Length <= MaxLetters && !text.Any(char.IsControl);
+}
 
 /// <summary>The subject of an <see cref="Observation"/>. Causes come before their effects.</summary>
 public enum ObservationKind

@@ -1,0 +1,166 @@
+using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Python;
+
+/// <summary>Asks children about the inputs of a step: for the record of a call, and so that all trials of a sweep get the same ones.</summary>
+public static class PythonStepInputs
+{
+    /// <summary>Observes the step of a replica that hasn't trained yet.</summary>
+    /// <exception cref="ChildException">The child has failed.</exception>
+    public static (StepObservations Observations, StepGoals Goals) Observe(PythonReplica replica)
+    {
+        var (observed, goals) = Observe(replica.Python, replica.Config);
+        if (!replica.Config.Step!.IsExact)
+        {
+            return (observed, goals);
+        }
+
+        Observation[] computed =
+        [
+            new(ObservationKind.State, "the initial weights", HashTensors(replica.Python)),
+            new(ObservationKind.Proof, "the result of the first step", Hash(replica.FirstProof)),
+        ];
+        return (
+            observed with
+            {
+                Items = [.. observed.Items, .. computed],
+                HardwareClass = replica.HardwareClass,
+            },
+            goals
+        );
+    }
+
+    /// <summary>Checks a step's own Dataset and observes the step, in a new child that rehearses nothing.</summary>
+    /// <inheritdoc cref="PythonStepData.Check" path="/exception"/>
+    public static (StepObservations Observations, StepGoals Goals) Observe(
+        TrainingConfig config,
+        ChildHost host,
+        Action<PythonStepData> checkedData,
+        CancellationToken cancel
+    )
+    {
+        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
+        if (step.Definition.Rows is not null)
+        {
+            checkedData(PythonStepData.Check(step, config, dataset: null, host.Survey));
+        }
+
+        return Observe(step, config);
+    }
+
+    /// <summary>Returns the files and variables that any trial of a sweep has read, and that differ now. Runs none of the user's code.</summary>
+    /// <exception cref="ChildException">The child has failed, or the sweep's record is damaged.</exception>
+    public static IReadOnlyList<Observation> ListChanged(SweepFolder sweep, string bundleFile, CancellationToken cancel)
+    {
+        var known = SweepReads.Read(sweep).Reads;
+        if (known.Count == 0)
+        {
+            return [];
+        }
+
+        using var child = PythonChild.Start(new ChildHost(HardwareClass: "") { Kill = cancel }, cancel);
+        using var stored = StoredFile.OpenRead(bundleFile);
+        using var bundle = SharedFile.CopyFrom(stored, stored.Length);
+        child.Call(new SetupRole.Expect(known, sweep.Root));
+        var digests = child.Call(new SetupRole.ReadAgain(bundle.Handle));
+        return
+        [
+            .. known
+                .Zip(digests)
+                .Where(pair => HasChanged(pair.First, pair.Second))
+                .Select(pair => pair.First.ToObservation()),
+        ];
+
+        // A file that's gone may have moved, and a new one may never be read. A trial that needs either still names it.
+        static bool HasChanged(StepRead read, string now) =>
+            read.DiffersFrom(now)
+            && (read.Kind == ReadKind.Variable || (read.Digest != StepRead.Absent && now != StepRead.Absent));
+    }
+
+    /// <summary>Adds the inputs of a trial that hasn't trained yet to those of its sweep.</summary>
+    /// <param name="start">The time at which the sweep was started or continued.</param>
+    /// <exception cref="ChildException">They aren't those of the sweep's start.</exception>
+    /// <exception cref="IOException">They can't be saved.</exception>
+    public static void Share(
+        PythonReplica replica,
+        int trial,
+        SweepClaim? claim,
+        DateTimeOffset start,
+        DateTimeOffset now
+    )
+    {
+        var step = replica.Config.Step!;
+        var reads = replica.Python.ListReads();
+        Refuse(SweepReads.Update(step.Sweep!, claim, known => known.Add(reads, start, now)).FindRefusal(reads));
+        if (step.IsExact)
+        {
+            var rows = Hash(replica.Python.Definition.Rows);
+            var result = new StepConstruction(HashCauses(replica), trial, HashTensors(replica.Python), rows);
+            Refuse(SweepReads.Update(step.Sweep!, claim, known => known.Add(result)).FindRefusal(result));
+        }
+
+        static void Refuse(string? refusal)
+        {
+            if (refusal is not null)
+            {
+                throw ChildException.Missing(refusal);
+            }
+        }
+    }
+
+    private static (StepObservations, StepGoals) Observe(PythonStep step, TrainingConfig config)
+    {
+        var observed = step.Child.Call(new SetupRole.Observe());
+        if (observed.Goals.FindError() is { } error)
+        {
+            throw new ChildException(ChildFault.Refused, error);
+        }
+
+        var reads =
+            from read in step.ListReads()
+            where read.Digest != StepRead.Written
+            orderby read.Digest
+            select read.ToObservation();
+        try
+        {
+            var observations = new StepObservations(
+                [.. CodeBundle.Read(config.Step!.File).Observations, .. observed.Items, .. reads.Distinct()],
+                SampledRows: observed.SampledRows,
+                Rows: step.Definition.Rows is { } rows ? (long)rows.Count + rows.HeldOut : 0,
+                HasDeclaredData: observed.HasDeclaredData
+            );
+            return (StepObservations.Parse(observations.Encode()), observed.Goals);
+        }
+        catch (InvalidDataException e)
+        {
+            throw step.Child.Reject(e.Message);
+        }
+    }
+
+    private static string HashCauses(PythonReplica replica)
+    {
+        var config = replica.Config;
+        object[] causes =
+        [
+            config.Spec.Step,
+            config.Step!.Arguments.Select(argument => $"{argument}").Order(StringComparer.Ordinal),
+            PythonStepSettings.ListNumbers(config.Spec),
+            config.Seed,
+            config.Precision,
+            config.BatchSize,
+            config.DataShards,
+            replica.HardwareClass,
+            replica.Versions,
+        ];
+        return Hash(causes);
+    }
+
+    private static string HashTensors(PythonStep step) => Hash(step.Child.Call(new SetupRole.ChecksumTensors()));
+
+    private static string Hash(object? value) => $"{Digest.Of(JsonSerializer.Serialize(value, ChildRequest.Json))}";
+}

@@ -1,0 +1,61 @@
+"""Tells the values that define a training from places, secrets and a job's own variables."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+
+# A job that continues a training has other values of these.
+_JOB_VARIABLES = re.compile(
+    r"(CUDA|DIVCO|JOB|KUBERNETES|LSB|MASTER|NVIDIA|PBS|POD|SGE|SLURMD?|SSH|XDG)_\w+"
+    r"|COLUMNS|DISPLAY|HOSTNAME|LINES|LOGNAME|TERM|USER|(LOCAL_)?(RANK|WORLD_SIZE)|\w+_NUM_THREADS"
+)
+_PASSWORDS = {"CREDENTIALS", "PASS", "PASSWD", "PASSWORD", "SECRET"}
+_KEYS = {"APIKEY", "AUTH", "KEY", "PAT", "TOKEN"}
+_SHORTEST_KEY = 8
+_ASSIGNED_SECRET = re.compile(
+    r"""(password|secret)\w*["']?\s*[:=]|(token|api.?key|access.?key)["']?\s*[:=]\s*["']?[\w-]{8}"""
+    r"|://[^/\s:]+:[^/\s@]+@|PRIVATE KEY",
+    re.IGNORECASE,
+)
+_FILE_NAME = re.compile(r".+\.[a-z][a-z0-9]*")
+
+
+def remove_place(text: str) -> str:
+    """Reduces an absolute path to the name of its file, or to nothing for a folder. Leaves other strings alone."""
+    if not text.startswith("/") or not _is_top_folder(text.split("/", 2)[1]):
+        return text
+    name = os.path.basename(text)
+    return name if _FILE_NAME.fullmatch(name) else ""
+
+
+@functools.lru_cache(maxsize=64)
+def _is_top_folder(name: str) -> bool:
+    return bool(name) and os.path.isdir(f"/{name}")
+
+
+def is_job_variable(name: str) -> bool:
+    return _JOB_VARIABLES.fullmatch(name) is not None
+
+
+def is_secret(name: str, value: str) -> bool:
+    """Returns True for a variable such as HF_TOKEN, but not for MAX_TOKENS or IMAGE_KEY=jpg."""
+    words = set(re.split("[^A-Z]", name.upper()))
+    return bool(words & _PASSWORDS) or (bool(words & _KEYS) and len(value) >= _SHORTEST_KEY)
+
+
+def list_secrets() -> dict[str, str]:
+    """Returns the names of this process's secret variables, by their values."""
+    return {
+        value: name
+        for name, value in os.environ.items()
+        if is_secret(name, value) and len(value) >= _SHORTEST_KEY and remove_place(value) == value
+    }
+
+
+def may_have_secret(file: str, text: str) -> bool:
+    """Returns True for a file whose content must not be copied into the results."""
+    if is_secret(os.path.basename(file), text) or _ASSIGNED_SECRET.search(text):
+        return True
+    return any(value in text for value in list_secrets())

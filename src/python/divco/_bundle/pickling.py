@@ -1,0 +1,151 @@
+"""Writes and reads the objects that travel from the caller of divco.run to the workers."""
+
+from __future__ import annotations
+
+import functools
+import mmap
+import os
+import pathlib
+import pickle
+import sys
+import types
+from collections.abc import Callable, Mapping
+from typing import IO, Any, ClassVar
+
+import torch
+from torch import Tensor, nn
+from torch.nn.utils import parametrize
+
+from divco._core.errors import StepError
+
+ERRORS = (pickle.PickleError, TypeError, AttributeError, RuntimeError, ValueError)
+"""The ways in which objects refuse to be pickled."""
+
+_STRINGS = pickle.SHORT_BINUNICODE + pickle.BINUNICODE
+
+
+def save(objects: object, file: IO[bytes], name: str) -> None:
+    # torch.save keeps views of one storage together, and torch.load can move them to the CPU.
+    module = types.SimpleNamespace(__name__="pickling", Pickler=create_pickler_class())
+    try:
+        torch.save(objects, file, pickle_module=module, pickle_protocol=pickle.DEFAULT_PROTOCOL)
+    except ERRORS as error:
+        raise StepError(
+            f"{name} or its data can't be sent to the workers: {error}. Create such an object, like an open file or "
+            "database, in the step's constructor or in its method load_data, and give the step's class, or its "
+            "file: step='train.py:Step'"
+        ) from error
+
+
+def load(file: IO[bytes], relocate: Callable[[str], str] | None) -> Any:
+    """Reads the objects. If their project has moved, `relocate` gets each string, and returns the one to use."""
+    if relocate is None:
+        return torch.load(file, map_location="cpu", weights_only=False)
+
+    def load_string(code: int, reader: Any) -> None:
+        pickle._Unpickler.dispatch[code](reader)
+        reader.stack[-1] = relocate(reader.stack[-1])
+
+    class Unpickler(pickle._Unpickler):  # the faster one has no hook for strings
+        dispatch: ClassVar[Any] = dict(pickle._Unpickler.dispatch)
+        dispatch.update({code: functools.partial(load_string, code) for code in _STRINGS})
+
+    module = types.SimpleNamespace(__name__="pickling", Unpickler=Unpickler)
+    return torch.load(file, map_location="cpu", weights_only=False, pickle_module=module)
+
+
+@functools.cache
+def create_pickler_class() -> Any:
+    try:
+        import cloudpickle
+    except ModuleNotFoundError:
+        raise StepError("objects are sent to the workers with cloudpickle; run pip install cloudpickle") from None
+
+    class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]  # cloudpickle has no types
+        def reducer_override(self, value: Any) -> Any:
+            if isinstance(value, nn.Module) and parametrize.is_parametrized(value):
+                original = parametrize.type_before_parametrizations(value)
+                return object.__new__, (original,), vars(value), None, None, _restore_parametrized
+            if isinstance(value, types.FunctionType) and _is_compiled_here(value):
+                raise pickle.PicklingError(f"torch.compile has wrapped {value.__qualname__}")
+            if isinstance(value, Tensor) and list_hooks(value):
+                raise pickle.PicklingError(f"a tensor of the shape {list(value.shape)} would lose its gradient hook")
+            if isinstance(value, pathlib.PurePath):
+                return type(value), (str(value),)  # one string, which `load` can relocate
+            if mapped := locate_mapped(value):
+                return _restore_mapped, mapped
+            if not isinstance(value, (type, types.FunctionType)) and type(value) not in self.dispatch_table:
+                return _reduce_instance(value)
+            reduced = super().reducer_override(value)
+            return _restore_order(value, reduced) if isinstance(value, type) else reduced
+
+    return Pickler
+
+
+def list_hooks(tensor: Tensor) -> list[Any]:
+    """Returns the functions that a tensor calls in a backward pass."""
+    tables = (tensor._backward_hooks, tensor._post_accumulate_grad_hooks)
+    return [hook for table in tables for hook in (table or {}).values()]
+
+
+def locate_mapped(array: Any) -> tuple[str, bool, dict[str, Any]] | None:
+    """Returns the file of a np.memmap or of a view of one, whether it's writable, and its layout. None for others."""
+    numpy = sys.modules.get("numpy")
+    if numpy is None or type(array) not in (numpy.ndarray, numpy.memmap) or array.size == 0:
+        return None
+    whole = array
+    while isinstance(whole.base, numpy.ndarray):
+        whole = whole.base
+    if not isinstance(whole, numpy.memmap) or not isinstance(whole.base, mmap.mmap):
+        return None
+    if whole.mode == "c" or not os.path.isfile(whole.filename or ""):  # only this process has the values
+        return None
+    offset = whole.offset + array.ctypes.data - whole.ctypes.data
+    layout = {"shape": array.shape, "dtype": array.dtype, "offset": offset, "strides": array.strides}
+    return os.fspath(whole.filename), array.flags.writeable, layout
+
+
+def _restore_mapped(path: str, is_writable: bool, layout: Mapping[str, Any]) -> Any:
+    import numpy
+
+    return numpy.ndarray(buffer=numpy.memmap(path, mode="c" if is_writable else "r"), **layout)
+
+
+def _reduce_instance(value: object) -> str | tuple[Any, ...]:
+    """Returns what pickle stores for an object, but never a name in __main__, which is another module in a child."""
+    reduced = value.__reduce_ex__(pickle.DEFAULT_PROTOCOL)
+    if not isinstance(reduced, str) or getattr(value, "__module__", None) != "__main__":
+        return reduced
+    if isinstance(value, functools._lru_cache_wrapper):
+        return _restore_cached, (value.__wrapped__, value.cache_parameters()), vars(value)
+    raise StepError(
+        f"{reduced}, a {type(value).__name__} of your script or notebook, can't be sent to the workers, because pickle "
+        "stores only its name; define it in a file that you import, or give the step's file: step='train.py:Step'"
+    )
+
+
+def _restore_order(kind: type, reduced: Any) -> Any:
+    """cloudpickle sorts the members of a class that no child can import. But their order is that of the updates."""
+    match reduced:
+        case (create, arguments, (dict() as members, slots), *rest):
+            ordered = {name: members[name] for name in vars(kind) if name in members}
+            return create, arguments, (ordered | members, slots), *rest
+    return reduced
+
+
+def _is_compiled_here(function: types.FunctionType) -> bool:
+    """Returns True for a compiled function that no child can import."""
+    return "_torchdynamo_orig_callable" in vars(function) and function.__module__ == "__main__"
+
+
+def _restore_parametrized(module: nn.Module, state: dict[str, Any]) -> None:
+    """Unpickles a layer with a parametrization, such as spectral_norm, which PyTorch itself refuses to pickle."""
+    vars(module).update(state)
+    parametrize._inject_new_class(module)
+    for name, _ in module.get_submodule("parametrizations").named_children():
+        parametrize._inject_property(module, name)
+
+
+def _restore_cached(function: Callable[..., object], parameters: Mapping[str, Any]) -> Callable[..., object]:
+    """Unpickles a function with functools.cache or lru_cache. Its cache starts empty."""
+    return functools.lru_cache(**parameters)(function)

@@ -1,0 +1,276 @@
+"""Notes the files and environment variables that a step reads, and gives it those of its sweep's start.
+
+The server keeps them, and decides about those that have changed: see SweepReads.cs.
+"""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import functools
+import io
+import os
+import pathlib
+import re
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import torch
+
+from divco._bundle import digests, environment
+from divco._bundle.sources import Caller, find_caller
+from divco._core import messages, tensors
+
+ABSENT = "absent"  # StepRead.Absent
+WRITTEN = "written"  # StepRead.Written
+
+_MOST_FILES = 256
+_MOST_DATA_FILES = 32
+_MOST_VARIABLES = 512
+_MOST_TEXT_BYTES = 256 << 10
+_SYSTEM_FILES = re.compile(r"^/(dev/(?!shm/)|proc/|sys/)|/__pycache__/|/torchinductor_|\.(lock|pyc)$")
+_LIBRARY_FILES = re.compile(r"^/(etc|usr/(lib|share))/|/(site|dist)-packages/|\.py$")
+_HARMLESS_VALUE = re.compile(r"[-+.\de]{1,12}|true|false", re.IGNORECASE)
+_SEARCHES = [(os.path, "exists"), (os.path, "isfile"), (pathlib.Path, "exists"), (pathlib.Path, "is_file")]
+
+_listeners: list[Callable[[str, tuple[Any, ...]], None]] = []
+
+
+class Reads:
+    """The files and variables that the user's code has read inside `watch`.
+
+    Attributes:
+        project: The folder to which the names of files in it are relative.
+    """
+
+    def __init__(self, project: str):
+        self.project = project
+        self._files: dict[str, messages.StepRead] = {}
+        self._variables: dict[str, messages.StepRead] = {}
+        self._written: set[str] = set()
+        self._stored: dict[str, messages.StepRead] = {}
+        self._began = time.time()
+        self._room = 0
+        self._is_data = False
+        self._is_busy = False
+
+    def restore(self, known: Iterable[messages.StepRead]) -> None:
+        """Undoes the changes since the sweep's start for this process, as far as the sweep has stored the contents."""
+        for read in known:
+            name, text = read["name"], read["text"]
+            if read["kind"] != "variable":
+                if text is not None and not name.endswith(".py") and self.read_again(read) != read["digest"]:
+                    self._stored[os.path.join(self.project, name)] = read
+            elif text is not None and _HARMLESS_VALUE.fullmatch(text):
+                os.environ[name] = text
+            elif read["digest"] == ABSENT and self.read_again(read) != ABSENT:
+                del os.environ[name]
+
+    def read_again(self, read: messages.StepRead) -> str:
+        """Returns the digest that a file or a variable has now."""
+        if read["kind"] == "variable":
+            return _describe_variable(read["name"])["digest"]
+        path = os.path.join(self.project, read["name"])
+        return digests.sample_file(path) if os.path.isfile(path) and os.access(path, os.R_OK) else ABSENT
+
+    def add_source(self, path: str) -> bool:
+        """Notes a module of the user that the bundle lacks. Returns False if it's too late for that."""
+        if _listeners:
+            self._add_file(os.path.abspath(path))
+        return bool(_listeners)
+
+    def list_all(self) -> list[messages.StepRead]:
+        return [*self._files.values(), *self._variables.values()]
+
+    @contextlib.contextmanager
+    def watch_variables(self) -> Iterator[None]:
+        with _notify(type(os.environ), "__getitem__", lambda _, name: self._note_variable(name)):
+            yield
+
+    @contextlib.contextmanager
+    def watch(self, is_data: bool = False) -> Iterator[None]:
+        """Notes files and variables. With `is_data`, only the first small text files count: the others hold rows."""
+        _install_audit_hook()
+        self._is_data = is_data
+        self._room = _MOST_DATA_FILES if is_data else _MOST_FILES
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(self.watch_variables())
+
+            # Python doesn't see the files that safetensors and torch.jit.load open.
+            stack.enter_context(_notify(torch.UntypedStorage, "from_file", self._note_file))
+            stack.enter_context(_notify(torch._C, "import_ir_module", lambda _, path, *__: self._note_file(path)))
+            for owner, name in _SEARCHES:
+                stack.enter_context(_notify(owner, name, self._note_search))
+            if self._stored:
+                open_stored = functools.partial(self._open, io.open)
+                stack.enter_context(_replace(builtins, "open", open_stored))
+                stack.enter_context(_replace(io, "open", open_stored))
+
+            _listeners.append(self._note_event)
+            stack.callback(_listeners.pop)
+            yield
+        self._room = 0
+        self._mark_created_files()
+
+    def _mark_created_files(self) -> None:
+        """A file that the step has created is a cache, and no input. One that it has also removed was temporary."""
+        for path, read in list(self._files.items()):
+            if read["digest"] == ABSENT and os.path.exists(path):
+                read["digest"] = WRITTEN
+            elif read["digest"] == WRITTEN and not os.path.exists(path):
+                del self._files[path]
+
+    def _open(self, open_file: Callable[..., Any], file: Any, mode: str = "r", *more: Any, **options: Any) -> Any:
+        path = _to_path(file)
+        if not _listeners or path not in self._stored or path in self._written or not set(mode) <= set("rbt"):
+            return open_file(file, mode, *more, **options)
+        self._files.setdefault(path, self._stored[path])
+        copy = tensors.create_memory_file()
+        os.pwrite(copy, (self._stored[path]["text"] or "").encode(), 0)
+        return open_file(file, mode, *more, **options | {"opener": lambda *_: copy})
+
+    def _note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
+        if event == "os.rename":
+            self._written.add(_to_path(arguments[1]))
+        elif arguments[2] & (os.O_WRONLY | os.O_CREAT):
+            self._written.add(_to_path(arguments[0]))
+        else:
+            self._note_file(arguments[0])
+
+    def _note_search(self, file: object = None, *_: object) -> None:
+        if self._room > 0 and (path := _to_path(file)) and not os.path.lexists(path) and find_caller() is Caller.USER:
+            self._note_file(path)
+
+    def _note_file(self, file: object = None, *_: object) -> None:
+        if self._room <= 0 or self._is_busy or not (path := _to_path(file)) or path in self._files:
+            return
+        self._is_busy = True  # the digest opens the file too
+        try:
+            with contextlib.suppress(OSError, ValueError):  # the user's own call reports these
+                if self._is_input(path):
+                    self._room -= 1
+                    self._add_file(path)
+        finally:
+            self._is_busy = False
+
+    def _is_input(self, path: str) -> bool:
+        if _SYSTEM_FILES.search(path) or (os.path.exists(path) and not os.path.isfile(path)):
+            return False
+        caller = find_caller()
+        if caller is Caller.LIBRARY and not _LIBRARY_FILES.search(path):
+            # In hidden folders, libraries keep their settings and tokens, but also downloaded weights.
+            return os.path.getsize(path) > _MOST_TEXT_BYTES or not self._is_hidden(path)
+        return caller is Caller.USER and not path.endswith(".py")
+
+    def _add_file(self, path: str) -> None:
+        read: messages.StepRead = {
+            "kind": "data_file" if self._is_data else "file",
+            "name": self._name(path),
+            "digest": ABSENT,
+            "text": None,
+            "seconds": None,
+        }
+        if os.path.exists(path):
+            text = _read_text(path)
+            modified = os.path.getmtime(path)
+            if text is None and self._is_data:
+                return
+
+            # Python doesn't see what torch.save writes.
+            if path in self._written or (text is None and self._began <= modified <= time.time()):
+                read["digest"] = WRITTEN
+            else:
+                read["digest"] = digests.sample_file(path)
+                if not self._is_hidden(path):
+                    read["seconds"] = modified
+                    read["text"] = None if text is None or environment.may_have_secret(path, text) else text
+        self._files[path] = read
+
+    def _note_variable(self, name: object) -> None:
+        if self._is_busy or not isinstance(name, str) or name in self._variables or environment.is_job_variable(name):
+            return
+        self._is_busy = True
+        try:
+            if len(self._variables) < _MOST_VARIABLES and find_caller() is Caller.USER and not _copies_all():
+                self._variables[name] = _describe_variable(name)
+        finally:
+            self._is_busy = False
+
+    def _name(self, path: str) -> str:
+        return path.removeprefix(self.project + "/")
+
+    def _is_hidden(self, path: str) -> bool:
+        return "/." in "/" + self._name(path)
+
+
+def _describe_variable(name: str) -> messages.StepRead:
+    """A secret and the path of a folder count as if the variable weren't set."""
+    given = os.environ.get(name, "")
+    value = "" if environment.is_secret(name, given) else environment.remove_place(given)
+    return {
+        "kind": "variable",
+        "name": name,
+        "digest": digests.hash_value(value) if value else ABSENT,
+        "text": value if _HARMLESS_VALUE.fullmatch(value) else None,
+        "seconds": None,
+    }
+
+
+def _copies_all() -> bool:
+    """Returns True inside os.environ.copy() or a loop over its items, which ask for no variable in particular."""
+    frame = sys._getframe()
+    while frame.f_back and frame.f_globals is globals():
+        frame = frame.f_back
+    return frame.f_code.co_name in ("copy", "__iter__", "__or__")
+
+
+def _read_text(path: str) -> str | None:
+    """Returns None for a file that's large or binary."""
+    if os.path.getsize(path) > _MOST_TEXT_BYTES:
+        return None
+    with contextlib.suppress(UnicodeError), io.FileIO(path) as file:
+        text = file.readall().decode()
+        return None if "\0" in text else text
+    return None
+
+
+def _to_path(file: object) -> str:
+    """Returns the absolute path of an argument of `open`. Empty for an open file's number, or an unprintable name."""
+    path = os.path.abspath(os.fsdecode(file)) if isinstance(file, (str, bytes, os.PathLike)) else ""
+    return path if path.isprintable() else ""
+
+
+@functools.cache
+def _install_audit_hook() -> None:
+    """Python can't remove such a hook, so a process gets only one."""
+
+    def forward(event: str, arguments: tuple[Any, ...]) -> None:
+        if _listeners and event in ("open", "os.rename"):
+            _listeners[-1](event, arguments)
+
+    sys.addaudithook(forward)
+
+
+def _notify(owner: object, name: str, note: Callable[..., None]) -> contextlib.AbstractContextManager[None]:
+    """Calls `note` with the positional arguments of each call of a function."""
+    function = getattr(owner, name)
+
+    @functools.wraps(function)
+    def call(*arguments: Any, **options: Any) -> Any:
+        if not torch.compiler.is_dynamo_compiling():
+            note(*arguments)
+        return function(*arguments, **options)
+
+    return _replace(owner, name, call)
+
+
+@contextlib.contextmanager
+def _replace(owner: object, name: str, value: object) -> Iterator[None]:
+    before = getattr(owner, name)
+    setattr(owner, name, value)
+    try:
+        yield
+    finally:
+        setattr(owner, name, before)

@@ -1,0 +1,49 @@
+"""Observes a step's own data by what they return, so that their place doesn't count."""
+
+import contextlib
+from collections.abc import Sequence
+
+from divco._bundle import digests
+from divco._child.data.rows import Request, Rows, checksum_batch
+from divco._child.process.device import Device
+from divco._core.errors import RowError
+
+_TRAINING_ROWS = 56
+_HELD_OUT_ROWS = 8
+
+
+def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
+    """Returns digests of the data by readable names, and the number of the rows that they cover."""
+    parts = {"the number of rows": str(rows.count), "the number of held-out rows": str(rows.held_out_count)}
+    parts |= rows.declared
+    if rows.has_sampler:
+        parts["the batches of batch_sampler"] = checksum_batch(rows.first_batches)
+    samples = {
+        "the rows of the data": _choose(rows.first_drawn or range(rows.count), _TRAINING_ROWS, is_held_out=False),
+        "the held-out rows": _choose(range(rows.held_out_count), _HELD_OUT_ROWS, is_held_out=True),
+    }
+    covered = 0
+    for name, requests in samples.items():
+        found = [_read(rows, request) for request in requests]
+
+        # With exact: false, rows may differ each time. They would then make every call differ.
+        if all(_read(rows, request) == checksum for request, checksum in zip(requests[:4], found)):
+            parts[name] = digests.hash_value(found)
+            covered += len(requests)
+    return parts, covered
+
+
+def _choose(indexes: Sequence[int], most: int, is_held_out: bool) -> list[Request]:
+    """Spreads the rows evenly, from the first to the last one."""
+    if len(indexes) > most:
+        indexes = [indexes[part * (len(indexes) - 1) // (most - 1)] for part in range(most)]
+    return [Request(((index, 0),), is_held_out=is_held_out) for index in indexes]
+
+
+def _read(rows: Rows, request: Request) -> str | None:
+    """Returns None for a row that can't be read. The report on the data, or the training, names it."""
+    checksum = None
+    with contextlib.suppress(RowError):
+        checksum = checksum_batch(rows.loaders.get(request, Device("cpu")))
+    rows.loaders.forget(request)
+    return checksum

@@ -1,0 +1,342 @@
+"""Changes a project between two calls or two trials, and tests what divco observes, and what a child then gets."""
+
+import json
+import os
+import shutil
+from operator import methodcaller
+
+import divco
+import pytest
+import torch
+from divco._child.training import object_graph
+from divco._core.errors import StepError
+from divco._program import call
+from observed_project import Project, read_bundle, write_step
+
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")]
+
+ROWS = "the rows of the data"
+LIBRARY = "../site-packages/mylib/__init__.py"
+METADATA = "../site-packages/mylib-1.dist-info/METADATA"
+FUNCTIONS = "def loss(x): return x.abs()\ndef plot(): return 1\n"
+CONFIG = {"construct": "self.value = json.load(open('c.json'))"}
+FOLDER = {"data": "Rows(200, 'data', {'log_dir': 'logs'})"}
+UTILS = {"top": "import utils", "loss": "utils.loss(output)"}
+SECRET = "made-up-value-123"
+
+
+def edit(old, new, file="model.py"):
+    return methodcaller("edit", file, old, new)
+
+
+def write(file, content):
+    return methodcaller("write", file, content)
+
+
+def export(**variables):
+    return lambda project: project.variables.update(variables)
+
+
+def stage(project):
+    project.variables["SCRATCH"] = str(shutil.move(project.folder / "data", project.folder.parent / "job2"))
+
+
+def keep(project):
+    """Changes nothing."""
+
+
+@pytest.fixture
+def project(folder):
+    project = Project(folder)
+    project.write_rows("data")
+    project.variables = {"SCRATCH": f"{project.folder}/data", "HF_TOKEN": SECRET}
+    for file in ("c.json", "configs/a.json", "configs/b.json", "logs/a.log"):
+        project.write(file, "1")
+    project.write("w.pt", torch.ones(4))
+    project.write("utils.py", f"import mylib\n{FUNCTIONS}")
+    project.write("../src/editable/__init__.py", FUNCTIONS)
+    project.write(LIBRARY, FUNCTIONS)
+    project.write(METADATA, "Metadata-Version: 2.1\nName: mylib\nVersion: 1.0\n")
+    return project
+
+
+# Each case has the parts of its step, a change, and the observations that differ afterwards.
+HARMLESS = {
+    "comment": ({}, edit("class Base", "# why\n\nclass Base"), []),
+    "docstring": ({}, edit("output = ", "'The loss.'; output = "), ["model.py"]),
+    "annotation": ({}, edit("fit(self, batch", "fit(self, batch: dict"), ["model.py"]),
+    "print": ({}, edit("output = ", "print(1); output = "), ["model.py"]),
+    "unused function": (UTILS, edit("return 1", "return 2", "utils.py"), ["utils.py"]),
+    "function that isn't imported": ({"top": "from utils import loss"}, edit("1", "2", "utils.py"), ["utils.py"]),
+    "library of an unused function": (UTILS, edit("1.0", "1.1", METADATA), ["the library mylib"]),
+    "unused library": ({"top": "import mylib"}, edit("1.0", "1.1", METADATA), ["the library mylib"]),
+    "measure": ({}, edit(".abs()", ".square()"), ["model.py"]),
+    "sampler": ({}, edit("* 1", "* 2"), ["model.py"]),
+    "held-out rows": ({}, edit("Rows(8)", "Rows(9)"), ["model.py", "the held-out rows", "the number of held-out rows"]),
+    "moved project": (CONFIG | FOLDER, Project.move, []),
+    "staged data": ({"data": "Rows(200, os.environ['SCRATCH'])"}, stage, []),
+    "staged declared data": ({"data": "divco.Data(Rows(), files=os.environ['SCRATCH'])"}, stage, []),
+    "log": (FOLDER, write("logs/a.log", "12"), []),
+    "other data set": (FOLDER, write("data/cifar/batch", "12"), []),
+    "file time": (CONFIG, lambda project: os.utime(project.folder / "c.json", (0, 0)), []),
+    "run name": ({"top": "import time", "construct": "self.name = str(time.time())"}, keep, []),
+    "steps in a config": (CONFIG, write("c.json", "200"), ["c.json"]),
+    "code of the script": ({"top": "if __name__ == '__main__': steps = 100"}, edit("100", "200"), []),
+    "written log": ({"construct": "print(1, file=open('logs/a.log', 'a'), flush=True)"}, keep, []),
+    "cache": ({"construct": "torch.load('t.pt') if os.path.exists('t.pt') else torch.save(1, 't.pt')"}, keep, []),
+    "job and token": (
+        {"construct": "os.getenv('SLURM_JOB_ID'), os.getenv('HF_TOKEN')"},
+        export(SLURM_JOB_ID="2", HF_TOKEN="another-value"),
+        [],
+    ),
+    "attribute of a row": (
+        {
+            "top": "def mark(x):\n    x.process = os.getpid()\n    return x",
+            "data": "[{'x': mark(torch.ones(4))}] * 64",
+        },
+        keep,
+        [],
+    ),
+}
+
+HARMFUL = {
+    "config": (CONFIG, write("c.json", "2"), ["c.json"]),
+    "new config": ({"construct": "os.path.exists('d.json') and open('d.json')"}, write("d.json", "2"), ["d.json"]),
+    "config of the data": ({"data": "Rows(options=open('c.json').read())"}, write("c.json", "2"), ["c.json"]),
+    "config of the optimizer": (
+        {"top": "Step.create_optimizers = lambda self: torch.optim.SGD(self.parameters(), json.load(open('c.json')))"},
+        write("c.json", "2"),
+        ["c.json", "proof"],
+    ),
+    "weights": (
+        {"construct": "self.G.bias.data = torch.load('w.pt')"},
+        write("w.pt", torch.zeros(4)),
+        ["w.pt", "weights", "proof"],
+    ),
+    "variable": ({"top": "W = float(os.getenv('W', 1))", "loss": "W * output"}, export(W="2"), ["W", "proof"]),
+    "variable in an update": (
+        {"loss": "output[:, :int(os.getenv('MAX_TOKENS', 4))]"},
+        export(MAX_TOKENS="2"),
+        ["MAX_TOKENS", "proof"],
+    ),
+    "reinstalled": (
+        {"top": "import mylib", "loss": "mylib.loss(output)"},
+        edit("abs", "square", LIBRARY),
+        ["the library mylib", "proof"],
+    ),
+    "editable": (
+        {"top": "import editable", "loss": "editable.loss(output)"},
+        edit("abs", "square", "../src/editable/__init__.py"),
+        ["editable/__init__.py", "proof"],
+    ),
+    "module that a config names": (
+        {"construct": "__import__('UTILS'.lower())"},
+        edit("abs", "square", "utils.py"),
+        ["utils.py"],
+    ),
+    "sample that trains": ({"loss": "self.sample(batch)['y']"}, edit("* 1", "* 2"), ["model.py", "proof"]),
+    "measure that trains": (
+        {"loss": "self.measure(batch, {'y': output})"},
+        edit(".abs()", ".square()"),
+        ["model.py", "proof"],
+    ),
+    "sampled row": (FOLDER, write("data/199.txt", "7"), [ROWS]),
+    "other row stays unseen": (FOLDER, write("data/198.txt", "7"), []),
+    "declared row": (
+        {"data": "divco.Data(Rows(200, 'data'), files=['data'])"},
+        write("data/198.txt", "7"),
+        ["the declared files of the data"],
+    ),
+    "declared version": (
+        {"data": "divco.Data(Rows(), version=len(os.listdir('logs')))"},
+        write("logs/b.log", ""),
+        ["the version of the data"],
+    ),
+}
+
+ROOT = {"top": "ROOT = os.environ['SCRATCH']", "data": "Rows(200, ROOT)"}
+INSTANCE = {"top": "torch.manual_seed(0); Step = Step(); Step.margin = 3"}
+IN_SCRIPT = {
+    "settings and plots": ({"top": "steps = 100"}, edit("100", "200\nimport utils\ndef plot(): 1", "train.py"), []),
+    "comment": ({}, edit("class Base", "# why\n\nclass Base", "train.py"), []),
+    "method": ({}, edit(".abs()", ".square()", "train.py"), ["the code of Base.measure"]),
+    "global": ({"top": "LATER = 3", "construct": "LATER"}, edit("= 3", "= 4", "train.py"), ["the variable LATER"]),
+    "late import": ({"construct": "import utils"}, edit("abs", "square", "utils.py"), ["utils.py"]),
+    "attribute": (INSTANCE, edit("= 3", "= 4", "train.py"), ["the variable step.margin"]),
+    "moved instance": (INSTANCE, Project.move, []),
+    "staged data": (ROOT, stage, []),
+    "staged Dataset": ({"top": "rows = Rows(200, os.environ['SCRATCH'], {'out': os.getpid()})"}, stage, []),
+    "tensor of a Dataset": (
+        {"top": "rows = Rows(options=torch.tensor(3))"},
+        edit("(3)", "(4)", "train.py"),
+        ["the tensors of the data"],
+    ),
+}
+
+
+def check_change(project, file, parts, change, expected):
+    project.write(file, write_step(**parts))
+    before = project.observe()
+    change(project)
+    assert project.observe().list_differences(before) == set(expected)
+
+
+@pytest.mark.parametrize("case", HARMLESS)
+def test_a_harmless_change_keeps_the_proof(project, case):
+    check_change(project, "model.py", *HARMLESS[case])
+
+
+@pytest.mark.parametrize("case", HARMFUL)
+def test_a_harmful_change_is_named(project, case):
+    check_change(project, "model.py", *HARMFUL[case])
+
+
+@pytest.mark.parametrize("case", IN_SCRIPT)
+def test_only_what_travels_counts_in_a_script(project, case):
+    check_change(project, "train.py", *IN_SCRIPT[case])
+
+
+def test_packing_constructs_no_class_and_reads_no_row(project):
+    project.write("model.py", write_step("rows = Rows(root='missing')", construct="raise SystemExit"))
+    assert project.pack() == project.pack()
+
+
+def test_a_later_trial_gets_the_configs_and_numbers_of_the_start(project):
+    reading = "self.value = [pathlib.Path(f'configs/{size}.json').read_text(), TOP, os.getenv('W'), os.getenv('V')]"
+    project.write("model.py", write_step("TOP = open('c.json', 'rb').read()", reading))
+    project.variables["W"] = "0.5"
+    packed = project.pack()
+    first = project.open(packed, size="b")
+    project.write("configs/b.json", "2")
+    (project.folder / "c.json").unlink()
+    project.variables |= {"W": "2", "V": "2"}
+    later = project.open(packed, first, size="b")
+    assert later.attribute == ["1", b"1", "0.5", None]
+    assert later.reads == first.reads
+
+
+def test_stored_code_never_runs(project):
+    project.write("model.py", write_step(construct="self.value = __import__('UTILS'.lower()).plot()"))
+    first = project.observe()
+    first.reads["utils.py"] |= {"text": "def plot(): return 2", "digest": "other"}
+    assert project.open(project.pack(), first).attribute == 1
+
+
+@pytest.mark.long
+@pytest.mark.needs("safetensors")
+def test_weights_that_safetensors_reads_are_noted(project):
+    from safetensors.torch import save_file
+
+    save_file({"bias": torch.ones(4)}, project.folder / "w.safetensors")
+    project.write("model.py", write_step("from safetensors.torch import load_file", "load_file('w.safetensors')"))
+    assert list(project.observe().reads) == ["w.safetensors"]
+
+
+def test_an_old_bundle_finds_its_moved_project(project):
+    top = "HERE = pathlib.Path(__file__).parent; ROOT = str(HERE / 'data')"
+    project.write("train.py", write_step(top, "open(HERE / 'c.json'), torch.load('w.pt')", "Rows(200, ROOT)"))
+    packed = project.pack()
+    before = project.open(packed)
+    project.move()
+    assert project.open(packed) == before
+
+
+@pytest.mark.parametrize("top", ["TOKEN = os.environ['HF_TOKEN']", "rows = Rows(options=os.environ['HF_TOKEN'])"])
+def test_a_secret_that_travels_gets_a_warning(project, top):
+    project.write("train.py", write_step(top, "TOKEN"))
+    remark = project.pack().remark
+    assert "HF_TOKEN" in remark
+    assert SECRET not in remark
+
+
+def test_no_secret_is_stored(project):
+    files = {".env": "A=hush", "login.yaml": "password: hush", "c.json": SECRET}
+    for name, text in files.items():
+        project.write(name, text)
+    project.variables["ADDRESS"] = "hush"
+    reading = f"[open(name) for name in {list(files)}], os.getenv('HF_TOKEN'), os.getenv('ADDRESS')"
+    project.write("model.py", write_step(construct=reading))
+    reads = project.observe().reads
+    assert reads.keys() == {*files, "HF_TOKEN", "ADDRESS"}
+    assert SECRET not in json.dumps(reads)
+    assert "hush" not in json.dumps(reads)
+
+
+@pytest.mark.parametrize("reading", ["argparse.ArgumentParser().parse_known_args()", "len(sys.argv) > 1"])
+def test_a_module_that_would_miss_the_scripts_arguments_stops(project, reading):
+    project.write("model.py", write_step(f"import argparse, sys\n{reading}"))
+    project.open(project.pack())
+    with pytest.raises(StepError, match=r"model.py:\d+.*arguments="):
+        project.open(project.pack(has_arguments=True))
+
+    project.edit("model.py", reading, "argparse.ArgumentParser().parse_args([])")
+    project.open(project.pack(has_arguments=True))
+
+
+def test_a_memory_map_and_its_views_travel_without_their_values(project):
+    top = """
+        import numpy
+        numpy.save("rows.npy", numpy.arange(1 << 18, dtype="f").reshape(-1, 4))
+        whole = numpy.load("rows.npy", mmap_mode="r")
+        view = numpy.asarray(whole)[9:2:-3, 1]
+        rows = Rows(options=whole)
+        """
+    project.write("train.py", write_step(top, "self.value = view.tolist()"))
+    packed = project.pack()
+    assert len(read_bundle(packed)) < 50_000
+    assert project.open(packed).attribute == [37, 25, 13]
+
+
+def test_an_open_handle_gets_advice(project):
+    project.write("model.py", write_step("import mmap\nrows = Rows(options=mmap.mmap(-1, 1))"))
+    with pytest.raises(StepError, match="mmap.*load_data"):
+        project.pack()
+
+
+def test_a_walk_does_not_grow_with_the_captions():
+    def count_objects(captions):
+        return len(list(object_graph.walk({"data": [{"words": ["a"]} for _ in range(captions)]})))
+
+    assert count_objects(20_000) == count_objects(40_000)
+
+
+@pytest.mark.long
+class TestTheProgram:
+    """The first trial edits a file while it trains, as a user would for the next experiment."""
+
+    def run(self, project, monkeypatch, construct, edited, **settings):
+        top = f"""
+            class Step(Base):
+                @divco.after("fit")
+                def edit(self, step):
+                    if step == 3:
+                        {edited}
+            """
+        project.write("model.py", write_step(top, construct, "divco.Data(Rows(200, 'data'), Rows(8))"))
+        monkeypatch.chdir(project.folder)
+        return divco.run(step="model.py:Step", steps=4, batch_size=8, devices="cpu:1", method="grid", **settings)
+
+    def test_trials_and_a_moved_project_get_the_config_of_the_start(self, project, monkeypatch):
+        construct = "self.G.bias.data += json.load(open('c.json')); self.goal = {'error': 'maximize'}"
+        edited = "pathlib.Path('c.json').write_text('broken')"
+        sweep = self.run(project, monkeypatch, construct, edited, parameters={"arguments.size": ["a", "b"]})
+        assert (project.folder / "c.json").read_text() == "broken"
+        assert sweep.trial(0).weights_sha256 == sweep.trial(1).weights_sha256
+        assert sweep._get()["spec"]["metric"] == {"name": "error", "goal": "maximize"}
+
+        project.move()
+        monkeypatch.chdir(project.folder.parent)
+        call("generate", sweep.id, "--results=moved/results", "--count=1")
+        call("export", sweep.id, "--results=moved/results")
+
+    @pytest.mark.parametrize(
+        ("construct", "edited", "name"),
+        [
+            ("torch.load('w.pt')", "torch.save(2, 'w.pt')", "w.pt"),
+            ("open(f'configs/{size}.json')", "pathlib.Path('configs/b.json').write_text('2')", "configs/b.json"),
+        ],
+    )
+    def test_a_changed_file_without_a_copy_stops_the_next_trial(self, project, monkeypatch, construct, edited, name):
+        settings = {"parameters": {"arguments.size": ["a", "b"]}, "limits": {"max_failed": 0}, "goal": "recent_loss"}
+        with pytest.raises(RuntimeError, match=f"{name} has changed"):
+            self.run(project, monkeypatch, construct, edited, **settings)
