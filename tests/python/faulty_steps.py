@@ -212,6 +212,24 @@ class SpoiledTeacher(Base):
         self.teacher.weight += (self.G[0].weight - self.teacher.weight) / (6 - step)  # fault
 
 
+class DroppedWords(Base):
+    """The short row is ordinary, but the dropout sometimes takes its only word."""
+
+    def term(self, x, batch):
+        is_word = (x > 0) | (torch.arange(8) == 0)
+        kept = is_word & ((torch.rand_like(x) > 0.6) | (torch.arange(8) == 7))
+        return (self.G(x).square() * kept).sum(1) / kept.sum(1)  # fault
+
+
+class NanInTable(Base):
+    def __init__(self):
+        super().__init__()
+        self.register_buffer("table", (LAST_STEP - 2 - torch.arange(LAST_STEP)).sqrt())
+
+    def term(self, x, batch):
+        return self.G(x).square() * self.table[int(batch["step"])]  # fault
+
+
 def find_line(case):
     """Returns the start of the place that an explanation must name for a case."""
     lines, first = inspect.getsourcelines(case)

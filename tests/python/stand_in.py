@@ -22,7 +22,7 @@ from torch import Tensor, nn
 ROWS = 4
 """The rows of a shard."""
 
-Create = Callable[[], nn.Module]
+Create = Callable[..., nn.Module]
 Fields = ParamSpec("Fields")
 Answer = TypeVar("Answer")
 
@@ -59,12 +59,19 @@ class Child:
     """A worker that has opened and configured a step."""
 
     def __init__(
-        self, create: Create, shards: int, precision: messages.Precision, is_exact: bool, device: messages.ChildDevice
+        self,
+        create: Create,
+        shards: int,
+        precision: messages.Precision,
+        is_exact: bool,
+        device: messages.ChildDevice,
+        arguments: dict[str, Any] | None = None,
+        seed: int = 0,
     ):
         self.worker = Worker()
         reads = Reads(os.getcwd())
         bundle = types.SimpleNamespace(
-            create=lambda _: create(),
+            create=lambda given: create(**given),
             data=None,
             list_warnings=list,
             expect=lambda *_: None,
@@ -75,9 +82,9 @@ class Child:
             self.opened = send(
                 self.worker.open,
                 bundle_file=-1,
-                arguments={},
+                arguments=arguments or {},
                 numbers={},
-                seed=0,
+                seed=seed,
                 shards=shards,
                 precision=precision,
                 is_exact=is_exact,
@@ -128,12 +135,14 @@ class Trial:
         precision: messages.Precision = "float32",
         is_exact: bool = True,
         device: messages.ChildDevice = "cpu",
+        arguments: dict[str, Any] | None = None,
+        seed: int = 0,
     ):
         self.shards = shards
         self.step = 0
         self.records: list[messages.ChildRecord] = []
         self.changed_bytes: list[int] = []
-        self.children = [Child(create, shards, precision, is_exact, device) for _ in range(workers)]
+        self.children = [Child(create, shards, precision, is_exact, device, arguments, seed) for _ in range(workers)]
         self.worker = self.children[0].worker
         self.updates = self.children[0].opened["updates"]
         self.settings = self.children[0].settings

@@ -107,6 +107,21 @@ class TestWarnings:
             Trial(Step)
         assert "dictionary" in suggest_fix(raised.value)
 
+    def test_a_gradient_penalty_on_the_result_of_a_frozen_network(self):
+        class Step(Base):
+            def setup(self):
+                self.maker = nn.Linear(1, 1)
+                self.critic = nn.Linear(1, 1)
+
+            @divco.update("critic")
+            def d(self, batch):
+                fake = self.maker(torch.ones(1))
+                return torch.autograd.grad(self.critic(fake), fake, create_graph=True)[0].square()
+
+        with pytest.raises(RuntimeError, match="require grad") as raised:
+            Trial(Step)
+        assert "requires_grad_()" in suggest_fix(raised.value)
+
     def test_synchronized_batch_norm(self):
         class Step(Base):
             def setup(self):

@@ -16,10 +16,12 @@ pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarni
 BAD_STEP, BAD_SHARD = divmod(cases.BAD_ROW // stand_in.ROWS, 2)
 
 
-def examine(trial, step, shard, seconds=60):
+def examine(trial, step, shard, seconds=60, redraw=0):
     rows, epoch = stand_in.choose_rows(48, trial.shards, step, shard)
     batch = {"indexes": rows, "draws": [epoch] * len(rows), "epoch": epoch}
-    return send(trial.worker.checks.examine, step=step, update="g", shard=shard, batch=batch, seconds=seconds)
+    return send(
+        trial.worker.checks.examine, step=step, update="g", shard=shard, batch=batch, redraw=redraw, seconds=seconds
+    )
 
 
 class TestExamination:
@@ -63,6 +65,21 @@ class TestExamination:
     def test_the_root_of_0_names_its_forward_line(self):
         fault = examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0)["fault"]
         self.assert_origin(fault, cases.RootInLastStep, "undefined", "division by 0", is_backward=True)
+
+    def test_a_redraw_changes_only_the_random_numbers_of_its_experiment(self):
+        trial = stand_in.Trial(cases.DroppedWords)
+        assert {examine(trial, BAD_STEP, BAD_SHARD, None, redraw)["fault"] is None for redraw in range(9)} == {
+            True,
+            False,
+        }
+        assert trial.train(2).hash() == stand_in.Trial(cases.DroppedWords).train(2).hash()
+        assert examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0, redraw=1)["fault"]
+
+    def test_a_value_of_the_constructor_differs_from_one_of_the_training(self):
+        trial = stand_in.Trial(cases.NanInTable).train(2)
+        self.assert_origin(examine(trial, cases.LAST_STEP - 1, 0)["fault"], cases.NanInTable, "initial", "table")
+        trial.worker.training.training.step.module.G[0].bias.data.fill_(torch.nan)
+        assert examine(trial, 2, 0)["fault"]["origin"]["kind"] == "state"
 
     def test_a_gradient_differs_from_a_buffer(self):
         assert examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0)["fault"]["is_gradient"]

@@ -81,6 +81,12 @@ class TestHalfPrecision:
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestNoBadRow:
+    def test_neither_an_unlucky_row_nor_an_earlier_step_is_blamed(self):
+        dropped, table = (trial.skips() for trial in train(cases.DroppedWords, cases.NanInTable).values())
+        assert not any([*dropped.bad_rows, *table.bad_rows])
+        assert_mentions(dropped.explanation[0], cases.find_line(cases.DroppedWords), "random numbers")
+        assert_mentions(table.explanation[0], "table", cases.find_line(cases.NanInTable), "before the training")
+
     def test_each_is_named_by_step_and_line_and_gets_its_own_cure(self):
         trials = train(cases.RootInLastStep, cases.HighRate, cases.HighOwnRate, cases.SpoiledTeacher)
         assert [trial.state for trial in trials.values()] == ["succeeded", "failed", "failed", "failed"]

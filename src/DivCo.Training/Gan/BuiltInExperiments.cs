@@ -72,13 +72,13 @@ internal sealed class BuiltInExperiments : SkipExperiments
 
     protected override bool IsDue(int step) => true;
 
-    protected override bool Fails(int step, IReadOnlyList<int> sources)
+    protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
     {
         _task.ReplaceRows([.. sources.Select(source => source - 1)]);
         return Updates.Any(update =>
         {
             using var scope = NewDisposeScope();
-            return FindTarget(update, Compute(update, step)) is not null;
+            return FindTarget(update, Compute(update, step + redraw)) is not null;
         });
     }
 

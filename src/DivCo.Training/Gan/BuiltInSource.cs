@@ -20,7 +20,12 @@ public sealed class BuiltInSource(string folder, string origin, TrainingConfig c
         TorchRuntime.EnterThread();
         using var task = TaskCatalog.CreateBlank(Config.WithoutTraining(), Dataset!, ComputeDevice.Cpu);
         var tensors = ListTensors(task);
-        return Describe(tensors, ListSchedules(Continue(tensors, Config.GetOptimizer).Timeline));
+        return Describe(
+            tensors,
+            ListSchedules(Continue(tensors, Config.GetOptimizer).Timeline),
+            kept: [],
+            replaced: []
+        );
     }
 
     /// <summary>Copies the checkpoint's values into a state that has its initial values. Returns a message that says which tensors it took.</summary>
@@ -41,7 +46,7 @@ public sealed class BuiltInSource(string folder, string origin, TrainingConfig c
         Copy(Read(CheckpointReader.WeightsFile), state.Weights);
         Copy(moments, state.Moments);
         state.SetProgress((long)Manifest.Step * state.Task.Updates.Count, history);
-        return Describe(tensors, ListSchedules(history.Timeline));
+        return Describe(tensors, ListSchedules(history.Timeline), kept: [], replaced: []);
     }
 
     private protected override IEnumerable<int> ListClassAxes(TensorShape tensor) =>

@@ -41,7 +41,8 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
         var verdict = cause switch
         {
             FaultCause.Rows => "too many batches have bad rows",
-            FaultCause.Step or FaultCause.Code or FaultCause.After => "the training keeps computing NaNs or infinities",
+            FaultCause.Chance or FaultCause.Step or FaultCause.Code or FaultCause.After =>
+                "the training keeps computing NaNs or infinities",
             _ => "the training has diverged",
         };
         return new($"{verdict}: {Reason}\n{explanation}");

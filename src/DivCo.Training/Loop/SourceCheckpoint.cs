@@ -190,12 +190,20 @@ public abstract class SourceCheckpoint
     }
 
     /// <param name="schedules">The networks whose schedules begin with the new trial.</param>
-    private protected string Describe(List<TensorShape> all, IEnumerable<string> schedules)
+    /// <param name="kept">The constants that fit, but keep the new trial's values.</param>
+    /// <param name="replaced">The constants to which the new trial had given other values.</param>
+    private protected string Describe(
+        List<TensorShape> all,
+        IEnumerable<string> schedules,
+        IReadOnlyList<string> kept,
+        IReadOnlyList<string> replaced
+    )
     {
         var names = all.ConvertAll(one => one.Name);
         var byClass = all.FindAll(one => FindClassRows(one) is not null);
         var taken = all.FindAll(one => IsTaken(one) || one.MatchesChecksum == true);
         var others = all.Except(taken).ToList();
+        taken = [.. taken.ExceptBy(kept, one => one.Name)];
         var stored = _shapes.Keys.Where(name =>
             !name.EndsWith(TrainingSnapshot.AverageSuffix, StringComparison.Ordinal)
         );
@@ -203,13 +211,21 @@ public abstract class SourceCheckpoint
 
         List<string> parts = [$"starts from {NameSource()}"];
         AddTensors($"takes {taken.Count} of {all.Count} tensors", taken);
-        Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)).Intersect(oldNetworks));
+        Add(
+            "networks of which no layer fits",
+            NetworksOf(all).Except(NetworksOf([.. all.Except(others)])).Intersect(oldNetworks)
+        );
         Compare("generated images", Manifest.Format, Dataset?.Preparation?.Format);
         Compare("inputs", Manifest.InputFormat, Dataset?.Preparation?.InputFormat);
         AddTensors("new", others.Where(one => one.MatchesChecksum is null));
         AddTensors("frozen", all.Where(one => one.IsFrozen));
         AddTensors("no longer frozen", taken.Where(one => one.Network is not null && !one.WasTrained));
         Add("unused", TensorNames.Shorten(stored.Except(names), stored.Union(names)));
+        Add("constants that keep this trial's values", TensorNames.Shorten(kept, names.Union(kept)));
+        Add(
+            "constants that get the source's values instead, because they are random or no argument has changed them",
+            TensorNames.Shorten(replaced, names)
+        );
         AddTensors(
             "warning: the source had other values, which only its code has, so load them as that did",
             others.Where(one => one.MatchesChecksum == false)

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -26,23 +27,18 @@ internal sealed class PythonSource(string folder, string origin, TrainingConfig 
             [.. tensors.Where(IsNew).Select(tensor => tensor.Name)],
             IsFork: OldTimeline.Steps == Config.Steps
         );
-        var restarted = state.StartFrom(files, Manifest.Step, taken, history);
-        var schedules = ListSchedules(history.Timeline)
-            .Except(state.Definition.OwnOptimizers)
-            .Concat(restarted.Schedulers);
+        var result = state.StartFrom(files, Manifest.Step, taken, history);
+        var schedules = ListSchedules(history.Timeline).Except(state.Definition.OwnOptimizers).Concat(result.Restarted);
         var started =
             from update in state.Definition.Updates
             where update.Start > 0 && update.Start < Manifest.Step
             where update.Networks.Any(network => !OldTimeline.Schedules.ContainsKey(network))
             select $"; the update {update.Name} runs at once, because its start={update.Start} includes the steps of the source";
-        return Describe(tensors, schedules) + string.Concat(started) + DescribeNewState(restarted.State);
-    }
-
-    private static string DescribeNewState(IReadOnlyList<string> paths)
-    {
-        const int MaxLetters = 300;
-        var names = string.Concat(string.Join(", ", paths).Where(letter => !char.IsControl(letter)).Take(MaxLetters));
-        return paths.Count == 0 ? "" : $"; the state in {names} starts anew, because the source has none that fits";
+        var newState =
+            result.NewState.Count == 0
+                ? ""
+                : $"; the state in {CountText.List(result.NewState)} starts anew, because the source has none that fits";
+        return Describe(tensors, schedules, result.Kept, result.Replaced) + string.Concat(started) + newState;
     }
 
     private protected override IEnumerable<int> ListClassAxes(TensorShape tensor) =>

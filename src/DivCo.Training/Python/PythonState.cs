@@ -262,7 +262,7 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
     /// <param name="step">The checkpoint's step.</param>
-    public RestartedParts StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
+    public StartedState StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
     {
         SetProgress((long)step * PythonStepFields.MaxUpdates, history);
         using var loan = Python.Borrow(CancellationToken.None);
@@ -274,8 +274,13 @@ internal sealed class PythonState : IDisposable
             step,
             taken
         );
-        var restarted = Python.Child.Call(request);
-        return restarted with { Schedulers = [.. Definition.OwnOptimizers.Intersect(restarted.Schedulers)] };
+        var started = Python.Child.Call(request);
+        return new(
+            [.. Definition.OwnOptimizers.Intersect(started.Restarted)],
+            [.. started.NewState.Select(ChildFinding.Clean)],
+            [.. started.Kept.Select(ChildFinding.Clean)],
+            [.. taken.Rows.Keys.Intersect(started.Replaced)]
+        );
     }
 
     public void Dispose()

@@ -10,7 +10,7 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
 {
     private readonly Dictionary<string, bool> _outcomes = [];
 
-    /// <summary>The shard that has failed last.</summary>
+    /// <summary>The shard that has failed last. Each experiment tries it first.</summary>
     private int _suspect;
 
     protected override bool HasTrained =>
@@ -21,14 +21,14 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     protected override bool IsDue(int step) =>
         state.Definition.Updates.Any(update => update.Name == Skip.Update && update.IsDue(step - 1));
 
-    protected override bool Fails(int step, IReadOnlyList<int> sources)
+    protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
     {
-        foreach (var (shard, own) in Split(sources).Index())
+        foreach (var (shard, own) in Split(sources).Index().OrderBy(one => one.Index != _suspect))
         {
-            var key = $"{step} {shard} {string.Join(' ', own)}";
+            var key = $"{step} {redraw} {shard} {string.Join(' ', own)}";
             if (!_outcomes.TryGetValue(key, out var fails))
             {
-                _outcomes[key] = fails = Compute(step, shard, own, traces: false) is not null;
+                _outcomes[key] = fails = Compute(step, shard, own, redraw, traces: false) is not null;
             }
 
             if (fails)
@@ -42,7 +42,8 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     }
 
     protected override Fault Trace() =>
-        Compute(Skip.Step, _suspect, [.. Enumerable.Repeat(Skip.Step, CountRows(_suspect))], traces: true)?.ToFault()
+        Compute(Skip.Step, _suspect, [.. Enumerable.Repeat(Skip.Step, CountRows(_suspect))], redraw: 0, traces: true)
+            ?.ToFault()
         ?? throw new ExaminationException(
             "the update is finite if its operators run one by one, without torch.compile"
         );
@@ -59,12 +60,20 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         }
     }
 
-    private ChildFinding? Compute(int step, int shard, int[] sources, bool traces)
+    private ChildFinding? Compute(int step, int shard, int[] sources, int redraw, bool traces)
     {
         Deadline.Check();
         var batch = state.Batches.Mix(Skip.Step - 1, shard, [.. sources.Select(source => source - 1)]);
+        if (batch is DatasetBatch rows)
+        {
+            // A Dataset's own transforms are random too, such as a dropout of words.
+            batch = rows with { Draws = [.. rows.Draws.Select(draw => draw + redraw)] };
+        }
+
         double? seconds = traces ? Deadline.Left.TotalSeconds : null;
-        var answer = state.Python.Child.Call(new ChecksRole.Examine(step - 1, Skip.Update, shard, batch, seconds));
+        var answer = state.Python.Child.Call(
+            new ChecksRole.Examine(step - 1, Skip.Update, shard, batch, redraw, seconds)
+        );
         return answer.Obstacle is { } obstacle
             ? throw new ExaminationException(ChildFinding.Clean(obstacle))
             : answer.Fault;

@@ -20,8 +20,9 @@ internal static class ChecksRole
 
     /// <summary>Computes one shard of an update, and looks for values that aren't finite.</summary>
     /// <param name="Step">Number of completed steps.</param>
+    /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
     /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
-    public sealed record Examine(int Step, string Update, int Shard, TrainingBatch Batch, double? Seconds)
+    public sealed record Examine(int Step, string Update, int Shard, TrainingBatch Batch, int Redraw, double? Seconds)
         : ChildRequest<ExaminedShard>,
             IKeepsStateOnFailure;
 

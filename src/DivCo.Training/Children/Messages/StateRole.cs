@@ -39,8 +39,19 @@ internal static class StateRole
         IReadOnlyDictionary<string, int> Starts,
         int Step,
         TakenTensors Taken
-    ) : ChildRequest<RestartedParts>, IReplayed;
+    ) : ChildRequest<StartedState>, IReplayed;
 }
+
+/// <param name="Restarted">The networks whose own schedulers start again.</param>
+/// <param name="NewState">The paths of the declared state that the checkpoint lacks, or has in other shapes.</param>
+/// <param name="Kept">The constants that differ from the source's, and keep this trial's values.</param>
+/// <param name="Replaced">The constants that differed from the source's, and have got its values.</param>
+internal sealed record StartedState(
+    IReadOnlyList<string> Restarted,
+    IReadOnlyList<string> NewState,
+    IReadOnlyList<string> Kept,
+    IReadOnlyList<string> Replaced
+);
 
 /// <summary>The tensors in the two files of a checkpoint.</summary>
 internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);
@@ -58,8 +69,3 @@ internal sealed record ListedState(
     IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
     IReadOnlyList<string> NonFinite
 );
-
-/// <summary>The parts of a step that don't continue from another trial's checkpoint.</summary>
-/// <param name="Schedulers">The networks whose own schedulers start again.</param>
-/// <param name="State">The paths of the declared state that the checkpoint lacks, or has in other shapes.</param>
-internal sealed record RestartedParts(IReadOnlyList<string> Schedulers, IReadOnlyList<string> State);

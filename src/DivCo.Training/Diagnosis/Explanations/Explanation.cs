@@ -80,12 +80,15 @@ internal static class Explanation
             FaultCause.Rows when finding is { Obstacle: null, BadPositions: [] } =>
                 "The cause is this combination of rows: the update is finite with other rows, and no row fails alone.",
             FaultCause.Rows => "The cause is among the step's rows: with other rows, the update is finite.",
+            FaultCause.Chance => "No row is to blame: the same rows are finite with other random numbers.",
             FaultCause.Step =>
                 $"No row is to blame: it depends on the step's random numbers, or on its number (batch[\"step\"] is {finding.Step - 1}).",
             FaultCause.Weights when finding.Fault?.Origin?.Kind == FaultKind.State =>
-                "No row is to blame: an earlier step has spoiled the state.",
+                "No row is to blame: an earlier update has spoiled the state.",
             FaultCause.Weights =>
                 "No row is to blame: with the present weights, the update fails on other steps' rows too.",
+            FaultCause.Code when finding.Fault?.Origin?.Kind == FaultKind.Initial =>
+                "No row is to blame: that tensor had such a value before the training.",
             FaultCause.Code => "The update has never been finite, and no other rows help.",
             _ => null,
         };
@@ -102,19 +105,20 @@ internal static class Explanation
         {
             FaultCause.Rows when isFatal && isOverflow =>
                 $"Too many batches overflow. Unless their rows have extreme values, {lowerRate}.{otherwise}",
-            FaultCause.Rows when isFatal => $"Too many batches have such rows. Mend or remove all of them.{otherwise}",
+            FaultCause.Rows when isFatal => $"Too many batches have such rows. Fix or remove all of them.{otherwise}",
             FaultCause.Rows when badRows.Count == 0 => Capitalize(guard),
             FaultCause.Rows when isOverflow =>
-                $"Mend or remove {rows}.{otherwise} If the data are ordinary, the weights are growing too large: lower {DescribeRates(trial)}.",
-            FaultCause.Rows => $"Mend or remove {rows}.{otherwise}",
+                $"Fix or remove {rows}.{otherwise} If the data are ordinary, the weights are growing too large: lower {DescribeRates(trial)}.",
+            FaultCause.Rows => $"Fix or remove {rows}.{otherwise}",
             FaultCause.Weights or FaultCause.Optimizer when kind == FaultKind.Undefined && guard is not null =>
                 $"{Capitalize(guard)} If the curves show a divergence, also {lowerRate}.",
             FaultCause.Weights when kind == FaultKind.State => null,
             FaultCause.Weights or FaultCause.Optimizer =>
                 $"{Capitalize(lowerRate)} Against single spikes of the gradient's norm, also set optimizer.clip."
                     + (kind == FaultKind.HalfOverflow ? otherwise : ""),
-            FaultCause.Code when kind == FaultKind.Data => $"Mend the data.{otherwise}",
-            FaultCause.Step or FaultCause.Code or FaultCause.After when guard is not null => Capitalize(guard),
+            FaultCause.Code when kind == FaultKind.Data => $"Fix the data.{otherwise}",
+            FaultCause.Chance or FaultCause.Step or FaultCause.Code or FaultCause.After when guard is not null =>
+                Capitalize(guard),
             FaultCause.Code when !trial.HasOwnCode => "Check the data, the weights of the losses and their settings.",
             FaultCause.Unknown when isFatal => AdviseBlindly(trial),
             _ => null,
@@ -131,7 +135,7 @@ internal static class Explanation
             FaultKind.Undefined => "guard the input of that operator, for example with clamp or a small epsilon",
             FaultKind.Overflow => "limit the values in that line, for example with clamp",
             FaultKind.Data => "replace such values before the step computes with them, for example with nan_to_num",
-            FaultKind.State => "check the code that creates that tensor",
+            FaultKind.State or FaultKind.Initial => "check the code that creates that tensor",
             _ => "check the roots, logarithms and divisions in the step",
         };
 

@@ -36,4 +36,7 @@ internal enum FaultKind
 
     /// <summary>A weight or a buffer already has the value.</summary>
     State,
+
+    /// <summary>A weight or a buffer has had such a value since the step was constructed.</summary>
+    Initial,
 }

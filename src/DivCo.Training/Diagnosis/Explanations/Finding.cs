@@ -24,8 +24,11 @@ internal enum FaultCause
     /// <summary>The update is finite when it's computed again.</summary>
     NotRepeated,
 
-    /// <summary>The update is finite with other rows.</summary>
+    /// <summary>The update is finite with other rows, and its own fail with other random numbers too.</summary>
     Rows,
+
+    /// <summary>The update is finite with other rows, but also with its own and other random numbers.</summary>
+    Chance,
 
     /// <summary>The update fails with other rows too, but is finite with another step's number and random numbers.</summary>
     Step,
@@ -33,7 +36,7 @@ internal enum FaultCause
     /// <summary>The update now fails even on a batch on which it has trained before.</summary>
     Weights,
 
-    /// <summary>The update fails on every batch that was tried, and has never been finite.</summary>
+    /// <summary>The update fails on every batch that was tried, and has never been finite. Or the constructor has made the value.</summary>
     Code,
 
     /// <summary>The gradient was finite, but applying it has spoiled the state.</summary>

@@ -14,7 +14,11 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
 
     private const int OtherSteps = 2;
 
+    /// <summary>Rows are only blamed if they fail with so many other sets of random numbers. Dropout may spoil a short row every second time.</summary>
+    private const int Redraws = 6;
+
     private readonly List<int> _badPositions = [];
+    private bool _hasClearedRow;
     private Finding _finding = new(skip.Step, skip.Update, FaultCause.Unknown);
 
     protected SkippedUpdate Skip => skip;
@@ -54,8 +58,9 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
     /// <summary>Computes the update, and returns true if it would be skipped. Leaves the state as it is.</summary>
     /// <param name="step">The step whose number and random numbers the update gets.</param>
     /// <param name="sources">For each position in the whole batch, the step from whose batch that row comes.</param>
+    /// <param name="redraw">Above 0, selects other random numbers than the step's.</param>
     /// <exception cref="ExaminationException">The experiment can't be made.</exception>
-    protected abstract bool Fails(int step, IReadOnlyList<int> sources);
+    protected abstract bool Fails(int step, IReadOnlyList<int> sources, int redraw);
 
     /// <summary>Computes the update with its own rows, and follows the NaN to its origin. Called after that has failed once more.</summary>
     /// <exception cref="ExaminationException">The update can't be traced. The other experiments follow anyway.</exception>
@@ -81,7 +86,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         var kind = _finding.Fault?.Origin?.Kind;
         var earlier = ListCleanSteps(direction: -1);
         var others = earlier.Concat(ListCleanSteps(direction: 1)).Take(OtherSteps).ToList();
-        if (kind == FaultKind.State || others.Count == 0)
+        if (kind is FaultKind.State or FaultKind.Initial || others.Count == 0)
         {
             var isOld = kind == FaultKind.State && HasTrained;
             _finding = _finding with { Cause = isOld ? FaultCause.Weights : FaultCause.Code };
@@ -90,8 +95,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
 
         if (others.Find(other => !FailsWithAll(skip.Step, source: other)) is > 0 and var harmless)
         {
-            _finding = _finding with { Cause = FaultCause.Rows };
-            Bisect(harmless, start: 0, Rows);
+            ExamineRows(harmless);
             return;
         }
 
@@ -104,6 +108,23 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         // Another update may have ruined its network before this one could run for the first time.
         var hasGrown = HasTrained && kind is FaultKind.Overflow or FaultKind.HalfOverflow;
         _finding = _finding with { Cause = earlier.Count > 0 || hasGrown ? FaultCause.Weights : FaultCause.Code };
+    }
+
+    /// <summary>Tells bad rows from ordinary ones that have met unlucky random numbers.</summary>
+    private void ExamineRows(int harmless)
+    {
+        if (!FailsWithAnyDraws([.. Enumerable.Repeat(skip.Step, Rows)]))
+        {
+            _finding = _finding with { Cause = FaultCause.Chance };
+            return;
+        }
+
+        _finding = _finding with { Cause = FaultCause.Rows };
+        Bisect(harmless, start: 0, Rows);
+        if (_badPositions.Count == 0 && _hasClearedRow)
+        {
+            _finding = _finding with { Cause = FaultCause.Chance };
+        }
     }
 
     /// <summary>Returns the nearest steps before or after the skip in which the update runs, and isn't known to fail.</summary>
@@ -133,27 +154,44 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
     {
         if (end - start == 1)
         {
-            _badPositions.Add(start);
+            if (FailsWithAnyDraws(Isolate(other, start..end)))
+            {
+                _badPositions.Add(start);
+            }
+            else
+            {
+                _hasClearedRow = true;
+            }
+
             return;
         }
 
         var middle = (start + end) / 2;
         foreach (var (low, high) in new[] { (start, middle), (middle, end) })
         {
-            var sources = Enumerable.Repeat(other, Rows).ToArray();
-            sources.AsSpan(low..high).Fill(skip.Step);
-            if (_badPositions.Count < MaxBadRows && FailsInTime(skip.Step, sources))
+            if (_badPositions.Count < MaxBadRows && FailsInTime(skip.Step, Isolate(other, low..high)))
             {
                 Bisect(other, low, high);
             }
         }
     }
 
+    /// <summary>Returns the sources that put some rows of the skipped step among those of another one.</summary>
+    private int[] Isolate(int other, Range rows)
+    {
+        var sources = Enumerable.Repeat(other, Rows).ToArray();
+        sources.AsSpan(rows).Fill(skip.Step);
+        return sources;
+    }
+
+    private bool FailsWithAnyDraws(int[] sources) =>
+        Enumerable.Range(1, Redraws).All(redraw => FailsInTime(skip.Step, sources, redraw));
+
     private bool FailsWithAll(int step, int source) => FailsInTime(step, [.. Enumerable.Repeat(source, Rows)]);
 
-    private bool FailsInTime(int step, int[] sources)
+    private bool FailsInTime(int step, int[] sources, int redraw = 0)
     {
         deadline.Check();
-        return Fails(step, sources);
+        return Fails(step, sources, redraw);
     }
 }

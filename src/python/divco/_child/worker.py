@@ -51,6 +51,7 @@ class _Opened:
     """The result of `open`, on which the training and the sampling build."""
 
     source: bundle.Bundle
+    constructor: construction.Constructor
     step: Step
     seed: int
     is_exact: bool
@@ -168,7 +169,10 @@ class Worker(messages.Child):
         buffers = BufferChanges(step)
         first_buffers = copy_buffers(step)
         places = {name: Places(step, name, buffers) for name in step.updates}
-        self._opened = _Opened(source, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places)
+        constructor = construction.Constructor(source, arguments, numbers, seed, device, precision, is_exact)
+        self._opened = _Opened(
+            source, constructor, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places
+        )
         return {
             "name": step.name,
             "updates": [_describe_update(step, name, places[name]) for name in step.updates],
@@ -232,7 +236,7 @@ class Worker(messages.Child):
             Generators(roots, self.device.name),
             opened.switches,
         )
-        state = State(step, opened.optimizers, training.states, opened.is_exact)
+        state = State(step, opened.optimizers, training.states, opened.constructor)
         auditor = Auditor(training, state)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, batches, os.dup(changes_file), self.device)

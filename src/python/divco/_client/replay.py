@@ -102,7 +102,7 @@ class Replayer(Worker):
         start = f"step {step + 1} skipped the update {update}"
         for shard, batch in latest.batches.items():
             found = self.checks.examine(
-                step=step, update=update, shard=int(shard), batch=batch, seconds=_EXAMINATION_SECONDS
+                step=step, update=update, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS
             )
             if found["obstacle"]:
                 return f"{start}; the examination is incomplete: {found['obstacle']}"

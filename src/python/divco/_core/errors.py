@@ -100,6 +100,11 @@ def suggest_fix(error: BaseException) -> str | None:
         return 'a batch is a dictionary, so read its values by name, as in batch["image"]'
     if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
         return 'in a step, take the device from a weight or from the data, as in batch["image"].device'
+    if "does not require grad" in str(error) and any(frame.name == "grad" for frame in frames):
+        return (
+            "an update freezes the networks that it doesn't train, so their results need no gradient. For a gradient "
+            "penalty, call requires_grad_() on the input before you use it, as in mixed = mixed.requires_grad_()"
+        )
     return None
 
 

@@ -110,7 +110,7 @@ class DatasetBatch(TypedDict):
 TrainingBatch = ServedBatch | DatasetBatch
 
 
-FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state"]
+FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state", "initial"]
 
 
 class FaultOrigin(TypedDict):
@@ -173,6 +173,7 @@ class ChecksRole(Protocol):
         update: str,
         shard: int,
         batch: TrainingBatch,
+        redraw: int,
         seconds: float | None,
     ) -> ExaminedShard: ...
 
@@ -553,9 +554,11 @@ class TakenTensors(TypedDict):
     is_fork: bool
 
 
-class RestartedParts(TypedDict):
-    schedulers: list[str]
-    state: list[str]
+class StartedState(TypedDict):
+    restarted: list[str]
+    new_state: list[str]
+    kept: list[str]
+    replaced: list[str]
 
 
 class StateRole(Protocol):
@@ -583,7 +586,7 @@ class StateRole(Protocol):
         starts: dict[str, int],
         step: int,
         taken: TakenTensors,
-    ) -> RestartedParts: ...
+    ) -> StartedState: ...
 
     def write_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
 

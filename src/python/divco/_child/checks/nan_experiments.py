@@ -70,6 +70,16 @@ def examine_shard(
     return _describe(target, terms, next(filter(None, origins), None), is_gradient=target in gradients)
 
 
+@contextlib.contextmanager
+def redrawing(training: Training, redraw: int) -> Iterator[None]:
+    """Gives updates other random numbers, unless `redraw` is 0. They keep the step's number."""
+    training.seed += redraw
+    try:
+        yield
+    finally:
+        training.seed -= redraw
+
+
 class StateWatch:
     """Traces how updates are applied, until one of them spoils the state."""
 
@@ -100,7 +110,7 @@ def _create_tracer(training: Training, state: State, rows: Mapping[str, Any], se
     step = training.step
     tracer = Tracer(step.module, seconds)
     tracer.name_batch(rows)
-    tracer.name_state(step.tensors, masks=step.buffers.keys() - state.list_non_finite(step.tensors))
+    tracer.name_state(step.tensors, step.buffers, spoiled=state.list_non_finite(step.tensors))
     return tracer
 
 

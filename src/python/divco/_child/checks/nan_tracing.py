@@ -14,7 +14,7 @@ import math
 import os
 import sys
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Mapping
 from types import FrameType
 from typing import Any
 
@@ -154,12 +154,19 @@ class Tracer(TorchDispatchMode):
             for tensor in _list_tensors(value):
                 self._name(tensor, "data", f'batch["{name}"]', may_be_mask=False)
 
-    def name_state(self, tensors: Mapping[str, Tensor], masks: Iterable[str] = ()) -> None:
-        """Makes weights and buffers the origins of the values that they already have. `masks` may have infinities."""
-        masks = set(masks)
+    def name_state(self, tensors: Mapping[str, Tensor], buffers: Container[str], spoiled: Container[str]) -> None:
+        """Makes weights and buffers the origins of the values that they already have.
+
+        Args:
+            spoiled: The tensors that have got a NaN or an infinity in the training. Other buffers may be masks.
+        """
         for name, tensor in tensors.items():
-            if _is_traced(tensor):
-                self._name(tensor, "state", name, may_be_mask=name in masks)
+            if not _is_traced(tensor):
+                continue
+            if name in spoiled:
+                self._name(tensor, "state", name, may_be_mask=False)
+            else:
+                self._name(tensor, "initial", name, may_be_mask=name in buffers)
 
     def find_origin(self, tensor: Tensor) -> Origin | None:
         """Returns the origin of a tensor's NaNs, infinities or huge values. None if it has none, or it's unknown."""
@@ -205,7 +212,7 @@ class Tracer(TorchDispatchMode):
     def _name(self, tensor: Tensor, kind: messages.FaultKind, name: str, may_be_mask: bool) -> None:
         level, largest = _measure(tensor)
         if level != _ORDINARY:
-            is_grown = kind == "state" and level == _HUGE
+            is_grown = kind != "data" and level == _HUGE
             event = f"{name} already had {_describe_level(level, largest)}"
             origin = Origin("overflow" if is_grown else kind, event, is_mask=may_be_mask and level < _NAN)
             self._origins[tensor.untyped_storage()] = origin

@@ -10,7 +10,7 @@ from torch import Tensor
 from divco._bundle.bundle import Bundle
 from divco._child.checks import process_group
 from divco._child.checks.audit import Auditor, Plan
-from divco._child.checks.nan_experiments import StateWatch, examine_shard
+from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
@@ -78,13 +78,16 @@ class Checks(messages.ChecksRole):
             return self.auditor.audit(plan) if audits else self.auditor.rehearse(plan)
 
     def examine(
-        self, *, step: int, update: str, shard: int, batch: messages.TrainingBatch, seconds: float | None
+        self, *, step: int, update: str, shard: int, batch: messages.TrainingBatch, redraw: int, seconds: float | None
     ) -> messages.ExaminedShard:
         trainer = self.trainer
         with self.device.checking():
             try:
                 rows = trainer.batches.read(batch)
-                fault = examine_shard(trainer.training, self.state, self.auditor, step, update, shard, rows, seconds)
+                with redrawing(trainer.training, redraw):
+                    fault = examine_shard(
+                        trainer.training, self.state, self.auditor, step, update, shard, rows, seconds
+                    )
             except TimeLimitError:
                 return {"fault": None, "obstacle": "it has reached its time limit"}
             except LostStateError:

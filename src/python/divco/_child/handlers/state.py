@@ -66,7 +66,7 @@ class StateFiles(messages.StateRole):
         starts: dict[str, int],
         step: int,
         taken: messages.TakenTensors,
-    ) -> messages.RestartedParts:
+    ) -> messages.StartedState:
         self._trainer.training.optimizers.set_starts(starts)
         weights = StoredFile(weights_file, entries["weights"])
         optimizer = StoredFile(optimizer_file, entries["optimizer"])

@@ -1,5 +1,7 @@
 """Creates a user's module, and reads what its attributes declare."""
 
+import dataclasses
+import json
 import math
 import platform
 import sys
@@ -11,9 +13,10 @@ from torch import Tensor, nn
 
 from divco import steps
 from divco._bundle import bundle
+from divco._child.process.backend_flags import Switches
 from divco._child.training import object_graph
 from divco._child.training.seeds import Generators
-from divco._core import messages
+from divco._core import messages, tensors
 from divco._core.errors import (
     MissingError,
     StepError,
@@ -21,6 +24,30 @@ from divco._core.errors import (
     format_traceback,
     summarize,
 )
+
+
+@dataclasses.dataclass(frozen=True)
+class Constructor:
+    """All that a trial has constructed its step with."""
+
+    source: bundle.Bundle
+    arguments: dict[str, Any]
+    numbers: dict[str, float]
+    seed: int
+    device: messages.ChildDevice
+    precision: messages.Precision
+    is_exact: bool
+
+    def describe_settings(self) -> str:
+        """Returns a checksum of the arguments and the numbers."""
+        return tensors.combine([json.dumps([self.arguments, self.numbers], sort_keys=True)])
+
+    def create(self, seed: int) -> nn.Module:
+        """Returns another module, without its data."""
+        module, _ = create_module(self.source, self.arguments, self.numbers, seed, self.device, needs_data=False)
+        Switches(self.precision, self.is_exact)
+        set_numbers(module, self.numbers)
+        return module
 
 
 def create_module(

@@ -1,15 +1,14 @@
 """Takes parts of another trial's checkpoint into a new state."""
 
 import dataclasses
-import math
-import warnings
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import torch
 from torch import Tensor
 
-from divco._child.training import object_graph, serialization
+from divco._child.training import constants, serialization
+from divco._child.training.continued_schedules import SourceSchedule, count_on, restart
 from divco._child.training.optimizers import AVERAGE, Entry
 from divco._child.training.state import TREE, State, StoredFile, is_equal, list_kinds, load_optimizer, read_tree
 from divco._child.training.step import Step, find_attribute
@@ -36,7 +35,7 @@ class Source:
 def compare(state: State, optimizer: StoredFile) -> list[messages.TensorShape]:
     """Describes each tensor for a start from another trial's checkpoint."""
     step = state.step
-    tree = _read_source_tree(optimizer)
+    tree = _read_source_tree(state, optimizer)
     was_trained = set(tree["trained"])
     trained = set(map(find_attribute, step.trained))
     frozen = {name for name in step.buffers if "." in name and find_attribute(name) not in trained}
@@ -57,11 +56,33 @@ def compare(state: State, optimizer: StoredFile) -> list[messages.TensorShape]:
     ]
 
 
-@torch.no_grad()
-def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source: Source) -> messages.RestartedParts:
-    """Takes parts of another trial's checkpoint into a new state. Rates and schedulers stay this trial's."""
+def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source: Source) -> messages.StartedState:
+    """Takes parts of another trial's checkpoint into a new state. Its settings stay this trial's."""
+    tree = _read_source_tree(state, optimizer)
+    whole = [name for name, rows in source.taken.items() if rows is None]
+    chosen = constants.choose(whole, state.step, state.constructor, weights, tree)
+    taken = {name: rows for name, rows in source.taken.items() if name not in chosen.own}
     live = state.step.tensors
-    taken = source.taken
+    with torch.no_grad():
+        for name, value in chosen.own.items():
+            state.overwrite(name, live[name], value)
+        _take_tensors(state, weights, taken)
+        restarted = _take_optimizers(state, optimizer, tree, source)
+        new_state = state.shards.start_from(tree, optimizer.read, set(whole) - chosen.own.keys())
+
+    now = tensors.checksum_each({name: live[name] for name in chosen.created})
+    state.creation["inherited"] = {name: [old, now[name]] for name, old in chosen.created.items() if old != now[name]}
+    state.creation["seed"] = tree["creation"]["seed"]
+    return {
+        "restarted": restarted,
+        "new_state": new_state,
+        "kept": list(chosen.own),
+        "replaced": [name for name in now if name in taken],
+    }
+
+
+def _take_tensors(state: State, weights: StoredFile, taken: Mapping[str, messages.ClassRows | None]) -> None:
+    live = state.step.tensors
     for name, rows in taken.items():
         # The source's samples came from its averages, so a network that is frozen now keeps those.
         is_frozen_average = name not in state.step.trained and name + AVERAGE in weights
@@ -72,7 +93,9 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
         if name in taken and name + AVERAGE in weights:
             average.copy_(_merge(average, weights.read(name + AVERAGE), taken[name]))
 
-    tree = _read_source_tree(optimizer)
+
+def _take_optimizers(state: State, optimizer: StoredFile, tree: Mapping[str, Any], source: Source) -> list[str]:
+    """Returns the networks whose own schedulers start again."""
 
     def decode(value: Any) -> Any:
         return serialization.decode(value, optimizer.read, state.step.device)
@@ -81,87 +104,44 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
     restarted = []
     for entry in state.optimizers.entries:
         before = [dict(group) for group in entry.optimizer.param_groups]
-        if entry.schedulers and not _continue_schedulers(entry, state.step, tree["optimizers"], source):
-            restarted += entry.name.rstrip("'").split("+")
+        old = _find_schedule(entry, state, tree, decode, source)
+        if old is None or not count_on(entry, state.step, state.creation["rates"][entry.name], old):
+            restart(entry, source.step)
+            if entry.schedulers and entry.start <= source.step:
+                restarted += entry.name.rstrip("'").split("+")
         _continue_optimizer(entry, state.step, tree["optimizers"], decode, source, before)
-    whole = {name for name, rows in taken.items() if rows is None}
-    return {"schedulers": restarted, "state": state.shards.start_from(tree, optimizer.read, whole)}
+    return restarted
 
 
-def _read_source_tree(optimizer: StoredFile) -> dict[str, Any]:
+def _read_source_tree(state: State, optimizer: StoredFile) -> dict[str, Any]:
     """Like `read_tree`, but the checkpoint may be that of a built-in task."""
-    empty: dict[str, Any] = {"optimizers": {}, "frozen": {}, "trained": []}
+    empty: dict[str, Any] = {
+        "optimizers": {},
+        "frozen": {},
+        "trained": [],
+        "creation": state.creation | {"optimizers": {}},
+    }
     return empty | read_tree(optimizer) if TREE in optimizer else empty
 
 
-def _continue_schedulers(entry: Entry, step: Step, stored: Mapping[str, Any], source: Source) -> bool:
-    """Moves new schedulers to the checkpoint's step if they continue the source's. Otherwise returns False.
-
-    They continue if their optimizer has no new weight, they would have given the same factors so far, and their decay
-    hasn't ended. In a fork, they only need the same classes. `entry.schedule` must have the source's values.
-    """
-    old_start, old_sum = entry.schedule.tolist()
-    entry.schedule.copy_(torch.tensor([max(entry.start, source.step), 0], dtype=torch.float64))
-    is_alike = stored.get(entry.name, {}).get("scheduler_kinds") == list_kinds(entry.schedulers)
-    start = max(entry.start, int(old_start))
-    if start >= source.step or not is_alike or not set(source.new).isdisjoint(entry.weights):
-        return entry.start > source.step
-
-    restore = _save_schedulers(entry, step)
-    factors = [entry.factor, *_advance(entry, range(start, source.step))]
-    if len(factors) <= source.step - start:
-        counts_on = False
-    elif source.is_fork:
-        counts_on = True
-    else:
-        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, source, factors)
-
-    if counts_on:
-        entry.schedule[0] = start
-    else:
-        restore()
-    return counts_on
-
-
-def _has_decayed(entry: Entry, step: Step, source: Source, factors: list[float]) -> bool:
-    """Returns True if the rate has fallen, and wouldn't fall further in as many steps again. A cosine would rise.
-
-    `factors` are those from the schedulers' first step to their present one.
-    """
-    present = factors[-1]
-    if present >= max(factors):
-        return False
-    restore = _save_schedulers(entry, step)
-    later = range(source.step, source.step + len(factors))
-    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, later))
-    restore()
-    return not falls
-
-
-def _advance(entry: Entry, steps: range) -> Iterator[float]:
-    """Moves the schedulers without training, and yields each new factor. Stops early if they have a last step."""
-    for step in steps:
-        try:
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
-                entry.advance(step)
-        except (ArithmeticError, LookupError, ValueError):
-            return
-        yield entry.factor
-
-
-def _save_schedulers(entry: Entry, step: Step) -> Callable[[], None]:
-    """Returns a function that undoes later calls of `advance`."""
-    snapshot = object_graph.Snapshot(
-        {"schedulers": entry.schedulers, "optimizer": entry.optimizer}, step.tensors.values()
+def _find_schedule(
+    entry: Entry, state: State, tree: Mapping[str, Any], decode: Any, source: Source
+) -> SourceSchedule | None:
+    """Returns None unless both trials have this optimizer of their own, with alike schedulers and no new weight."""
+    stored = tree["optimizers"].get(entry.name)
+    created = tree["creation"]
+    if stored is None or entry.network is not None or entry.name not in created["optimizers"]:
+        return None
+    if stored["scheduler_kinds"] != list_kinds(entry.schedulers) or not set(source.new).isdisjoint(entry.weights):
+        return None
+    return SourceSchedule(
+        source.step,
+        source.is_fork,
+        is_unchanged=created["optimizers"][entry.name] == state.creation["optimizers"][entry.name],
+        groups=decode(stored["rest"])["param_groups"],
+        schedulers=decode(stored["schedulers"]),
+        first_rates=created["rates"][entry.name],
     )
-    schedule = entry.schedule.clone()
-
-    def restore() -> None:
-        snapshot.restore()
-        entry.schedule.copy_(schedule)
-
-    return restore
 
 
 def _continue_optimizer(

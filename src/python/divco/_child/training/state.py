@@ -6,12 +6,13 @@ the rest, and a JSON text that says what its tensors are.
 
 import json
 from collections.abc import Collection, Mapping
-from typing import Any
+from typing import Any, TypedDict
 
 import torch
 from torch import Tensor
 
 from divco._child.training import finite, object_graph, serialization
+from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
@@ -23,6 +24,24 @@ TREE = "state.json"
 
 FROZEN_BYTES = 64 << 20
 """The room that a checkpoint has for tensors that the training hasn't changed."""
+
+
+class Creation(TypedDict):
+    """The way in which a state began. By it, a trial that starts from its checkpoint sees what it has changed.
+
+    Attributes:
+        settings: See `Constructor.describe_settings`.
+        seed: The seed of the random constants. After `start_from`, that's the source's.
+        inherited: For each constant that `start_from` has replaced, its checksums before and after.
+        optimizers: For each of the user's optimizers, a checksum of it and its schedulers, and of the settings.
+        rates: For each of the user's optimizers, the rate that each group was given.
+    """
+
+    settings: str
+    seed: int
+    inherited: dict[str, list[str]]
+    optimizers: dict[str, str]
+    rates: dict[str, list[float]]
 
 
 class StoredFile:
@@ -53,15 +72,17 @@ class State:
         mutable: The tensors that the training may change. All others are only checked, because they can be huge.
     """
 
-    def __init__(self, step: Step, optimizers: Optimizers, shards: ShardStates, is_exact: bool):
+    def __init__(self, step: Step, optimizers: Optimizers, shards: ShardStates, constructor: Constructor):
         self.shards = shards
+        self.constructor = constructor
+        self.creation = _describe_creation(step, optimizers, constructor)
         self._step = step
         self._optimizers = optimizers
         untrained = {name: tensor for name, tensor in step.tensors.items() if name not in step.trained}
         self.initial = tensors.checksum_each(untrained)
 
         watched = {name: buffer.tensor for name, buffer in step.buffers.items() if buffer.rule != CONSTANT}
-        may_change_all = any(step.afters.values()) or not is_exact
+        may_change_all = any(step.afters.values()) or not constructor.is_exact
         self.mutable = step.tensors if may_change_all else step.trained | watched
         self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
         self._first_grades = finite.read_grades(self.mutable | shards.capture_others().tensors | self.capture().tensors)
@@ -139,9 +160,8 @@ class State:
         weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
         captured = self.capture()
         others = self.shards.capture_others()
-        text = json.dumps(
-            captured.tree | others.tree | {"frozen": frozen, "trained": list(self._step.trained)}, separators=(",", ":")
-        )
+        facts = {"frozen": frozen, "trained": list(self._step.trained), "creation": self.creation}
+        text = json.dumps(captured.tree | others.tree | facts, separators=(",", ":"))
         tree = torch.frombuffer(bytearray(text.encode()), dtype=torch.uint8)
         return weights, captured.tensors | others.tensors | {TREE: tree}, frozen
 
@@ -150,6 +170,7 @@ class State:
         """Replaces the state. Raises ChangedError, before it changes anything, if the files belong to another step."""
         tree = read_tree(optimizer)
         self._check(weights, tree)
+        self.creation = tree.get("creation", self.creation)
         for name, tensor in self._step.tensors.items():
             if name in weights:
                 self.overwrite(name, tensor, weights.read(name))
@@ -187,6 +208,20 @@ class State:
             raise ChangedError("the step has other optimizers")
 
 
+def _describe_creation(step: Step, optimizers: Optimizers, constructor: Constructor) -> Creation:
+    settings = constructor.describe_settings()
+    checksums = {}
+    rates = {}
+    for entry in optimizers.entries:
+        if entry.network is None:
+            encoder = serialization.Encoder(step.device)
+            context = [step.name, settings, entry.weights, entry.start, entry.intervals]
+            tree = _encode_optimizer(entry, encoder) | {"context": context}
+            checksums[entry.name] = Captured(tree, encoder.tensors).checksum()
+            rates[entry.name] = [float(group.get("initial_lr") or group.get("lr") or 0) for group in entry.first_groups]
+    return {"settings": settings, "seed": constructor.seed, "inherited": {}, "optimizers": checksums, "rates": rates}
+
+
 def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
     """Returns the frozen tensors that fit into `FROZEN_BYTES`, the smallest first.
 
@@ -207,7 +242,7 @@ def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
 
 
 def read_tree(optimizer: StoredFile) -> dict[str, Any]:
-    """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen" and "trained"."""
+    """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen", "trained" and "creation"."""
     text = optimizer.read(TREE)
     return json.loads(bytes(tensors.view_memory(text)))
 

@@ -1,0 +1,149 @@
+"""Continues the rates and schedulers of a user's optimizer from another trial's checkpoint."""
+
+import dataclasses
+import math
+import warnings
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.optim.lr_scheduler import ReduceLROnPlateau
+
+from divco._child.training import object_graph
+from divco._child.training.optimizers import Entry
+from divco._child.training.step import Step
+
+_PLATEAU_PROGRESS = ("best", "num_bad_epochs", "cooldown_counter", "last_epoch")
+
+
+@dataclasses.dataclass
+class SourceSchedule:
+    """An optimizer of the source that has trained the same weights, with the same classes of schedulers.
+
+    Attributes:
+        step: The checkpoint's step.
+        is_fork: True if both trials end at the same step.
+        is_unchanged: True if both trials have the same arguments, and have created equal optimizers and schedulers.
+        groups: Its `param_groups` at that step.
+        schedulers: The state of each scheduler at that step.
+        first_rates: The rate that each group was given.
+    """
+
+    step: int
+    is_fork: bool
+    is_unchanged: bool
+    groups: list[dict[str, Any]]
+    schedulers: list[dict[str, Any]]
+    first_rates: list[float]
+
+
+def count_on(entry: Entry, step: Step, first_rates: list[float], source: SourceSchedule) -> bool:
+    """Moves a new optimizer's schedule to the checkpoint's step if it continues the source's. Otherwise returns False.
+
+    The entry's own numbers, such as `schedule`, must have the source's values.
+    """
+    are_plateaus = [isinstance(scheduler, ReduceLROnPlateau) for scheduler in entry.schedulers]
+
+    # Other schedulers may have a length, which more steps would exceed.
+    if source.is_unchanged and (source.is_fork or all(are_plateaus)):
+        _load(entry, source)
+        return True
+    if entry.schedulers and not _replay(entry, step, source):
+        return False
+    follows_training = any(are_plateaus) or not entry.schedulers
+    if source.is_fork and follows_training and len(first_rates) == len(source.first_rates):
+        _take_reductions(entry, first_rates, source)
+    return True
+
+
+def restart(entry: Entry, step: int) -> None:
+    """Lets a new optimizer's schedulers count from a step, or from its first update if that comes later."""
+    entry.schedule.copy_(torch.tensor([max(entry.start, step), 0], dtype=torch.float64))
+    entry.epoch_losses.zero_()
+
+
+def _load(entry: Entry, source: SourceSchedule) -> None:
+    entry.optimizer.load_state_dict(dict(entry.optimizer.state_dict()) | {"param_groups": source.groups})
+    for scheduler, state in zip(entry.schedulers, source.schedulers):
+        scheduler.load_state_dict(state)
+
+
+def _take_reductions(entry: Entry, first_rates: list[float], source: SourceSchedule) -> None:
+    """Takes what no replay can repeat: the share of each rate that the losses or the step's own code have left."""
+    for group, first, old, old_first in zip(
+        entry.optimizer.param_groups, first_rates, source.groups, source.first_rates
+    ):
+        if first == 0 or old_first == 0:
+            continue
+        rate = float(old["lr"]) if first == old_first else first * (float(old["lr"]) / old_first)
+        group["lr"] = torch.full_like(group["lr"], rate) if isinstance(group["lr"], Tensor) else rate
+    for scheduler, state in zip(entry.schedulers, source.schedulers):
+        if isinstance(scheduler, ReduceLROnPlateau):
+            vars(scheduler).update({key: state[key] for key in _PLATEAU_PROGRESS})
+            scheduler._last_lr = [group["lr"] for group in entry.optimizer.param_groups]
+
+
+def _replay(entry: Entry, step: Step, source: SourceSchedule) -> bool:
+    """Moves the schedulers through the source's steps. Undoes that and returns False unless they count on.
+
+    They do in a fork, or if they have given the same factors so far, and their decay hasn't ended.
+    """
+    old_start, old_sum = entry.schedule.tolist()
+    epoch_losses = entry.epoch_losses.clone()
+    restart(entry, int(old_start))
+    steps = range(max(entry.start, int(old_start)), source.step)
+    restore = _save_schedulers(entry, step)
+    factors = [entry.factor, *_advance(entry, steps)]
+    if not steps or len(factors) <= len(steps):
+        counts_on = False
+    elif source.is_fork:
+        counts_on = True
+    else:
+        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, source, factors)
+
+    entry.epoch_losses.copy_(epoch_losses)
+    if not counts_on:
+        restore()
+    return counts_on
+
+
+def _has_decayed(entry: Entry, step: Step, source: SourceSchedule, factors: list[float]) -> bool:
+    """Returns True if the rate has fallen, and wouldn't fall further in as many steps again. A cosine would rise.
+
+    `factors` are those from the schedulers' first step to their present one.
+    """
+    present = factors[-1]
+    if present >= max(factors):
+        return False
+    restore = _save_schedulers(entry, step)
+    later = range(source.step, source.step + len(factors))
+    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, later))
+    restore()
+    return not falls
+
+
+def _advance(entry: Entry, steps: range) -> Iterator[float]:
+    """Moves the schedulers without training, and yields each new factor. Stops early if they have a last step."""
+    for step in steps:
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
+                entry.advance(step)
+        except (ArithmeticError, LookupError, ValueError):
+            return
+        yield entry.factor
+
+
+def _save_schedulers(entry: Entry, step: Step) -> Callable[[], None]:
+    """Returns a function that undoes later calls of `advance`."""
+    snapshot = object_graph.Snapshot(
+        {"schedulers": entry.schedulers, "optimizer": entry.optimizer}, step.tensors.values()
+    )
+    schedule = entry.schedule.clone()
+
+    def restore() -> None:
+        snapshot.restore()
+        entry.schedule.copy_(schedule)
+
+    return restore
