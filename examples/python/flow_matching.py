@@ -59,8 +59,7 @@ if __name__ == "__main__":
     torch.manual_seed(0)
     classifier = train_classifier(*train)
     print(f"real test images: {measure_accuracy(classifier, *test):.1%} get their class")
-    step = create_step().eval().requires_grad_(False)
-    best.load_into(step)
+    step = best.load().requires_grad_(False)
     labels = torch.arange(500) % 10
     for step.guidance in (2, 1):
         samples = step.sample({"image": torch.empty(len(labels), 1, 28, 28), "label": labels})["image"]

@@ -142,8 +142,7 @@ def main(steps=STEPS):
     figure = Figure(figsize=(14, 9), layout="constrained")
     for index, axes in zip(sweep.trials().index, figure.subplots(2, 2).flat):
         trial = sweep[index]
-        step = Plane(trial.parameters["arguments.term"]).requires_grad_(False)
-        trial.load_into(step)
+        step = trial.load().requires_grad_(False)
         shares = measure_shares(step.generate(labels), labels)
         result = f"{step.term}: {count_modes(shares)} of {MODES} modes, {shares.sum():.0%} in a mode of their class"
         print(result)

@@ -382,6 +382,18 @@ internal static class CommandTree
             }
                 .WithAction(invoke, BatchCommand.RunAsync)
                 .Hide(),
+            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.")
+            {
+                Arguments.Checkpoint,
+                Arguments.Approximate,
+                Arguments.TrustCode,
+                Arguments.OneDevice,
+                Arguments.Dataset,
+                Arguments.OutputDirectory,
+                Arguments.Results,
+            }
+                .WithAction(invoke, LoadCommand.RunAsync)
+                .Hide(),
             new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.")
             {
                 Arguments.Trial,

@@ -99,9 +99,9 @@ def folder(request):
 def preserved_process(folder):
     """Seeds PyTorch. Afterwards, restores the global flags that a worker sets, the environment and sys.path."""
     import torch
-    from divco._client.replay import _preserve_process
+    from divco._client.local_worker import preserve_process
 
-    with _preserve_process("cpu"):
+    with preserve_process("cpu"):
         torch.manual_seed(0)
         yield
 

@@ -44,9 +44,10 @@ def test_every_form_of_import_is_found(statement):
     assert list(list_imports(f"def late():\n    {statement}", "divco._core")) == ["divco._child"]
 
 
-def test_only_the_replay_imports_the_child():
+def test_only_the_workers_in_the_users_process_import_the_child():
     users = find_uses("**/*.py", "divco._child")
-    assert [file for file in users if not file.startswith("_child/")] == ["_client/replay.py"]
+    outside = [file for file in users if not file.startswith("_child/")]
+    assert outside == ["_client/loading.py", "_client/local_worker.py", "_client/replay.py"]
 
 
 @pytest.mark.parametrize("folder", ["_bundle", "_child"])

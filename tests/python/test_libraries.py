@@ -26,10 +26,10 @@ class TestLibraries:
     def test_diffusion_model_of_diffusers(self):
         self.compare(library_steps.Diffusion)
 
-    def test_lora_of_peft_whose_checkpoints_hold_only_the_adapter(self):
+    def test_lora_of_peft_whose_checkpoints_hold_moments_only_for_the_adapter(self):
         weights, optimizer = self.compare(library_steps.Lora)
-        assert len(weights) == 8
-        assert [name for name in [*weights, *optimizer] if ".lora_" not in name] == ["schedule.model", "state.json"]
+        assert sum(".lora_" in name for name in weights) == 8
+        assert [name for name in optimizer if ".lora_" not in name] == ["schedule.model", "state.json"]
 
 
 class TestLightning:

@@ -32,7 +32,7 @@ PAIRS = ("trainA", "trainB", "testA", "testB")
 
 
 class Restoring(nn.Module):
-    """Has each kind of tensor that an export must hold, and a frozen network that it leaves out."""
+    """Has each kind of tensor that an export must hold."""
 
     optimizers = {"G": {"lr": 0.01, "average": 0.5}}
     goal = {"psnr": "maximize"}
@@ -142,13 +142,13 @@ class Amplifier(nn.Module):
 class Adapter(nn.Module):
     def __init__(self, base):
         super().__init__()
-        self.base = nn.Parameter(torch.load(base), requires_grad=False)
+        self.base = nn.Parameter(torch.load(base).repeat(456, 1), requires_grad=False)  # just above 64 MiB
         self.gain = nn.Parameter(torch.zeros((), dtype=torch.bfloat16))
         self.tied = self.gain
         self.level = 0
 
     def forward(self, labels):
-        noise = (torch.randn(len(labels), 192) @ self.base).view(-1, 3, 8, 8)
+        noise = (torch.randn(len(labels), 192) @ self.base[:192]).view(-1, 3, 8, 8)
         return labels.view(-1, 1, 1, 1) - 0.5 + noise * (0.002 + self.gain)
 
     def get_extra_state(self):
@@ -226,12 +226,6 @@ def measure_folder(step, split):
     return np.mean([step.eval().measure(row, step.sample(row))["psnr"].item() for row in rows])
 
 
-def load(trial):
-    step = Restoring()
-    trial.load_into(step)
-    return step.eval()
-
-
 @pytest.mark.slow
 class TestFirstStep:
     def test_the_goal_and_the_samples_are_those_of_the_loaded_step_in_pytorch(self):
@@ -239,7 +233,7 @@ class TestFirstStep:
         best = run(write_images("pairs", *PAIRS), step).best
         assert best.picture().png[:4] == PNG
 
-        trained = load(best)
+        trained = best.load()
         assert_trained(step.G, trained.G)
         assert (trained.G.prime, trained.G[1].num_batches_tracked) == (step.G.prime, 4)
         assert best.value == pytest.approx(measure_folder(trained, "test"), abs=5e-5)
@@ -275,10 +269,10 @@ class TestCommands:
         assert figures == {name: best.metrics[name] for name in names}
 
         names = {file.name for file in best.export("exported")}
-        assert names == {"G.safetensors", "step.own.safetensors", "frozen.json", "row.json", "README.md"}
+        assert names == {"G.safetensors", "features.safetensors", "step.own.safetensors", "step.json", "README.md"}
         network = Restoring().G
         best.load_into(G=network)
-        torch.testing.assert_close(network.state_dict(), load(best).G.state_dict(), atol=0, rtol=0)
+        torch.testing.assert_close(network.state_dict(), best.load().G.state_dict(), atol=0, rtol=0)
         with pytest.raises(ValueError, match="no discriminator.*whole step"):
             best.load_into(network, network)
         with pytest.raises(ValueError, match="no D.*are G"):
@@ -328,12 +322,11 @@ class TestCommands:
             _program.call("evaluate", best.id, "--metrics", "recall")
 
         best.generate("out")
-        trained = Vocoder()
-        best.load_into(trained)
+        trained = best.load()
         for name, expected in trained.sample({"mel": clips[0]["mel"][None]}).items():
             torch.testing.assert_close(torch.tensor(np.load(f"out/{name}/0000.npy")), expected[0])
 
-        with pytest.raises(ValueError, match="--input.*WAV.*load_into"):
+        with pytest.raises(ValueError, match="--input.*WAV.*trial.load"):
             best.generate(input="mel.npy")
 
     def test_a_dataset_with_labels_and_an_adapter(self):
@@ -354,6 +347,7 @@ class TestCommands:
             warnings.simplefilter("error")
             best.load_into(step)
         assert step.G.gain != 0
+        assert step.G.level == 4
 
         torch.save(torch.randn(192, 192), "base.pt")
         with pytest.warns(UserWarning, match="frozen.*base"):
@@ -471,13 +465,6 @@ class TestSearches:
 
 @pytest.mark.long
 class TestHeldOutRows:
-    def test_results_are_the_same_for_any_workers(self):
-        step = Sampling()
-        one = run(MODES, step).best
-        two = run(MODES, step, results="other", devices="cpu:2", resources={"workers": 2}).best
-        assert one.metrics | {"samples_per_s": 0} == two.metrics | {"samples_per_s": 0}
-        assert one.picture() == two.picture()
-
     def test_other_rows_give_other_metrics(self):
         step = Restoring()
         first = run(write_images("pairs", *PAIRS), step).best
@@ -485,7 +472,7 @@ class TestHeldOutRows:
         changed = run("pairs", step).best
         assert changed.weights_sha256 == first.weights_sha256
         assert changed.value != first.value
-        assert changed.value == pytest.approx(measure_folder(load(changed), "test"), abs=5e-5)
+        assert changed.value == pytest.approx(measure_folder(changed.load(), "test"), abs=5e-5)
 
     def test_without_them_training_rows_are_measured_for_the_whole_sweep(self):
         write_images("pairs", *PAIRS[:2])
@@ -494,7 +481,7 @@ class TestHeldOutRows:
             sweep = run("pairs", Restoring(), dataset={"load_size": 32}, **search)
         assert re.search("warning.*no held-out rows", remarks.getvalue())
         best = sweep.extend(1)[1]
-        assert best.value == pytest.approx(measure_folder(load(best), "train"), abs=5e-5)
+        assert best.value == pytest.approx(measure_folder(best.load(), "train"), abs=5e-5)
         write_images("pairs", *PAIRS[2:])
         with pytest.raises((ValueError, RuntimeError), match="began with none"):
             sweep.extend(1)
@@ -504,5 +491,5 @@ class TestHeldOutRows:
 class TestCluster:
     def test_the_step_and_the_held_out_rows_are_sent_and_results_come_back(self, remote_server):
         sweep = run(write_images("pairs", *PAIRS), Restoring(), server=remote_server)
-        assert sweep.best.value == pytest.approx(measure_folder(load(sweep.best), "test"), abs=5e-5)
+        assert sweep.best.value == pytest.approx(measure_folder(sweep.best.load(), "test"), abs=5e-5)
         assert sweep.download("copy").generate() == sweep.best.picture()

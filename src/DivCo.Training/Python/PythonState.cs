@@ -205,6 +205,9 @@ internal sealed class PythonState : IDisposable
         {
             IsLast = IsLast,
             Row = Probe.Row,
+            Attributes = _listed.Attributes,
+            Numbers = Definition.ListNumbers(),
+            HasDeclaredState = _listed.HasDeclaredState,
             Starts = Definition.ListStarts(),
             Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
         };

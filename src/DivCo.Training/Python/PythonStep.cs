@@ -3,6 +3,7 @@ using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Settings;
 using Google.Protobuf;
+using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Python;
 
@@ -40,24 +41,10 @@ internal sealed class PythonStep : IDisposable
             using var onCancel = cancel.Register(child.Kill);
             using var stored = StoredFile.OpenRead(config.Step!.File);
             using var bundle = SharedFile.CopyFrom(stored, stored.Length);
-            var arguments = config.Step.Arguments.ToDictionary(
-                argument => argument.Key,
-                argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
-            );
-            var request = new SetupRole.Open(
-                bundle.Handle,
-                arguments,
-                PythonStepSettings.ListNumbers(config.Spec),
-                config.Seed,
-                config.DataShards,
-                config.Precision,
-                config.Step.IsExact,
-                host.Device,
-                Loaders: loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : null
-            );
             var known = SweepReads.Read(config.Step.Sweep);
             child.Call(new SetupRole.Expect(known.Reads, config.Step.Sweep?.Root ?? host.Results));
-            var definition = child.Call(request);
+            int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.Loaders : null;
+            var definition = child.Call(CreateRequest(config, bundle.Handle, host.Device, loaders));
             if (known.FindRefusal(ListReads(child)) is { } refusal)
             {
                 throw ChildException.Missing(refusal);
@@ -75,6 +62,31 @@ internal sealed class PythonStep : IDisposable
 
     /// <inheritdoc cref="SetupRole.ListReads"/>
     public IReadOnlyList<StepRead> ListReads() => ListReads(Child);
+
+    /// <summary>Returns the message that creates a trial's step.</summary>
+    public static SetupRole.Open CreateRequest(
+        TrainingConfig config,
+        SafeFileHandle bundle,
+        ChildDevice device,
+        int? loaders
+    )
+    {
+        var arguments = config.Step!.Arguments.ToDictionary(
+            argument => argument.Key,
+            argument => JsonElement.Parse(JsonFormatter.Default.Format(argument.Value))
+        );
+        return new(
+            bundle,
+            arguments,
+            PythonStepSettings.ListNumbers(config.Spec),
+            config.Seed,
+            config.DataShards,
+            config.Precision,
+            config.Step.IsExact,
+            device,
+            loaders
+        );
+    }
 
     /// <summary>Waits until no other thread uses the child, and reserves it until the result is disposed. Waiting threads take turns.</summary>
     /// <remarks>A thread that has borrowed the child may borrow it again.</remarks>

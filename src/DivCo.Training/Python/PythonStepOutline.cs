@@ -40,6 +40,15 @@ internal sealed record PythonStepOutline(
     /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
     public IReadOnlyList<TensorForm> Row { get; init; } = [];
 
+    /// <summary>Describes the attributes that the step was built with, so that loading can compare another module's. Only Python reads the values.</summary>
+    public IReadOnlyDictionary<string, JsonElement> Attributes { get; init; } = new Dictionary<string, JsonElement>();
+
+    /// <summary>The default of each <c>divco.number</c>, by its name.</summary>
+    public IReadOnlyDictionary<string, JsonElement> Numbers { get; init; } = new Dictionary<string, JsonElement>();
+
+    /// <summary>True if the optimizer's file has declared or extra state, which belongs to the model.</summary>
+    public bool HasDeclaredState { get; init; }
+
     /// <summary>The step of each network's first update.</summary>
     public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
 

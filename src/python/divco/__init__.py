@@ -7,7 +7,7 @@ There are two ways to train: DivCo's built-in GANs, or a step in PyTorch. docs/p
     sweep = divco.run("photos", parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)  # a built-in GAN
     sweep = divco.run("photos", step=MyStep)                                               # your step
     sweep = divco.run("photos", step=divco.recipes.Classes(G, D, 10))                      # your networks
-    sweep.best.load_into(G)
+    trained = sweep.best.load()
 
 The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs
 them.
@@ -35,6 +35,7 @@ __all__ = [
     "after",
     "int_log_uniform",
     "int_uniform",
+    "load_export",
     "log_uniform",
     "number",
     "run",
@@ -46,6 +47,7 @@ __all__ = [
 _SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "packs", "recipes", "steps"}
 _IMPORTED_LATER = {
     "after": ".steps",
+    "load_export": "._client.weights",
     "number": ".steps",
     "update": ".steps",
     "write_pack": ".packs",
@@ -61,6 +63,7 @@ if typing.TYPE_CHECKING:
     from divco import packs as packs
     from divco import recipes as recipes
     from divco import steps as steps
+    from divco._client.weights import load_export
     from divco.packs import write_pack
     from divco.steps import after, number, update
 else:

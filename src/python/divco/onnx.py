@@ -7,7 +7,7 @@ For a built-in task, convert the folder from `divco export`. That runs the code 
 For your own step, give the step too:
 
     sweep.export("exported")
-    divco.onnx.export("exported", step)
+    divco.onnx.export("exported", sweep.best.load())
 
 For any other network, load the trained weights and give example inputs:
 
@@ -16,6 +16,9 @@ For any other network, load the trained weights and give example inputs:
 """
 
 import argparse
+import contextlib
+import copy
+import dataclasses
 import functools
 import inspect
 import json
@@ -32,7 +35,8 @@ from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
 from divco._client.restoring_modules import borrow
-from divco._client.weights import load_export
+from divco._client.weights import FACTS, Export
+from divco._core import attributes
 from divco._core.batch import create_batch
 from divco._core.tensors import TYPES
 from divco._program import Json
@@ -52,15 +56,16 @@ def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> lis
 
     Args:
         step: For a trial with your own step, a module like the trained one. It stays as it was. Each network that
-            its method `sample` calls gives a file such as G.onnx, with the folder's weights; see `export_network`.
+            its method `sample` calls gives a file such as G.onnx, with the folder's weights and state, as `sample`
+            uses them. See `export_network`.
 
     Raises ValueError if the folder isn't such an export, and RuntimeError if ONNX Runtime computes other images than
     PyTorch.
     """
     folder = pathlib.Path(folder)
-    has_step = (folder / "row.json").exists()
+    has_step = (folder / FACTS).exists()
     if not has_step and not (folder / "generator.py").exists():
-        raise ValueError(f"{folder} has no generator.py and no row.json; expected a folder that `divco export` wrote")
+        raise ValueError(f"{folder} has no generator.py and no {FACTS}; expected a folder that `divco export` wrote")
     if has_step:
         if step is None:
             raise ValueError(
@@ -121,18 +126,29 @@ class _Call(nn.Module):
         return self.call(self.network, *inputs)
 
 
+@dataclasses.dataclass
+class _Use:
+    """A network as `sample` has called it. That method may swap an average in, so the weights belong to the call."""
+
+    network: nn.Module
+    inputs: list[Tensor]
+    weights: dict[str, Tensor]
+
+
 def _export_step(folder: pathlib.Path, step: nn.Module) -> list[pathlib.Path]:
-    with borrow(step):
-        load_export(str(folder), {"files": list(folder.iterdir()), "frozen": []}, [step], {})
+    export = Export(folder, str(folder))
+    with borrow(step), export.load([step], networks={}, searched={}):
         with borrow(step):
-            calls = _watch_sample(step.eval(), json.loads((folder / "row.json").read_text()))
-        for name, inputs in calls.items():
-            export_network(step.get_submodule(name), inputs, folder / f"{name}.onnx")
-    return [folder / f"{name}.onnx" for name in calls]
+            uses = _watch_sample(step.eval(), export.facts["row"])
+        for name, use in uses.items():
+            with borrow(use.network):
+                use.network.eval().load_state_dict(use.weights)
+                export_network(use.network, use.inputs, folder / f"{name}.onnx")
+    return [folder / f"{name}.onnx" for name in uses]
 
 
-def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, list[Tensor]]:
-    """Returns the inputs of each outermost module with weights, in its first call from `sample`, by name."""
+def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, _Use]:
+    """Returns the first call from `sample` of each outermost module with weights, by the module's path."""
     advice = "call divco.onnx.export_network(network, inputs, file) after load_into"
     calls = {}
     running: list[str] = []
@@ -142,18 +158,18 @@ def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, list[Tensor]]:
             bound = inspect.signature(module.forward).bind(*args, **kwargs)
             if bound.kwargs or not all(isinstance(value, Tensor) for value in bound.args):
                 raise ValueError(f"sample gives {name} other arguments than its first tensors; wrap it, and {advice}")
-            calls[name] = [tensor.clone() for tensor in bound.args]
+            calls[name] = _Use(module, [tensor.clone() for tensor in bound.args], copy.deepcopy(module.state_dict()))
         running.append(name)
 
     def leave(*_: object) -> None:
         running.pop()
 
-    # The caller has borrowed the step, which removes the hooks again.
-    for name, module in list(step.named_modules())[1:]:
-        module.register_forward_pre_hook(functools.partial(enter, name), with_kwargs=True)
-        module.register_forward_hook(leave)
-    if (sample := getattr(step, "sample", None)) is not None:
-        with torch.no_grad():
+    with contextlib.ExitStack() as hooks, torch.no_grad(), torch.compiler.set_stance("force_eager"):
+        for name, module in attributes.walk(step):
+            if name and isinstance(module, nn.Module):
+                hooks.enter_context(module.register_forward_pre_hook(functools.partial(enter, name), with_kwargs=True))
+                hooks.enter_context(module.register_forward_hook(leave))
+        if (sample := getattr(step, "sample", None)) is not None:
             sample(create_batch({entry["name"]: _create_example(entry) for entry in row}, 0))
     if not calls:
         raise ValueError(f"{type(step).__name__} has no method sample that calls a network; {advice}")

@@ -16,7 +16,7 @@ internal static class ExportCommand
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
         var own = checkpoint.Config.Step is null
             ? null
-            : PythonStepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
+            : PythonStepExport.Write(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder);
         var files = own?.Files
             ?? PyTorchExport.Write(
                 checkpoint.Config,
@@ -26,7 +26,13 @@ internal static class ExportCommand
                 areAttributes: checkpoint.Manifest.LabelVectors is not null
             );
         files = [.. files, .. PyTorchExport.WriteValues(checkpoint.Manifest, folder)];
-        if (AnyStep.WarnOfApproximation(checkpoint.Manifest) is { } warning)
+        if (own?.Warning is not null)
+        {
+            terminal.WriteRemark(own.Warning);
+        }
+
+        string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), own?.Warning];
+        foreach (var warning in warnings.OfType<string>())
         {
             File.AppendAllText(Path.Combine(folder, "README.md"), $"\n{warning}\n");
         }

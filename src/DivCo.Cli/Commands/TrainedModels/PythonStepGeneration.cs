@@ -22,7 +22,7 @@ internal sealed class PythonStepGeneration(
     private const int UsualLabels = 10;
 
     private const string OtherInputs =
-        "for other inputs, hold them out in its Dataset, or call the step in Python after trial.load_into(step)";
+        "for other inputs, hold them out in its Dataset, or call the step that trial.load() returns in Python";
 
     private readonly List<string> _leftOut = [];
 

@@ -39,6 +39,15 @@ internal sealed record PythonStepDefinition(
 
     /// <summary>Returns the step of each network's first update.</summary>
     public Dictionary<string, int> ListStarts() => ListNetworks().ToDictionary(network => network, FindStart);
+
+    /// <summary>Returns the default of each <c>divco.number</c>, by its name.</summary>
+    public Dictionary<string, JsonElement> ListNumbers()
+    {
+        const string Prefix = "numbers.";
+        return Defaults
+            .Where(one => one.Key.StartsWith(Prefix, StringComparison.Ordinal))
+            .ToDictionary(one => one.Key[Prefix.Length..], one => one.Value);
+    }
 }
 
 /// <param name="Networks">Names of the networks that the update trains.</param>

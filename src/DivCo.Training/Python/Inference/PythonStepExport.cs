@@ -3,48 +3,59 @@ using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
 /// <summary>
-/// The export of a user's step: a <c>state_dict</c> for each of its direct children, with the averaged weights. It runs none of the step's code.
+/// The export of a user's step: a <c>state_dict</c> for each of its direct children, with the averaged weights, and the rest of its state. It runs
+/// none of the step's code. <c>divco/_client/weights.py</c> loads it.
 /// </summary>
 /// <param name="Files">Names of the files written.</param>
-/// <param name="Frozen">The attributes of the step that have frozen tensors, which checkpoints don't hold.</param>
-public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IReadOnlyList<string> Frozen)
+/// <param name="Frozen">The attributes of the step that have large frozen tensors, which checkpoints don't hold.</param>
+/// <param name="Warning">Names the state that the checkpoint lacks. Null if no audit has found any.</param>
+public sealed partial record PythonStepExport(
+    IReadOnlyList<string> Files,
+    IReadOnlyList<string> Frozen,
+    string? Warning
+)
 {
     /// <summary>The file of the parameters and buffers that belong to no child. No child has a dot in its name.</summary>
     private const string OwnFile = "step.own";
 
-    private const string FrozenFile = "frozen.json";
-    private const string RowFile = "row.json";
+    /// <summary>The file of the declared and the extra state, and of the buffers that a state_dict leaves out.</summary>
+    private const string StateFile = "step.state";
+
+    private const string FactsFile = "step.json";
+    private const string ReadmeFile = "README.md";
     private const string AverageSuffix = ".average";
 
     /// <summary>The part that torch.compile adds to the keys of a network.</summary>
     private const string CompiledPart = "_orig_mod.";
 
-    private static readonly JsonSerializerOptions _json = new() { WriteIndented = true };
+    private static readonly JsonSerializerOptions _json = new(ChildRequest.Json) { WriteIndented = true };
 
     /// <summary>Writes the files to an existing folder.</summary>
     /// <param name="checkpoint">The checkpoint's folder.</param>
     /// <exception cref="CheckpointException">The checkpoint is damaged, or has a name that no file can have.</exception>
-    public static PythonStepExport Write(string checkpoint, CheckpointManifest manifest, string folder)
+    public static PythonStepExport Write(
+        TrainingConfig config,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    )
     {
         var outline = PythonStepOutline.Read(checkpoint, manifest);
         using var weights = TensorFile.Read(checkpoint, CheckpointReader.WeightsFile, manifest);
-        var tensors =
-            from tensor in PreferAverages(weights.Entries)
-            from key in ListKeys(outline, tensor.Name)
-            select (Path: key.Split('.', 2), Tensor: tensor);
-        var children = tensors.ToLookup(
-            one => one.Path is [var child, _] ? child : OwnFile,
-            one => one.Tensor with { Name = one.Path[^1] }
-        );
+        using var optimizer = outline.HasDeclaredState
+            ? TensorFile.Read(checkpoint, CheckpointReader.OptimizerFile, manifest)
+            : null;
+        var parts = ListWeights(outline, weights).Concat(ListState(optimizer)).ToLookup(part => part.File);
         try
         {
-            foreach (var child in children)
+            foreach (var file in parts)
             {
-                WriteChild(child.Key, [.. child], weights.File, folder);
+                WriteTensors(file.Key, file, folder);
             }
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException)
@@ -52,19 +63,45 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
             throw new CheckpointException(CheckpointFault.Damaged, checkpoint, $"can't be exported: {e.Message}", e);
         }
 
-        var frozen = WriteFrozen(outline, folder);
-        var names = children.Select(child => child.Key).ToList();
-        File.WriteAllText(Path.Combine(folder, "README.md"), Describe(manifest.Step, names, frozen));
-        var row = outline.Row.Select(tensor => new
-        {
-            name = tensor.Name,
-            dtype = tensor.Dtype,
-            shape = tensor.Shape,
-        });
-        File.WriteAllText(Path.Combine(folder, RowFile), JsonSerializer.Serialize(row, _json) + "\n");
-        string[] others = frozen.Count > 0 ? [FrozenFile, RowFile, "README.md"] : [RowFile, "README.md"];
-        return new([.. names.Select(name => $"{name}.safetensors"), .. others], frozen);
+        var names = parts.Select(file => file.Key).ToList();
+        var facts = new Facts(
+            PythonStepSettings.ListNumbers(config.Spec),
+            outline.Numbers,
+            outline.Row,
+            Changed: names.FindAll(name => parts[name].Any(part => !outline.Frozen.ContainsKey(part.Tensor.Name))),
+            Frozen: ListLeftOut(outline, weights),
+            outline.Attributes
+        );
+        File.WriteAllText(Path.Combine(folder, FactsFile), JsonSerializer.Serialize(facts, _json) + "\n");
+
+        var frozen = facts.Frozen.Keys.Select(key => key.Split('.')[0]).Distinct().ToList();
+        File.WriteAllText(Path.Combine(folder, ReadmeFile), Describe(manifest.Step, names, frozen));
+        string? warning = null;
+        return new([.. names.Select(name => $"{name}.safetensors"), FactsFile, ReadmeFile], frozen, warning);
     }
+
+    private static IEnumerable<Part> ListWeights(PythonStepOutline outline, TensorFile weights)
+    {
+        foreach (var tensor in PreferAverages(weights.Entries))
+        {
+            var keys = ListKeys(outline, tensor.Name).ToList();
+            if (keys.Count == 0)
+            {
+                yield return new(StateFile, $"buffer.{DropWrappers(tensor.Name)}", tensor, weights);
+            }
+
+            foreach (var path in keys.Select(key => key.Split('.', 2)))
+            {
+                yield return new(path is [var child, _] ? child : OwnFile, path[^1], tensor, weights);
+            }
+        }
+    }
+
+    /// <summary>Returns the tensors of the declared state, and the JSON that says what they are.</summary>
+    private static IEnumerable<Part> ListState(TensorFile? optimizer) =>
+        from tensor in optimizer?.Entries ?? []
+        where tensor.Name == "state.json" || tensor.Name.StartsWith("declared.", StringComparison.Ordinal)
+        select new Part(StateFile, tensor.Name, tensor, optimizer!);
 
     /// <summary>Returns each tensor of the module under its name, with the place of its average if it has one.</summary>
     private static IEnumerable<TensorEntry> PreferAverages(IReadOnlyList<TensorEntry> entries)
@@ -77,64 +114,67 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
     }
 
     private static IEnumerable<string> ListKeys(PythonStepOutline outline, string tensor) =>
-        outline
-            .Keys.GetValueOrDefault(tensor, [tensor])
-            .Select(key => key.Replace(CompiledPart, "", StringComparison.Ordinal));
+        outline.Keys.GetValueOrDefault(tensor, [tensor]).Select(DropWrappers);
 
-    private static void WriteChild(string name, List<TensorEntry> tensors, SharedFile weights, string folder)
+    private static string DropWrappers(string key) => key.Replace(CompiledPart, "", StringComparison.Ordinal);
+
+    private static void WriteTensors(string name, IEnumerable<Part> parts, string folder)
     {
         if (!FileName().IsMatch(name))
         {
             throw new InvalidDataException($"'{Violation.Shorten(name)}' can't name a network's file");
         }
 
-        var sources = tensors.ToDictionary(tensor => tensor.Name);
+        var sources = parts.ToDictionary(part => part.Key);
         var entries = SafetensorsHeader.Arrange(
-            sources.Values.Select(tensor => new SafetensorsHeader.Entry(tensor.Name, tensor.Shape, tensor.Dtype))
+            sources.Values.Select(part => new SafetensorsHeader.Entry(part.Key, part.Tensor.Shape, part.Tensor.Dtype))
         );
         using var stream = File.Create(FolderBounds.Resolve(folder, $"{name}.safetensors"));
         stream.Write(Safetensors.EncodeHeader(entries));
-        foreach (var piece in entries.SelectMany(entry => weights.ReadPieces(sources[entry.Name].Offset, entry.Bytes)))
+        foreach (var piece in entries.SelectMany(entry => sources[entry.Name].Read(entry.Bytes)))
         {
             stream.Write(piece.Span);
         }
     }
 
-    /// <summary>Writes the checksum for each key that the export lacks, and returns the attributes that have these keys.</summary>
-    private static List<string> WriteFrozen(PythonStepOutline outline, string folder)
-    {
-        var checksums = outline
-            .Frozen.SelectMany(tensor => ListKeys(outline, tensor.Key), (tensor, key) => (key, tensor.Value))
+    private static Dictionary<string, string> ListLeftOut(PythonStepOutline outline, TensorFile weights) =>
+        outline
+            .Frozen.ExceptBy(weights.Entries.Select(entry => entry.Name), tensor => tensor.Key)
+            .SelectMany(tensor => ListKeys(outline, tensor.Key), (tensor, key) => (key, tensor.Value))
             .DistinctBy(checksum => checksum.key)
             .ToDictionary();
-        if (checksums.Count > 0)
-        {
-            File.WriteAllText(Path.Combine(folder, FrozenFile), JsonSerializer.Serialize(checksums, _json) + "\n");
-        }
-
-        return [.. checksums.Keys.Select(key => key.Split('.')[0]).Distinct()];
-    }
 
     private static string Describe(int step, List<string> names, List<string> frozen)
     {
-        var lines = names.Select(name =>
-            name switch
-            {
-                OwnFile =>
-                    $"step.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # the tensors that belong to no network",
-                _ when frozen.Contains(name) =>
-                    $"step.{name}.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # without its frozen tensors",
-                _ => $"step.{name}.load_state_dict(load_file(\"{name}.safetensors\"))",
-            }
-        );
+        var lines = names
+            .Except([StateFile])
+            .Select(name =>
+                name switch
+                {
+                    OwnFile =>
+                        $"step.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # the tensors that belong to no network",
+                    _ when frozen.Contains(name) =>
+                        $"step.{name}.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # without its frozen tensors",
+                    _ => $"step.{name}.load_state_dict(load_file(\"{name}.safetensors\"))",
+                }
+            );
         var leftOut =
             frozen.Count > 0
-                ? $" The frozen tensors of {string.Join(", ", frozen)} are left out; `{FrozenFile}` lists them."
+                ? $" The large frozen tensors of {string.Join(", ", frozen)} are left out; `{FactsFile}` lists them."
                 : "";
+        var state = names.Contains(StateFile)
+            ? $" They lack the declared and the extra state, which is in `{StateFile}.safetensors`; a network with `get_extra_state` needs `strict=False`."
+            : "";
         return $"""
             # Your networks after {CountText.Format(step, "training step")}
 
-            Each of these files is a `state_dict` for the network's original class, without `torch.compile`:
+            This loads all that the trial has measured into a step that you have built with its arguments:
+
+            ```python
+            divco.load_export(folder, step)
+            ```
+
+            The following files need no divco. Each is a `state_dict` for the network's original class, without `torch.compile`:
 
             ```python
             from safetensors.torch import load_file
@@ -142,13 +182,31 @@ public sealed partial record PythonStepExport(IReadOnlyList<string> Files, IRead
             {string.Join('\n', lines)}
             ```
 
-            Networks with a running average have the averaged weights.{leftOut}
-            No file has what `get_extra_state` returns, so a network with that method needs `strict=False`.
-            `{RowFile}` has the tensors of a training row. With it, `divco.onnx.export(folder, step)` converts the networks to ONNX.
+            Networks with a running average have the averaged weights.{state}{leftOut}
+            `{FactsFile}` has the trial's numbers. `divco.onnx.export(folder, step)` converts the networks to ONNX.
 
             """;
     }
 
     [GeneratedRegex(@"\A[\w. -]{1,64}\z")]
     private static partial Regex FileName();
+
+    /// <summary>A tensor of a checkpoint, with its file and its key in the export.</summary>
+    private sealed record Part(string File, string Key, TensorEntry Tensor, TensorFile Source)
+    {
+        public IEnumerable<ReadOnlyMemory<byte>> Read(long bytes) => Source.File.ReadPieces(Tensor.Offset, bytes);
+    }
+
+    /// <summary>The content of <see cref="FactsFile"/>. <see cref="PythonStepOutline"/> explains the other members.</summary>
+    /// <param name="Numbers">The values that the trial has given to <c>divco.number</c>.</param>
+    /// <param name="Changed">The files with tensors that the training has changed.</param>
+    /// <param name="Frozen">The checksum for each key that the export lacks.</param>
+    private sealed record Facts(
+        IReadOnlyDictionary<string, double> Numbers,
+        IReadOnlyDictionary<string, JsonElement> DefaultNumbers,
+        IReadOnlyList<TensorForm> Row,
+        IReadOnlyList<string> Changed,
+        IReadOnlyDictionary<string, string> Frozen,
+        IReadOnlyDictionary<string, JsonElement> Attributes
+    );
 }

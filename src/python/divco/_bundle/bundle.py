@@ -69,6 +69,7 @@ class Bundle:
         self.data: Any = None
         self._contents = json.loads(self._archive.read(CONTENTS))
         self._is_installed = False
+        self._needs_data = True
         self._replacement: Any = None
         self._warnings: list[str] = []
         self.expect([], results=None)
@@ -118,6 +119,10 @@ class Bundle:
     def replace_step(self, target: Any) -> None:
         """Makes `create` use a class, a function or an instance of this process, and none of the bundle's sources."""
         self._replacement = target
+
+    def skip_data(self) -> None:
+        """Makes `create` leave the data in the pickle. They may be large, or open files that this machine lacks."""
+        self._needs_data = False
 
     def list_modules(self) -> list[str]:
         """Returns the names of the user's modules whose sources the bundle has."""
@@ -173,7 +178,7 @@ class Bundle:
         try:
             entry = _StoredEntry(self._file, self._archive.getinfo(OBJECTS))
             has_moved = self.reads.project != self._contents["folder"]
-            return pickling.load(io.BufferedReader(entry), self._relocate if has_moved else None)
+            return pickling.load(io.BufferedReader(entry), self._relocate if has_moved else None, self._needs_data)
         except ModuleNotFoundError as error:
             raise MissingError(
                 f"{self.name} needs the module {error.name}, which {sys.executable} doesn't have; "

@@ -24,11 +24,22 @@ ERRORS = (pickle.PickleError, TypeError, AttributeError, RuntimeError, ValueErro
 _STRINGS = pickle.SHORT_BINUNICODE + pickle.BINUNICODE
 
 
-def save(objects: object, file: IO[bytes], name: str) -> None:
+class _StepEnd(Exception):
+    """Marks the place in a pickle at which the step is complete. Its only argument is the step."""
+
+
+def _stop_reading(step: object) -> None:
+    raise _StepEnd(step)
+
+
+def save(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
+    """Writes a step and its data into one pickle, because they may share objects."""
+    step, data = objects
+
     # torch.save keeps views of one storage together, and torch.load can move them to the CPU.
     module = types.SimpleNamespace(__name__="pickling", Pickler=create_pickler_class())
     try:
-        torch.save(objects, file, pickle_module=module, pickle_protocol=pickle.DEFAULT_PROTOCOL)
+        torch.save((_StepEnd(step), data), file, pickle_module=module, pickle_protocol=pickle.DEFAULT_PROTOCOL)
     except ERRORS as error:
         raise StepError(
             f"{name} or its data can't be sent to the workers: {error}. Create such an object, like an open file or "
@@ -37,11 +48,30 @@ def save(objects: object, file: IO[bytes], name: str) -> None:
         ) from error
 
 
-def load(file: IO[bytes], relocate: Callable[[str], str] | None) -> Any:
-    """Reads the objects. If their project has moved, `relocate` gets each string, and returns the one to use."""
-    if relocate is None:
-        return torch.load(file, map_location="cpu", weights_only=False)
+def load(file: IO[bytes], relocate: Callable[[str], str] | None, needs_data: bool) -> tuple[Any, Any]:
+    """Returns the step, and its data or None.
 
+    If their project has moved, `relocate` gets each string, and returns the one to use.
+    """
+    base: Any = pickle.Unpickler if relocate is None else _create_relocating_class(relocate)
+
+    class Unpickler(base):  # type: ignore[misc]  # mypy can't follow a chosen base
+        def find_class(self, module: str, name: str) -> Any:
+            found = super().find_class(module, name)
+            return _stop_reading if found is _StepEnd and not needs_data else found
+
+        def load(self) -> Any:
+            try:
+                return super().load()
+            except _StepEnd as end:  # torch.load wouldn't clean up after an exception
+                return end, None
+
+    module = types.SimpleNamespace(__name__="pickling", Unpickler=Unpickler)
+    end, data = torch.load(file, map_location="cpu", weights_only=False, pickle_module=module)
+    return end.args[0], data
+
+
+def _create_relocating_class(relocate: Callable[[str], str]) -> type:
     def load_string(code: int, reader: Any) -> None:
         pickle._Unpickler.dispatch[code](reader)
         reader.stack[-1] = relocate(reader.stack[-1])
@@ -50,8 +80,7 @@ def load(file: IO[bytes], relocate: Callable[[str], str] | None) -> Any:
         dispatch: ClassVar[Any] = dict(pickle._Unpickler.dispatch)
         dispatch.update({code: functools.partial(load_string, code) for code in _STRINGS})
 
-    module = types.SimpleNamespace(__name__="pickling", Unpickler=Unpickler)
-    return torch.load(file, map_location="cpu", weights_only=False, pickle_module=module)
+    return Unpickler
 
 
 @functools.cache

@@ -164,7 +164,7 @@ class Worker(messages.Child):
         step = Step(module, device, shards, precision)
         Generators(device=device).seed(seed, "optimizers")
         with source.watch():
-            optimizers = Optimizers(step)
+            optimizers = self._create_optimizers(step)
         step.declare_state([one for entry in optimizers.entries for one in (entry.optimizer, *entry.schedulers)])
         buffers = BufferChanges(step)
         first_buffers = copy_buffers(step)
@@ -299,7 +299,10 @@ class Worker(messages.Child):
         if self._sampling is not None:
             raise OrderError(needed="end_sampling")
 
-    # A replay in the user's process overrides the next three methods.
+    # The workers in the user's own process override the following methods.
+
+    def _create_optimizers(self, step: Step) -> Optimizers:
+        return Optimizers(step)
 
     def _create_device(self, name: messages.ChildDevice) -> Device:
         return Device(name)

@@ -18,6 +18,7 @@ from divco._core.arguments import PREFIX
 from divco._program import AnyPath, Json, call, execute, to_options, write_remark
 
 if TYPE_CHECKING:
+    import torch
     from pandas import DataFrame
     from torch.nn import Module
 
@@ -299,10 +300,32 @@ class Trial:
     ) -> list[pathlib.Path]:
         """Writes the networks for PyTorch into a new or empty folder, and returns the files.
 
-        `divco.onnx.export(folder)` converts them to ONNX. For your own step, give it the step too.
+        `divco.load_export(folder, step)` loads them, and `divco.onnx.export` converts them to ONNX.
         """
         options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
         return [pathlib.Path(file) for file in self._sweep._call("export", self._address(step), *options)["files"]]
+
+    def load(
+        self,
+        *,
+        step: int | str | None = None,
+        device: str | torch.device = "cpu",
+        approximate: bool = False,
+        trust_code: bool = False,
+    ) -> Any:
+        """Returns your step as the trial has measured it: after `eval()`, with the averaged weights and its state.
+
+        The code that was packed for the trial builds it in this process, with the trial's arguments, numbers and seed.
+        So its classes are copies of yours. It needs no data. Afterwards, your modules, working folder, switches and
+        random generators are as before. You get a warning if the step turns out differently than in the workers.
+
+        Raises InputError for a built-in task and for code that you don't trust, and any exception of the constructor.
+        """
+        from divco._client.loading import load_step
+
+        with tempfile.TemporaryDirectory() as folder:
+            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            return load_step(self.id, self._sweep._call("load", self._address(step), *options), str(device))
 
     def load_into(
         self,
@@ -312,17 +335,19 @@ class Trial:
         trust_code: bool = False,
         **networks: _Networks,
     ) -> None:
-        """Loads the trained weights into modules of the classes that you trained.
+        """Loads the trained weights into modules that you have built. For a whole step, `load` is simpler.
 
         Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
         For your own step, give the whole step, its only network, or networks by their names: `load_into(G=module)`.
         A network with a running average gets the averaged weights, which also made the pictures.
-        A step's frozen tensors and extra state stay as they are. If the frozen ones differ from those of the training,
-        you get a warning.
+        A module also gets the declared state, extra state, numbers and small frozen tensors that lie in it.
+        You get a warning if its other attributes or its large frozen tensors differ from those of the training, or if
+        it doesn't show whether it was built with the arguments that a search has chosen.
 
         Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
+        Your modules then stay as they were.
         """
-        from divco._client.weights import load_export
+        from divco._client.weights import Export
 
         if hasattr(step, "state_dict"):
             raise TypeError(
@@ -330,8 +355,10 @@ class Trial:
             )
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
-            export = self._sweep._call("export", self._address(step), *options)
-            load_export(self.id, export, modules, networks)
+            self._sweep._call("export", self._address(step), *options)
+            arguments = [path for path in self.parameters if path.startswith("arguments.")]
+            searched = {path.removeprefix("arguments."): self.parameters[path] for path in arguments}
+            Export(folder, self.id).load(modules, networks, searched)
 
     def batch(self, step: int, *, approximate: bool = False, trust_code: bool = False) -> Batch:
         """Returns the rows of a step, with the random crops and transforms that they had, and with their names.

@@ -2,55 +2,183 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import pathlib
 import warnings
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 import safetensors.torch
 from torch import Tensor, nn
 
-from divco._core import tensors
-from divco._core.errors import format_names
+from divco._client import comparison
+from divco._core import attributes, tensors
+from divco._core.errors import StepError, format_names
 from divco._program import AnyPath, Json
+from divco._state.declared import DeclaredState
 from divco.steps import Update
 
+FACTS = "step.json"
+
 _OWN_TENSORS = "step.own"
-_FROZEN = "frozen.json"
+_STATE = "step.state"
+_WHOLE = ""
+"""The place of a module that is the step itself. That of a network is its name."""
+
 _IN_RECIPES = {"generator": "G", "discriminator": "D"}
+_Value = TypeVar("_Value")
 
 
-def load_export(trial: str, export: Json, modules: Sequence[Any], networks: Mapping[str, Any]) -> None:
-    """See `Trial.load_into`. `export` is the result of the command."""
-    paths = [pathlib.Path(file) for file in export["files"]]
-    files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
-    names = [name for name in files if name != _OWN_TENSORS]
-    known = ", ".join(names)
-    frozen: dict[str, str] = next((json.loads(file.read_text()) for file in paths if file.name == _FROZEN), {})
-    has_step = export.get("frozen") is not None
-    if has_step and len(modules) == 1 and _is_step(modules[0]):
-        _load(trial, modules[0], _read_step(modules[0], files), frozen)
-        modules = []
-    elif len(modules) > len(_IN_RECIPES) or not (modules or networks):
-        raise ValueError(f"give each module with the name of its network; those of {trial} are {known}")
+def load_export(folder: AnyPath, /, *modules: Any, **networks: Any) -> None:
+    """Loads a folder from `Trial.export` into your modules, as `Trial.load_into` does. It runs no code from there."""
+    Export(folder, str(folder)).load(modules, networks, searched={})
 
-    positions = names if len(names) == len(modules) == 1 else _IN_RECIPES
-    named = dict(zip(positions, modules)) | dict(networks)
-    stems = {name: name if name in files else _IN_RECIPES.get(name, name) for name in named}
-    if unknown := [name for name, stem in stems.items() if stem not in files]:
-        raise ValueError(
-            f"{trial} has no {' and no '.join(unknown)}; its networks are {known}. "
-            "Give the whole step, or a network by name: load_into(NAME=module)"
-        )
-    for name, stem in stems.items():
-        stored = read_file(files[stem])
-        module = _join(name, named[name], stored)
-        if has_step:
-            own = {key.partition(".")[2]: checksum for key, checksum in frozen.items() if key.startswith(f"{stem}.")}
-            _load(trial, module, stored, own)
-        else:
-            module.load_state_dict(stored)
+
+class Export:
+    """A folder that `divco export` has written. Messages call it `trial`.
+
+    Attributes:
+        facts: The content of step.json: see PythonStepExport.cs. Empty for a built-in task.
+    """
+
+    def __init__(self, folder: AnyPath, trial: str):
+        paths = sorted(pathlib.Path(folder).iterdir())
+        self._trial = trial
+        self._files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
+        self._state = read_file(self._files.pop(_STATE)) if _STATE in self._files else {}
+        self.facts: Json = next((json.loads(file.read_bytes()) for file in paths if file.name == FACTS), {})
+
+    def load(
+        self, modules: Sequence[Any], networks: Mapping[str, Any], searched: Mapping[str, Any]
+    ) -> contextlib.ExitStack:
+        """See `Trial.load_into`. Closing the result undoes the loading, as any exception does.
+
+        Args:
+            searched: The arguments that a search has chosen for the trial.
+        """
+        targets = self._match(modules, networks)
+        remarks = comparison.explain_carried(self._trial, self.facts)
+        with contextlib.ExitStack() as undo:
+            for place, module in targets.items():
+                remarks += self._load_tensors(module, place, undo)
+                remarks += self._load_numbers(module, place, undo)
+                self._load_state(module, place, undo)
+            if self.facts:
+                differences = comparison.compare_attributes(self._trial, targets, self.facts, comparison.BUILD_ALIKE)
+                remarks += differences or comparison.explain_searched(self._trial, targets, searched)
+            for remark in remarks:
+                warnings.warn(remark, stacklevel=3)
+            return undo.pop_all()
+
+    def _match(self, modules: Sequence[Any], networks: Mapping[str, Any]) -> dict[str, nn.Module]:
+        """Returns the user's modules by their places in the step."""
+        names = [name for name in self._files if name != _OWN_TENSORS]
+        known = ", ".join(names)
+        whole = {}
+        if self.facts and len(modules) == 1 and _is_step(modules[0]):
+            whole[_WHOLE] = modules[0]
+            modules = []
+        elif len(modules) > len(_IN_RECIPES) or not (modules or networks):
+            raise ValueError(f"give each module with the name of its network; those of {self._trial} are {known}")
+
+        changed = [name for name in names if name in self.facts.get("changed", names)]
+        positions = changed if len(changed) == len(modules) == 1 else _IN_RECIPES
+        named = dict(zip(positions, modules)) | dict(networks)
+        places = {name: name if name in names else _IN_RECIPES.get(name, name) for name in named}
+        if unknown := [name for name, place in places.items() if place not in names]:
+            raise ValueError(
+                f"{self._trial} has no {' and no '.join(unknown)}; its networks are {known}. "
+                "Give the whole step, or a network by name: load_into(NAME=module)"
+            )
+        return whole | {place: _join(name, named[name], self._files[place]) for name, place in places.items()}
+
+    def _read_step(self, step: nn.Module) -> dict[str, Tensor]:
+        stored: dict[str, Tensor] = {}
+        for name, file in self._files.items():
+            if name == _OWN_TENSORS:
+                stored |= read_file(file)
+            elif getattr(step, name, None) is not None:
+                stored |= {f"{name}.{key}": tensor for key, tensor in read_file(file).items()}
+            elif name in self.facts["changed"]:
+                raise ValueError(
+                    f"{type(step).__name__} has no {name}; "
+                    f"give the whole step, or a network by name: load_into({name}=...)"
+                )
+        return stored
+
+    def _load_tensors(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
+        """Loads a state_dict. The module keeps its large frozen tensors; returns a warning if those differ."""
+        stored = self._read_step(module) if place == _WHOLE else read_file(self._files[place])
+        frozen = _select(self.facts.get("frozen", {}), place)
+        live = module.state_dict(keep_vars=True)
+        keys = {_drop_wrappers(key): key for key in live}
+        kept = {name: live[key] for name, key in keys.items() if name in frozen}
+        for tensor in {*module.parameters(), *module.buffers()} - set(kept.values()):
+            _preserve(tensor, undo)
+
+        advice = "Create the module with the trial's arguments" + (", or call trial.load()" if self.facts else "")
+        try:
+            result = module.load_state_dict({keys.get(name, name): one for name, one in stored.items()}, strict=False)
+        except RuntimeError as error:
+            raise RuntimeError(f"{error}\n{advice}") from error
+        missing = [name for name in map(_drop_wrappers, result.missing_keys) if name not in frozen]
+        missing = [name for name in missing if not name.endswith("_extra_state")]
+        if missing or result.unexpected_keys:
+            raise RuntimeError(
+                f"{type(module).__name__} has other tensors than {self._trial} has trained. "
+                f"Only in the module: {format_names(missing) or 'none'}. "
+                f"Only in the trial: {format_names(result.unexpected_keys) or 'none'}. {advice}"
+            )
+        return comparison.compare_frozen(self._trial, kept, frozen)
+
+    def _load_numbers(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
+        """Gives each `divco.number` the trial's value. Returns a warning if a step lacks one that the trial has set."""
+        missing = dict(self.facts.get("numbers", {}))
+        numbers = self.facts.get("default_numbers", {}) | missing
+        for _, value in attributes.walk(module):
+            if isinstance(value, Tensor) and hasattr(value, "divco_number"):
+                name, default = value.divco_number
+                missing.pop(name, None)
+                _preserve(value, undo)
+                value.fill_(numbers.get(name, default))
+        if place != _WHOLE or not missing:
+            return []
+        return [
+            f"{self._trial} has set the numbers {format_names(missing)}, but no attribute of {type(module).__name__} "
+            f"has them. {comparison.BUILD_ALIKE}"
+        ]
+
+    def _load_state(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> None:
+        """Loads the buffers that a state_dict leaves out, the declared state and the extra state."""
+        try:
+            for name, stored in _select(self._state, attributes.join("buffer", place)).items():
+                module.get_buffer(name).data.copy_(stored)
+            if "state.json" in self._state:
+                tree = json.loads(tensors.to_bytes(self._state["state.json"]))["declared"]
+                device = next((str(weight.device) for weight in module.parameters()), "cpu")
+                DeclaredState(module, device).install(tree, self._state.__getitem__, place, undo)
+        except (AttributeError, StepError) as error:
+            raise RuntimeError(
+                f"{type(module).__name__} can't take the state of {self._trial}: {error}. {comparison.BUILD_ALIKE}"
+            ) from error
+
+
+def _preserve(tensor: Tensor, undo: contextlib.ExitStack) -> None:
+    if not tensor.is_meta and not nn.parameter.is_lazy(tensor):
+        undo.callback(_restore, tensor, tensor.detach().to("cpu", copy=True))
+
+
+def _restore(tensor: Tensor, values: Tensor) -> None:
+    """Leaves unchanged tensors alone, because nothing can write to some of them."""
+    if tensors.checksum(tensor) != tensors.checksum(values):
+        tensor.data.copy_(values)
+
+
+def _select(named: Mapping[str, _Value], place: str) -> dict[str, _Value]:
+    """Returns the values whose names lie in a place, by their names there."""
+    prefix = f"{place}." if place else ""
+    return {name.removeprefix(prefix): value for name, value in named.items() if name.startswith(prefix)}
 
 
 def _is_step(module: Any) -> bool:
@@ -58,53 +186,14 @@ def _is_step(module: Any) -> bool:
     return any(isinstance(getattr(member, "divco_method", None), Update) for member in members)
 
 
-def _join(name: str, given: Any, stored: Mapping[str, Tensor]) -> nn.Module:
+def _join(name: str, given: Any, file: pathlib.Path) -> nn.Module:
     """Turns the networks of two domains into one module, as `Cycle` has them. Returns a single one as it is."""
     if isinstance(given, nn.Module):
         return given
-    parts = sorted({key.partition(".")[0] for key in stored})
+    parts = sorted({key.partition(".")[0] for key in read_file(file)})
     if len(parts) != len(given):
         raise ValueError(f"{name}: expected a module, or one for each of {format_names(parts)}; found {len(given)}")
     return nn.ModuleDict(dict(zip(parts, given)))
-
-
-def _read_step(step: nn.Module, files: Mapping[str, pathlib.Path]) -> dict[str, Tensor]:
-    state: dict[str, Tensor] = {}
-    for name, file in files.items():
-        if name == _OWN_TENSORS:
-            state |= read_file(file)
-        elif hasattr(step, name):
-            state |= {f"{name}.{key}": tensor for key, tensor in read_file(file).items()}
-        else:
-            raise ValueError(
-                f"{type(step).__name__} has no {name}; give the whole step, or a network by name: load_into({name}=...)"
-            )
-    return state
-
-
-def _load(trial: str, module: nn.Module, stored: Mapping[str, Tensor], frozen: Mapping[str, str]) -> None:
-    """Loads the stored tensors. The module keeps its extra state and its frozen tensors, which have checksums."""
-    state = module.state_dict()
-    keys = {_drop_wrappers(key): key for key in state}
-    kept = {name for name in keys.keys() - stored.keys() if name in frozen or name.endswith("_extra_state")}
-    loaded = {keys.get(name, name): tensor for name, tensor in stored.items()}
-    result = module.load_state_dict(loaded, strict=False)
-    missing = [key for key in result.missing_keys if _drop_wrappers(key) not in kept]
-    if missing or result.unexpected_keys:
-        raise RuntimeError(
-            f"{type(module).__name__} has other tensors than {trial} has trained. Only in the module: "
-            f"{format_names(missing) or 'none'}. Only in the trial: {format_names(result.unexpected_keys) or 'none'}. "
-            "Create the module with the trial's arguments"
-        )
-
-    checksums = tensors.checksum_each({name: state[keys[name]] for name in frozen if name in kept})
-    if changed := [name for name, checksum in checksums.items() if checksum != frozen[name]]:
-        warnings.warn(
-            f"{type(module).__name__}'s frozen tensors {format_names(changed)} have other values or types than in the "
-            f"training of {trial}, and its checkpoints don't hold them. If the results depend on them, load them from "
-            "the files that the training has used",
-            stacklevel=4,
-        )
 
 
 def _drop_wrappers(key: str) -> str:

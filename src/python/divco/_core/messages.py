@@ -520,6 +520,8 @@ class ListedState(TypedDict):
     optimizer: list[TensorForm]
     frozen: dict[str, str]
     keys: dict[str, list[str]]
+    attributes: dict[str, Any]
+    has_declared_state: bool
     non_finite: list[str]
 
 

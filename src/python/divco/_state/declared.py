@@ -1,5 +1,6 @@
 """Captures and installs the state that a module declares."""
 
+import contextlib
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -158,12 +159,19 @@ class DeclaredState:
             if gone := [path for path in tree.get(rule, {}) if path not in self._sources[rule]]:
                 raise ChangedError(f"the checkpoint has {format_names(gone)}, but the step's {rule} state doesn't")
 
-    def install(self, tree: Mapping[str, Any], read: Callable[[str], Tensor], inside: str = "") -> None:
+    def install(
+        self,
+        tree: Mapping[str, Any],
+        read: Callable[[str], Tensor],
+        inside: str = "",
+        undo: contextlib.ExitStack | None = None,
+    ) -> None:
         """Reverses `capture`. Raises ChangedError if the tree is damaged, or belongs to another step.
 
         Args:
             read: Returns a tensor by its name.
             inside: If the module is only a network of the step, its path there.
+            undo: Gets a callback that restores the present values.
         """
         try:
             state = self
@@ -171,6 +179,9 @@ class DeclaredState:
                 tree = {key: _select(part, inside) for key, part in tree.items()}
                 state = DeclaredState(self._module, self._catalog.device, None, inside, tree.get("paths", {}))
             state.check(tree)
+            if undo is not None:
+                before = state.capture().copy()
+                undo.callback(state.install, before.tree, before.tensors.__getitem__)
             for rule in _RULES:
                 state.install_rule(rule, tree.get(rule, {}), read)
         except (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError) as error:

@@ -37,6 +37,8 @@ class StateFiles(messages.StateRole):
             "optimizer": [tensors.describe(name, tensor) for name, tensor in optimizer.items()],
             "frozen": frozen,
             "keys": self.live.list_keys(),
+            "attributes": self.live.describe_attributes(),
+            "has_declared_state": bool(self._trainer.training.step.declared),
             "non_finite": self.live.list_non_finite(weights | optimizer),
         }
 

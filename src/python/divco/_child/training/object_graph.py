@@ -41,7 +41,7 @@ _OPAQUE_MODULES = (
     "divco._child",
     "divco._core",
     "divco._bundle",
-    "divco._client.replay",
+    "divco._client",
     "torch._",
     "torch.fx",
     "torch.jit",

@@ -1,0 +1,33 @@
+using System.CommandLine;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Training.Python;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco load</c>: finds a checkpoint and its trusted code, so that <c>Trial.load</c> can build the step in the user's process.</summary>
+internal static class LoadCommand
+{
+    public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+        OfflineCheckpoint.UseAsync(arguments, terminal, checkpoint => Prepare(checkpoint, arguments, terminal), cancel);
+
+    private static void Prepare(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
+    {
+        var name = arguments.GetValue(Arguments.Checkpoint);
+        if (checkpoint.Config.Step is null)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{name} trains a built-in task, which is compiled into divco, so there is no Python step to load; "
+                    + "trial.export(folder) writes its weights and generator.py, whose load(folder) returns the generator"
+            );
+        }
+
+        var config = checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode)).Config;
+        var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "loaded");
+        terminal.WriteResult(
+            PythonStepLoading.Write(config, checkpoint.Folder, checkpoint.Manifest, folder),
+            $"copied {name} to {folder}; to build its step, call Trial.load in Python"
+        );
+    }
+}

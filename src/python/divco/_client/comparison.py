@@ -1,0 +1,62 @@
+"""Finds the reasons why a loaded module may not compute what its trial has measured."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from torch import Tensor, nn
+
+from divco._core import attributes, tensors
+from divco._core.errors import format_names
+from divco._program import Json
+
+BUILD_ALIKE = "trial.load() builds the step with the trial's arguments and seed"
+
+
+def explain_carried(trial: str, facts: Json) -> list[str]:
+    """Returns a warning if an audit has found state that the checkpoint lacks."""
+    return [f"{trial} {carried['remark']}"] if (carried := facts.get("carried")) else []
+
+
+def compare_frozen(trial: str, live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> list[str]:
+    """Returns a warning if tensors that a checkpoint leaves out aren't those of the training."""
+    changed = [name for name, checksum in tensors.checksum_each(live).items() if checksum != checksums[name]]
+    if not changed:
+        return []
+    return [
+        f"the frozen tensors {format_names(changed)} have other values or types than in the training of {trial}, and "
+        "are too large for its checkpoints. If they come from files, use those that the training has used"
+    ]
+
+
+def compare_attributes(trial: str, modules: Mapping[str, nn.Module], facts: Json, advice: str) -> list[str]:
+    """Returns a warning if modules weren't built like the trial's. Their keys are their paths in the step."""
+    differences = attributes.list_differences(_describe(modules), facts["attributes"])
+    if not differences:
+        return []
+    return [
+        f"the module wasn't built like that of {trial}, so it may give other results: it differs in "
+        f"{format_names(differences)}, which no checkpoint holds. {advice}"
+    ]
+
+
+def explain_searched(trial: str, modules: Mapping[str, nn.Module], searched: Mapping[str, Any]) -> list[str]:
+    """Returns a warning for searched arguments, unless attributes of the same names show their values."""
+    found = _describe(modules)
+    unknown = []
+    for name, value in searched.items():
+        if any(found.get(path) != wanted for path, wanted in attributes.describe({name: value}).items()):
+            unknown.append(f"{name}={value!r}")
+    if not unknown:
+        return []
+    return [
+        f"the search has given {trial} the arguments {', '.join(unknown)}, and divco can't know whether your module "
+        f"was built with them. {BUILD_ALIKE}"
+    ]
+
+
+def _describe(modules: Mapping[str, nn.Module]) -> dict[str, attributes.Description]:
+    return {
+        attributes.join(place, path): description
+        for place, module in modules.items()
+        for path, description in attributes.describe(module).items()
+    }

@@ -1,0 +1,82 @@
+"""Builds a trial's step in the user's own process, from the result of `divco load`: see PythonStepLoading.cs."""
+
+import functools
+import warnings
+from unittest import mock
+
+from torch import nn
+
+from divco._bundle import bundle
+from divco._child.evaluation.sampling import Checkpoint
+from divco._child.training.optimizers import Optimizers
+from divco._child.training.state import StoredFile, read_tree
+from divco._child.training.step import Step
+from divco._client import comparison
+from divco._client.local_worker import LocalWorker
+from divco._core.errors import StepError
+from divco._program import Json
+from divco._state.declared import DeclaredState
+
+_ADVICE = (
+    "If a value comes from load_data, a clock or an unseeded generator, list it in the step's attribute replicated"
+)
+
+
+def load_step(trial: str, loading: Json, device: str) -> nn.Module:
+    """See `Trial.load`."""
+    outline = loading["outline"]
+    loader = _Loader()
+    try:
+        remarks = loader.run(trial, loading, device)
+    except StepError as error:
+        raise RuntimeError(f"can't load {trial}: {error}") from error
+    for remark in comparison.explain_carried(trial, outline) + remarks:
+        warnings.warn(remark, stacklevel=3)
+    return loader.step.module
+
+
+class _Loader(LocalWorker):
+    def run(self, trial: str, loading: Json, device: str) -> list[str]:
+        """Creates the step, and gives it a checkpoint in the order of a `Session`. Returns warnings."""
+        outline = loading["outline"]
+        with self.cleanup:
+            self.expect(**loading["expect"])
+            self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
+            module = self.step.module
+            compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, _ADVICE)
+            is_built_alike = not compare()  # eval() may change attributes, and the declared state may correct them
+            remarks = self._load_weights(trial, self._open_tensors(loading["weights"]), outline["frozen"])
+            module.to(device)
+            module.eval()
+            if loading["optimizer"] is not None:
+                optimizer = self._open_tensors(loading["optimizer"])
+                DeclaredState(module, device).install(read_tree(optimizer)["declared"], optimizer.read)
+            return remarks if is_built_alike else remarks + compare()
+
+    def _load_weights(self, trial: str, weights: StoredFile, frozen: dict[str, str]) -> list[str]:
+        """Other frozen tensors are no error, as they are in a worker: this process may round random ones otherwise."""
+        stored = {name: checksum for name, checksum in frozen.items() if name in weights}
+        checkpoint = Checkpoint(weights, stored, first_buffers={})
+        checkpoint.check(self.step)
+        checkpoint.load(self.step)
+        kept = {name: tensor for name, tensor in self.step.tensors.items() if name in frozen and name not in stored}
+        return comparison.compare_frozen(trial, kept, frozen)
+
+    def _load_bundle(self, file: int) -> bundle.Bundle:
+        source = super()._load_bundle(file)
+        source.skip_data()
+        return source
+
+    def _create_optimizers(self, step: Step) -> Optimizers:
+        """No optimizer is needed here. The user's method only runs because it may also create an average."""
+        try:
+            return Optimizers(step)
+        except Exception:  # it may need what load_data has noted, such as the length of an epoch
+            with mock.patch.object(step.module, "create_optimizers", None):
+                return Optimizers(step)
+
+    def _open_tensors(self, copied: Json) -> StoredFile:
+        return StoredFile(self._open_file(copied["path"]), copied["entries"])
+
+    def _open_file(self, path: str) -> int:
+        return self.cleanup.enter_context(open(path, "rb")).fileno()

@@ -1,0 +1,164 @@
+"""A worker in the user's own process, which it leaves as it was."""
+
+import contextlib
+import copy
+import importlib.machinery
+import importlib.util
+import linecache
+import os
+import random
+import sys
+from collections.abc import Iterator
+from typing import Any
+from unittest import mock
+
+import torch
+import torch._dynamo
+
+from divco import steps
+from divco._bundle import bundle
+from divco._child.process.device import Device
+from divco._child.training.seeds import Generators
+from divco._child.worker import Worker
+from divco._core import messages
+
+_BACKENDS = torch.backends
+_ATTRIBUTES = [
+    (_BACKENDS.cudnn, "benchmark"),
+    (_BACKENDS.cudnn, "deterministic"),
+    (_BACKENDS.cudnn, "enabled"),
+    (_BACKENDS.mkldnn, "enabled"),
+    (torch.utils.deterministic, "fill_uninitialized_memory"),
+    (torch._dynamo.config, "skip_tensor_guards_with_matching_dict_tags"),
+    (torch._dynamo.config, "automatic_dynamic_shapes"),
+    (torch._dynamo.config, "recompile_limit"),
+    (torch._dynamo.config, "fail_on_recompile_limit_hit"),
+    (importlib.machinery.SourceFileLoader, "get_code"),
+]
+"""The switches that a worker or a step's constructor may set."""
+
+
+class LocalWorker(Worker):
+    """A worker that gets its messages as calls.
+
+    Args:
+        using: The user's class, function or instance. None for the code that the trial has run.
+
+    Attributes:
+        cleanup: Closing it undoes what the worker has done to the process.
+    """
+
+    def __init__(self, using: Any = None):
+        super().__init__()
+        self._using = using
+        self.cleanup = contextlib.ExitStack()
+
+    def _create_device(self, name: messages.ChildDevice) -> Device:
+        self.cleanup.enter_context(preserve_process(name))
+        self.cleanup.enter_context(_imitate_child(name))
+        device = Device(name)
+        self.cleanup.callback(device.stop)
+        return device
+
+    def _load_bundle(self, file: int) -> bundle.Bundle:
+        source = bundle.load(self.cleanup.enter_context(open(os.dup(file), "rb")))
+        if self._using is None:
+            self.cleanup.enter_context(_hide_classes())
+            self.cleanup.enter_context(_hide_modules(source.list_modules()))
+        else:
+            source.replace_step(self._using)
+        return source
+
+
+@contextlib.contextmanager
+def _imitate_child(device: str) -> Iterator[None]:
+    """Hides the caller's modes and command line, which would change what a constructor builds."""
+    torch.set_default_dtype(torch.float32)
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(mock.patch.object(sys, "argv", sys.argv[:1]))
+        stack.enter_context(torch.inference_mode(False))
+        stack.enter_context(torch.autocast(device, enabled=False))
+        if torch.get_default_device().type != "cpu":
+            stack.enter_context(torch.device("cpu"))
+        yield
+
+
+def _hide_classes() -> contextlib.AbstractContextManager[Any]:
+    """cloudpickle recognizes the classes of a script that it has seen, and would replace their members."""
+    if importlib.util.find_spec("cloudpickle") is None:
+        return contextlib.nullcontext()
+    return mock.patch.multiple(
+        "cloudpickle.cloudpickle", _DYNAMIC_CLASS_TRACKER_BY_ID={}, _DYNAMIC_CLASS_TRACKER_BY_CLASS={}
+    )
+
+
+@contextlib.contextmanager
+def _hide_modules(names: list[str]) -> Iterator[None]:
+    """Lets a bundle import its own copies of the user's modules, and forgets those afterwards."""
+    hidden = {name: sys.modules.pop(name) for name in names if name in sys.modules}
+    lines = dict(linecache.cache)
+    try:
+        yield
+    finally:
+        for name in names:
+            sys.modules.pop(name, None)
+        sys.modules.update(hidden)
+        for file in [file for file in linecache.cache if os.path.isfile(file)]:
+            del linecache.cache[file]
+        linecache.cache.update(lines)
+
+
+@contextlib.contextmanager
+def preserve_process(device: str) -> Iterator[None]:
+    """Undoes afterwards what a worker does to its process."""
+    with contextlib.ExitStack() as stack:
+        for owner, name in _ATTRIBUTES:
+            stack.callback(setattr, owner, name, getattr(owner, name))
+        _preserve_tf32(stack)
+        stack.callback(torch.set_num_threads, torch.get_num_threads())
+        stack.callback(torch.set_grad_enabled, torch.is_grad_enabled())
+        stack.callback(torch.set_default_dtype, torch.get_default_dtype())
+        stack.callback(torch.set_flush_denormal, sys.float_info.min / 4 == 0)
+        stack.callback(_BACKENDS.nnpack.set_flags, torch._C._get_nnpack_enabled())
+        stack.callback(torch._C._set_multithreading_enabled, torch._C._is_multithreading_enabled())
+        stack.callback(
+            torch.use_deterministic_algorithms,
+            torch.are_deterministic_algorithms_enabled(),
+            warn_only=torch.is_deterministic_algorithms_warn_only_enabled(),
+        )
+        for generator in Generators({}, device).by_path.values():
+            _preserve_generator(stack, generator)
+        if torch.cuda.is_initialized():  # a constructor's torch.manual_seed reaches all GPUs
+            stack.callback(torch.cuda.set_rng_state_all, torch.cuda.get_rng_state_all())
+
+        stack.callback(os.chdir, os.getcwd())
+        stack.callback(_refill, sys.path, list(sys.path))
+        stack.callback(_refill, sys.meta_path, list(sys.meta_path))
+        stack.enter_context(mock.patch.dict(os.environ))
+        stack.enter_context(mock.patch.dict(steps.trial_numbers, clear=True))
+        stack.enter_context(mock.patch.dict(steps.created_numbers, clear=True))
+        yield
+
+
+def _preserve_tf32(stack: contextlib.ExitStack) -> None:
+    """PyTorch has two sets of switches for TF32, and refuses to read the older one if they disagree."""
+    cudnn, matmul = _BACKENDS.cudnn, _BACKENDS.cuda.matmul
+    for owner in (cudnn.conv, cudnn.rnn, matmul, _BACKENDS.mkldnn.matmul):  # type: ignore[attr-defined]  # not in the stubs
+        stack.callback(setattr, owner, "fp32_precision", owner.fp32_precision)
+    with contextlib.suppress(RuntimeError):
+        stack.callback(setattr, cudnn, "allow_tf32", cudnn.allow_tf32)
+    with contextlib.suppress(RuntimeError):
+        stack.callback(torch.set_float32_matmul_precision, torch.get_float32_matmul_precision())
+
+
+def _preserve_generator(stack: contextlib.ExitStack, generator: Any) -> None:
+    if isinstance(generator, random.Random):
+        stack.callback(generator.setstate, generator.getstate())
+    elif hasattr(generator, "set_state"):  # PyTorch's, and NumPy's RandomState
+        stack.callback(generator.set_state, generator.get_state())
+    else:
+        stack.callback(setattr, generator.bit_generator, "state", copy.deepcopy(generator.bit_generator.state))
+
+
+def _refill(items: list[Any], values: list[Any]) -> None:
+    items[:] = values

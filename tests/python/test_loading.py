@@ -1,0 +1,329 @@
+"""Tests `trial.load()`, `load_into` and exports. test_laws.py loads steps of all kinds."""
+
+import argparse
+import functools
+import os
+import pathlib
+import random
+import subprocess
+import sys
+
+import divco
+import numpy
+import pytest
+import torch
+from divco._child.training import state
+from divco._core import attributes, tensors
+from divco._core.errors import ChangedError
+from ordinary_steps import Base
+from stand_in import Trial
+from torch import nn
+
+SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2}, "progress": False}
+X = torch.linspace(-1, 1, 4)[None]
+
+SCRIPT = """
+import argparse, pathlib, divco, torch, helper
+from torch import nn
+
+SHIFT = 1.0
+
+class Rows(torch.utils.data.Dataset):
+    def __init__(self):
+        self.file = "rows.txt"
+    def __setstate__(self, state):
+        self.file = state["file"]
+        open(self.file).close()
+    def __len__(self):
+        return 8
+    def __getitem__(self, row):
+        return {"x": torch.full([2], row / 8)}
+
+class Step(nn.Module):
+    def __init__(self):
+        super().__init__()
+        argparse.ArgumentParser().parse_args()
+        self.G = nn.Linear(2, 1)
+        self.point = torch.randn(2)
+        self.losses = []
+    @divco.update("G")
+    def g(self, batch):
+        self.losses.append(0)
+        return self.G(batch["x"]).square()
+    def measure(self, batch, sample):
+        return {"result": helper.FACTOR * self.G(self.point) + SHIFT}
+
+best = divco.run(Rows(), step=Step, steps=4, batch_size=4, devices="cpu:1", progress=False).best
+method = Step.measure
+SHIFT = helper.FACTOR = 5.0
+assert abs(best.load().measure({}, {})["result"] - best.metrics["result"]) < 1e-6
+assert Step.measure is method and __import__("helper") is helper
+"""
+
+
+class Scaled(nn.Linear):
+    def __init__(self):
+        super().__init__(4, 4)
+        self.gain = divco.number("gain", 1.0)
+        self.level = 0
+
+    def forward(self, x):
+        return self.gain * super().forward(x) + self.level
+
+    def get_extra_state(self):
+        return self.level
+
+    def set_extra_state(self, level):
+        self.level = level
+
+
+class Adapter(nn.Module):
+    """Keeps `alpha` in an attribute, and `spread` in none. Its sample swaps its own average in."""
+
+    goal = {"error": "minimize"}
+    replicated = ("shadow",)
+
+    def __init__(self, alpha=1.0, spread=1.0):
+        super().__init__()
+        self.alpha = alpha
+        self.net = Scaled()
+        self.embed = nn.Linear(4, 4).requires_grad_(False)
+        self.embed.weight *= spread
+        self.shadow = self.net.weight.detach().clone()
+
+    def load_data(self):
+        self.length = int(pathlib.Path("length.txt").read_text())
+        return divco.Data([{"x": torch.randn(4)} for _ in range(self.length)], held_out=[{"x": X[0]}])
+
+    def create_optimizers(self):
+        return torch.optim.SGD(self.net.parameters(), 0.1 / self.length)
+
+    @divco.update("net")
+    def fit(self, batch):
+        return (self.alpha * self.net(self.embed(batch["x"])) - batch["x"]).square()
+
+    @divco.after("fit")
+    def follow(self, step):
+        self.shadow.lerp_(self.net.weight, 0.5)
+        self.net.level += 0.125
+
+    def sample(self, batch):
+        trained = self.net.weight.clone()
+        self.net.weight.copy_(self.shadow)
+        result = self.alpha * self.net(self.embed(batch["x"]))
+        self.net.weight.copy_(trained)
+        return {"x": result}
+
+    def measure(self, batch, sample):
+        return {"error": (sample["x"] - batch["x"]).square().mean()}
+
+
+@torch.no_grad()
+def measure(step):
+    return step.measure({"x": X}, step.sample({"x": X}))["error"].item()
+
+
+def describe(step):
+    return tensors.checksum_each(dict(step.named_parameters())), attributes.describe(step)
+
+
+def describe_process():
+    generators = torch.get_rng_state().tolist(), random.getstate(), numpy.random.get_state()[1].tolist()
+    flags = torch.get_default_dtype(), torch.is_grad_enabled(), torch.are_deterministic_algorithms_enabled()
+    return generators, flags, os.getcwd(), dict(os.environ), list(sys.path), list(sys.meta_path), sys.modules[__name__]
+
+
+@pytest.mark.long
+@pytest.mark.filterwarnings("error::UserWarning:test_loading")
+class TestSearchedStep:
+    @pytest.fixture(scope="class")
+    @classmethod
+    def trial(cls, server):
+        """A trial whose data are gone. The folder `exported` has its export."""
+        pathlib.Path("length.txt").write_text("8")
+        parameters = {"arguments.alpha": [4.0], "arguments.spread": [0.5], "numbers.gain": [0.25]}
+        best = divco.run(step=Adapter, server=server, method="grid", parameters=parameters, **SMALL).best
+        os.remove("length.txt")
+        best.export("exported")
+        return best
+
+    def test_load_gives_the_metric_in_any_mode_and_leaves_the_process_alone(self, trial):
+        os.chdir("exported")
+        torch.set_default_dtype(torch.float64)
+        with torch.inference_mode(), torch.device("meta"):
+            before = describe_process()
+            step = trial.load()
+            assert describe_process() == before
+        assert measure(step) == pytest.approx(trial.value)
+        assert not step.training
+        assert not step.net.weight.is_inference()
+
+    def test_load_takes_an_earlier_checkpoint(self, trial):
+        assert trial.load(step=2).net.level == 0.25
+
+    def test_load_runs_a_strangers_code_only_with_trust(self, trial, monkeypatch):
+        monkeypatch.setenv("DIVCO_STEPS", os.path.abspath("other-steps"))
+        with pytest.raises(divco.InputError, match="trust_code=True"):
+            trial.load()
+        assert measure(trial.load(trust_code=True)) == pytest.approx(trial.value)
+
+    def test_load_refuses_a_built_in_task_with_the_way_to_its_generator(self, server):
+        best = divco.run({"dataset": {"name": "modes"}}, server=server, model={"width": 2}, **SMALL | {"steps": 1})[0]
+        with pytest.raises(divco.InputError, match="built-in.*export.*generator.py"):
+            best.load()
+
+    def test_load_into_names_other_arguments_and_those_that_it_cannot_see(self, trial):
+        with pytest.warns(UserWarning, match=r"alpha \(1 instead of 4\).*trial.load"):
+            trial.load_into(Adapter())
+        with pytest.warns(UserWarning, match="arguments spread=0.5, and divco can't know"):
+            trial.load_into(Adapter(alpha=4))
+
+    def test_an_export_has_the_state_the_numbers_and_the_frozen_tensors(self, trial):
+        step = Adapter(alpha=4)
+        divco.load_export("exported", step)
+        assert measure(step) == pytest.approx(trial.value)
+
+    @pytest.mark.parametrize("wrap", [lambda network: network, functools.partial(torch.compile, backend="eager")])
+    def test_the_only_trained_network_gets_its_own_state(self, trial, wrap):
+        network = Scaled()
+        divco.load_export("exported", wrap(network))
+        assert (network.gain, network.level) == (0.25, 0.5)
+
+    @pytest.mark.parametrize(
+        "change",
+        [
+            lambda step: step.add_module("embed", nn.Linear(4, 5)),
+            lambda step: step.add_module("added", nn.Linear(4, 4)),
+            lambda step: setattr(step, "replicated", ()),
+            lambda step: setattr(step, "alpha", 2),
+        ],
+        ids=["another shape", "a new layer", "other state", "a warning as an error"],
+    )
+    def test_a_failure_leaves_the_step_as_it_was(self, trial, change):
+        step = Adapter(alpha=4)
+        change(step)
+        before = describe(step)
+        with pytest.raises((RuntimeError, UserWarning), match=r"trial\.load\(\)"):
+            divco.load_export("exported", step)
+        assert describe(step) == before
+
+    def test_a_failure_of_the_second_network_leaves_the_first_as_it_was(self, trial):
+        network = Scaled()
+        before = describe(network)
+        with pytest.raises(RuntimeError, match="Only in the trial: bias"):
+            divco.load_export("exported", net=network, embed=nn.Linear(4, 4, bias=False))
+        assert describe(network) == before
+
+    @pytest.mark.needs("onnx", "onnxscript", "onnxruntime")
+    def test_onnx_has_the_weights_that_sample_swaps_in(self, trial):
+        import onnxruntime
+
+        step = Adapter(alpha=4)
+        before = describe(step)
+        values = X.numpy()
+        for file in divco.onnx.export("exported", step):
+            session = onnxruntime.InferenceSession(file)
+            [values] = session.run(None, {session.get_inputs()[0].name: values})
+        assert (4 * torch.tensor(values) - X).square().mean() == pytest.approx(trial.value, rel=1e-5)
+        assert describe(step) == before
+
+
+@pytest.mark.long
+def test_a_scripts_step_loads_there_and_without_its_files_and_names_its_unsaved_state():
+    for name, text in {"train.py": SCRIPT, "helper.py": "FACTOR = 2.0", "rows.txt": ""}.items():
+        pathlib.Path(name).write_text(text)
+    subprocess.run([sys.executable, "train.py"], check=True, timeout=600)
+    for name in ("train.py", "helper.py", "rows.txt"):
+        os.remove(name)
+
+    best = divco.Sweep(next(pathlib.Path("results").glob("step-*"))).best
+    with pytest.warns(UserWarning, match="losses") as remarks:
+        step = best.load()
+    assert len(remarks) == 1
+    assert step.measure({}, {})["result"].item() == pytest.approx(best.metrics["result"])
+    assert "helper" not in sys.modules
+
+    step.point = torch.randn(2)
+    with pytest.warns(UserWarning, match="losses"), pytest.warns(UserWarning, match="differs in point"):
+        best.load_into(step)
+
+
+def hold(value):
+    module = nn.Sequential(nn.Linear(2, 2))
+    module[0].held = value
+    return module
+
+
+def register_cache(tensor):
+    layer = nn.Module()
+    layer.register_buffer("cache", tensor, persistent=False)
+    return layer
+
+
+def compare(one, other):
+    return attributes.list_differences(attributes.describe(one), attributes.describe(other))
+
+
+class TestAttributes:
+    @pytest.mark.parametrize(
+        "create",
+        [
+            lambda number: number,
+            lambda number: f"mode {number}",
+            lambda number: [None, 5][number],
+            lambda number: (1, number),
+            lambda number: {"scaling": {"default": number}},
+            lambda number: argparse.Namespace(depth=number),
+            lambda number: lambda x: number * x,
+            lambda number: functools.partial(torch.add, alpha=number),
+            lambda number: [torch.relu, torch.tanh][number],
+            lambda number: [nn.ReLU, nn.GELU][number](),
+            lambda number: nn.Dropout(number / 2),
+            lambda number: torch.randn(600, 600, generator=torch.Generator().manual_seed(number)),
+            lambda number: register_cache(torch.randperm(99, generator=torch.Generator().manual_seed(number))),
+            lambda number: numpy.random.default_rng(number).random(5),
+            lambda number: [nn.PReLU(init=number)],
+        ],
+    )
+    def test_an_argument_shows_wherever_a_constructor_leaves_it(self, create):
+        assert compare(hold(create(0)), hold(create(0))) == []
+        assert compare(hold(create(0)), hold(create(1)))[0].startswith("0.held")
+
+    def test_weights_modes_wrappers_and_rounding_are_no_differences(self):
+        def create(error):
+            layer = nn.utils.spectral_norm(nn.Linear(2, 2))
+            layer.table = torch.arange(1000).sin() * (1 + error)
+            layer.hook = layer.register_forward_hook(print)
+            layer.aliases = [layer, layer.bias]
+            return layer
+
+        assert compare(hold(create(0)), hold(torch.compile(create(1e-6), backend="eager")).eval()) == []
+
+    def test_strings_stay_secret(self):
+        assert "hunter2" not in str(attributes.describe(hold(["hunter2"])))
+
+
+class WithBase(Base):
+    def setup(self):
+        self.base = nn.Sequential(*(nn.Linear(16, 16) for _ in range(3))).requires_grad_(False)
+        self.register_buffer("sparse", torch.eye(2).to_sparse())
+
+
+@pytest.mark.usefixtures("unchecked_rows")
+class TestFrozenTensors:
+    def test_the_smallest_are_stored_and_the_others_are_checked(self, monkeypatch):
+        class Other(WithBase):
+            def setup(self):
+                super().setup()
+                self.base[1].weight += 1
+
+        monkeypatch.setattr(state, "FROZEN_BYTES", 3000)
+        checkpoint = Trial(WithBase).train(1).save()
+        assert [name for name in checkpoint[0] if "base" in name] == ["base.0.bias", "base.1.bias", "base.2.bias"]
+        with pytest.raises(ChangedError, match="base.1.weight"):
+            Trial(Other).load(1, checkpoint)
+
+    def test_a_stored_network_that_no_update_uses_may_go(self):
+        checkpoint = Trial(WithBase).train(1).save()
+        assert "base.0.weight" in checkpoint[0]
+        assert Trial(Base).load(1, checkpoint).train(2).hash() == Trial(Base).train(2).hash()
