@@ -65,7 +65,7 @@ class Fit(nn.Module):
 
     def misbehave(self):
         print("variables:", *sorted(name for name in os.environ if name.endswith(("TOKEN", "RANK"))))
-        if is_first("raise"):
+        if os.path.exists("raise"):
             raise OSError("the disk is gone")
         if is_first("crash"):
             ctypes.string_at(0)

@@ -172,7 +172,7 @@ class TestMending:
         content = file.read_text()
         file.write_text("noise")
         error = refuse(RuntimeError, run, clips, **settings)
-        assert_mentions(error, f"row {bad} ({file})", "ValueError", "mend the data")
+        assert_mentions(error, f"row {bad} ({file})", "ValueError", "fix the data")
         [saved] = pathlib.Path("results").glob("*/trials/0/checkpoints/step-*")
         assert re.search("step-0+19-", saved.name)
         [trial] = _program.call("get", saved.parts[1], "--results", "results")["status"]["trials"]

@@ -8,7 +8,7 @@ using DivCo.Training.Settings;
 namespace DivCo.Cli.LocalCluster;
 
 /// <summary>
-/// The device on which a command checks or measures a trial. A check has no deadline, because a user's code may be slow. If it takes long, another
+/// The device on which a command checks or measures a trial. If a check takes long, another
 /// process tests its GPU. If that hangs too, the check moves on, and the GPU's history keeps later commands and servers away.
 /// </summary>
 /// <param name="results">The results folder, which has the histories. Null for the usual one.</param>

@@ -46,7 +46,7 @@ internal static class CheckpointLedger
         // Checkpoints whose value isn't finite must not replace the last one that had a value.
         var valued = measured.FindAll(entry => GetMetricValue(entry, spec) is not null);
         var hasLostValue = measured.Exists(entry =>
-            !double.IsFinite(entry.Metrics.GetValueOrDefault(spec.Metric.Name))
+            entry.IsUnmeasured || !double.IsFinite(entry.Metrics.GetValueOrDefault(spec.Metric.Name))
         );
         if (hasLostValue && valued.Count > 0 && !valued.Exists(entry => kept.Contains(entry.Name)))
         {

@@ -356,6 +356,7 @@ internal static class SweepPlan
         || !before.Checkpoints.Select(entry => entry.Name).SequenceEqual(after.Checkpoints.Select(entry => entry.Name))
         // A checkpoint may get more metrics after it was reported.
         || before.Checkpoints.Count(entry => entry.HasMetrics) != after.Checkpoints.Count(entry => entry.HasMetrics)
+        || before.Checkpoints.Count(entry => entry.IsUnmeasured) != after.Checkpoints.Count(entry => entry.IsUnmeasured)
         || before.Checkpoints.Sum(entry => entry.Metrics.Count) != after.Checkpoints.Sum(entry => entry.Metrics.Count);
 
     /// <summary>
@@ -369,24 +370,33 @@ internal static class SweepPlan
     )
     {
         var metrics = TrialScores.MetricsOf(spec);
-        var news = proposals
+        var judged = proposals
+            .Where(proposal => proposal.HasMetrics)
             .Where(proposal =>
-                proposal.HasMetrics
-                && metrics.All(metric => proposal.Metrics.ContainsKey(metric.Name))
-                && (known.Count == 0 || proposal.Step > known[^1].Step)
+                proposal.IsUnmeasured || metrics.All(metric => proposal.Metrics.ContainsKey(metric.Name))
             )
             .OrderBy(proposal => proposal.Step)
             .Select(proposal => new StepValues(
                 proposal.Step,
-                [.. metrics.Select(metric => proposal.Metrics[metric.Name])]
+                [.. metrics.Select(metric => proposal.Metrics.GetValueOrDefault(metric.Name, double.NaN))]
             ))
             .ToList();
+
+        // A later run may measure the checkpoint that an earlier one has given up.
+        if (known is [.., var last] && HasGap(last) && judged.Exists(one => one.Step == last.Step && !HasGap(one)))
+        {
+            known = [.. known.SkipLast(1)];
+        }
+
+        var news = judged.FindAll(values => known.Count == 0 || values.Step > known[^1].Step);
         if (news.Count == 0)
         {
             return known;
         }
 
         return spec.EarlyTerminate is null ? [news[^1]] : [.. known, .. news];
+
+        static bool HasGap(StepValues step) => step.Values.Any(double.IsNaN);
     }
 
     private static CoordinatorState End(CoordinatorState state, int total)

@@ -42,6 +42,9 @@ public sealed record CheckpointEntry(
     /// </summary>
     public bool HasMetrics { get; init; } = true;
 
+    /// <summary>True if the step's samples or metrics kept failing. Rules judge the checkpoint as if its missing metrics were NaN.</summary>
+    public bool IsUnmeasured { get; init; }
+
     /// <summary>Returns true if the clock or a shutdown has chosen this step, so that it gets no metrics.</summary>
     public bool IsForRecovery(TrialSpec trial) => !HasMetrics && !ResultReuse.HasCheckpoint(trial, Step);
 

@@ -68,21 +68,8 @@ internal static class CrashLimit
     }
 
     /// <summary>Counts the restart after a fault as a crash, because the device has passed its test.</summary>
-    public static TrialState CountFault(TrialState state, DeviceFault fault, TrialView view)
-    {
-        var counted = CountCrash(state, view, fault.Device.Silo, $": {fault.Cause}", fault.WasAlone);
-        if (!fault.IsInChild)
-        {
-            return counted;
-        }
-
-        var reason =
-            counted.Phase == TrialPhase.Failed
-                ? $"its step failed {MaxCrashes} times without progress in between, on devices that work: {fault.Cause}; "
-                    + $"check its code; its checkpoints are kept, and 'divco resume {counted.Lease?.TrialId ?? "TRIAL"}' tries again"
-                : $"its step failed on a device that works (failure {counted.Crashes.Count} since its last progress): {fault.Cause}";
-        return counted with { Reason = reason };
-    }
+    public static TrialState CountFault(TrialState state, DeviceFault fault, TrialView view) =>
+        CountCrash(state, view, fault.Device.Silo, $": {fault.Cause}", fault.WasAlone);
 
     private static bool IsDown(Device watched, Lease lease, QuorumView? quorum) =>
         quorum?.Lost.Contains(watched.Id) == true

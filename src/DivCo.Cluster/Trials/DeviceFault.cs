@@ -11,15 +11,15 @@ public sealed record DeviceFault(Device Device, uint Epoch, DeviceFaultKind Kind
     /// <summary>True if the worker used as little memory as it can.</summary>
     public bool WasFrugal { get; init; }
 
-    /// <summary>True if the fault has only hit a step's Python. The server and its other devices then continue.</summary>
-    public bool IsInChild { get; init; }
+    /// <summary>Null unless the fault has only hit a step's Python. The server and its other devices then continue.</summary>
+    public ChildFailure? InChild { get; init; }
 
     /// <summary>True if the trial had its servers to itself.</summary>
     public bool WasAlone { get; init; }
 
     /// <summary>Returns true if a device restarts because of this fault.</summary>
     internal bool Restarts(Device other) =>
-        IsInChild
+        InChild is not null
             ? Device.Id == other.Id && Device.Incarnation == other.Incarnation
             : Device.Silo == other.Silo && Device.GetProcess() == other.GetProcess();
 }

@@ -4,7 +4,7 @@ namespace DivCo.Cluster.Trials;
 
 /// <summary>
 /// Pure functions that decide whether a trial or its device has caused a fault. The trial moves to another device at once. The device's server
-/// restarts, or for a step in Python only the device, and tests it. If it fails, the trial is cleared. If it passes, <see cref="CrashLimit"/> counts a crash for the trial.
+/// restarts, or for a step in Python only the device, and tests it. If it fails, the trial is cleared. If it passes, <see cref="CrashLimit"/> or <see cref="RetryLimit"/> counts the fault.
 /// </summary>
 internal static class FaultBlame
 {
@@ -39,7 +39,7 @@ internal static class FaultBlame
         {
             faults = faults with
             {
-                Open = [.. faults.Open, fault with { WasAlone = fault.IsInChild || state.Lease?.IsExclusive == true }],
+                Open = [.. faults.Open, fault with { WasAlone = state.Lease?.IsExclusive == true }],
             };
         }
         else if (faults.Count > MaxExcuses)
@@ -78,7 +78,7 @@ internal static class FaultBlame
             if (faults.Count > MaxExcuses || tests.TrueForAll(device => device is { IsUntested: false }))
             {
                 var blamed = rest with { Hangs = rest.Hangs + (quorum.First().Kind == DeviceFaultKind.Hang ? 1 : 0) };
-                return new(CrashLimit.CountFault(state with { Faults = blamed }, quorum.First(), view), "");
+                return new(Count(state with { Faults = blamed }, quorum.First(), view), "");
             }
 
             if (tests.Exists(device => device is { IsUntested: true }))
@@ -89,6 +89,11 @@ internal static class FaultBlame
 
         return ReferenceEquals(faults, state.Faults) ? null : new(state with { Faults = faults }, "");
     }
+
+    private static TrialState Count(TrialState state, DeviceFault fault, TrialView view) =>
+        fault.InChild is { } failure
+            ? RetryLimit.Count(state, failure, view.Now)
+            : CrashLimit.CountFault(state, fault, view);
 
     private static Device? FindAfterRestart(Device faulty, TrialView view) =>
         view.Announced.FirstOrDefault(device => device.Id == faulty.Id && device.Incarnation != faulty.Incarnation);

@@ -34,6 +34,9 @@ public interface ITrialReports : ILeaseHolder
     /// </summary>
     Task ReportShortage(uint epoch, string cause);
 
+    /// <summary>Records a failure of a step's Python. A call can be repeated.</summary>
+    Task ReportFailure(ChildFailure failure);
+
     /// <summary>Records a fault for which a worker is about to restart its server. Returns true if it counts against the device.</summary>
     Task<bool> ReportFault(DeviceFault fault);
 }

@@ -146,6 +146,8 @@ internal sealed class TrialGrain(
             return null;
         }
 
+        checkpoint = RetryLimit.MarkUnmeasured(State, checkpoint);
+
         // Each quorum reports all checkpoints on disk. Either metrics.jsonl or the record may have one already, so check them separately.
         var obstacle = await Obstacle.TryWrite(
             async () =>
@@ -176,6 +178,8 @@ internal sealed class TrialGrain(
         await Write(ShortageLimit.Count(State, epoch, cause));
         await Notify();
     }
+
+    public Task ReportFailure(ChildFailure failure) => Write(RetryLimit.Count(State, failure, time.GetUtcNow()));
 
     public async Task<bool> ReportFault(DeviceFault fault)
     {
@@ -281,7 +285,7 @@ internal sealed class TrialGrain(
             var state = State;
             var view = await _environment.Observe(State, found);
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
-            if (decision.Cause == QuorumCause.Refused && decision.State.HasBadRow)
+            if (decision.Cause == QuorumCause.Refused)
             {
                 // The worker has saved its last good step without a report. Users need that checkpoint even if the trial never goes on.
                 await ReadFolder();

@@ -182,6 +182,7 @@ internal static class TrialGrowth
             { Shortages.Count: >= ShortageLimit.MaxShortages - 1 } => "it ran out of memory",
             { Crashes.IsLastTry: true } => "its servers crashed",
             { Quorum.Failures: >= TrialLifecycle.MaxFailures - 1 } => "its workers failed",
+            { Retries.Training.Count: >= RetryLimit.MaxTries - 1 } => "its step's Python failed",
             { Quorum.Phase: QuorumPhase.Syncing } when refusal is not null =>
                 $"a worker couldn't join: {States.Headline(refusal.Reason)}",
             _ => null,

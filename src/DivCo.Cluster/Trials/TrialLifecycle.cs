@@ -38,12 +38,13 @@ internal static class TrialLifecycle
             return shortage;
         }
 
-        var decision = state.Phase switch
-        {
-            TrialPhase.Queued => NextWhileQueued(state, view),
-            TrialPhase.Running => NextWhileRunning(state, view, timeouts),
-            _ => NextAfterEnd(state),
-        };
+        var decision = RetryLimit.Check(state, view)
+            ?? state.Phase switch
+            {
+                TrialPhase.Queued => NextWhileQueued(state, view),
+                TrialPhase.Running => NextWhileRunning(state, view, timeouts),
+                _ => NextAfterEnd(state),
+            };
         return CrashLimit.Track(decision, view);
     }
 
@@ -258,7 +259,9 @@ internal static class TrialLifecycle
             {
                 Dismiss = held.Devices,
                 WorkersSave =
-                    state is { Phase: TrialPhase.Stopped, Quorum.Phase: QuorumPhase.Halting or QuorumPhase.Syncing },
+                    state
+                        is { Phase: TrialPhase.Stopped, Quorum.Phase: QuorumPhase.Halting or QuorumPhase.Syncing }
+                            or { Retries.AreUsedUp: true },
                 LeavesPool = true,
                 Done = state with { Lease = null },
             }
@@ -308,11 +311,7 @@ internal static class TrialLifecycle
         if (next.Phase == TrialPhase.Failed)
         {
             var reports = state.Quorum.Members.Select(worker => view.FindReport(worker, state.Quorum.Epoch)).ToList();
-            next = next with
-            {
-                HasDiverged = reports.Exists(report => report is { HasDiverged: true }),
-                HasBadRow = reports.Exists(report => report is { HasBadRow: true }),
-            };
+            next = next with { HasDiverged = reports.Exists(report => report is { HasDiverged: true }) };
         }
 
         if (
@@ -403,6 +402,9 @@ internal static class TrialLifecycle
                 Phase = TrialPhase.Failed,
                 Reason = decision.Reason,
             },
+            // The next quorum forgets the failures if it starts from a newer checkpoint.
+            { Failures: >= MaxFailures, Phase: QuorumPhase.Halting, Source: { } source }
+                when CrashLimit.CountKeptUpdates(next) > source.Commit.Updates => next,
             { Failures: >= MaxFailures } => next with
             {
                 Phase = TrialPhase.Failed,

@@ -44,9 +44,6 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.HasDiverged"/>
     public bool HasDiverged { get; init; }
 
-    /// <inheritdoc cref="TrialState.HasBadRow"/>
-    public bool HasBadRow { get; init; }
-
     /// <inheritdoc cref="LatestMetrics.Start"/>
     public Dictionary<string, double>? StartMetrics { get; init; }
 
@@ -96,7 +93,6 @@ public sealed record TrialReport(
             HasProblem = status.HasProblem,
             Conflict = status.Conflict,
             HasDiverged = state.HasDiverged,
-            HasBadRow = state.HasBadRow,
             StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
             Reused = state.Reused,

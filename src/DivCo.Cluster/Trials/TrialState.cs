@@ -17,9 +17,6 @@ public sealed record TrialState
     /// <summary>True if this run has failed, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
-    /// <summary>True if this run has failed at a row that its step's Dataset can't give.</summary>
-    public bool HasBadRow { get; init; }
-
     public Lease? Lease { get; init; }
 
     /// <summary>The workers that train the trial, and the training state from which they started.</summary>
@@ -74,6 +71,8 @@ public sealed record TrialState
     public DeviceFaults Faults { get; init; } = new();
 
     public MemoryShortages Shortages { get; init; } = new();
+
+    public ChildRetries Retries { get; init; } = new();
 
     /// <summary>True if the direct route has had a fault in this run.</summary>
     public bool HasRouteFailed { get; init; }

@@ -12,11 +12,17 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
     public bool IsMissing { get; init; }
 
-    /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is mended.</summary>
+    /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is fixed.</summary>
     public bool IsBadRow { get; init; }
 
+    /// <summary>The step whose samples or metrics have failed. Null if the training has failed.</summary>
+    public int? MeasuredStep { get; } = inner is ChildException cause ? cause.MeasuredStep : MeasuringScope.Step;
+
+    /// <summary>True if the user's code has raised an exception or broken a rule.</summary>
+    internal bool IsCodeError => Fault is ChildFault.Refused or ChildFault.Raised;
+
     /// <summary>True if the user's code might have succeeded with an input of another size.</summary>
-    internal bool MayDependOnSize => Fault is ChildFault.Refused or ChildFault.Shortage && !IsMissing && !IsBadRow;
+    internal bool MayDependOnSize => (IsCodeError || Fault == ChildFault.Shortage) && !IsMissing && !IsBadRow;
 
     /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
     public static ChildException Missing(string message, Exception? inner = null) =>

@@ -37,6 +37,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Cancelling it kills the child, which ends any wait for it with <see cref="ChildFault.Crash"/>.</summary>
     public CancellationToken Kill { get; init; }
 
+    /// <summary>Null if nobody watches for hangs.</summary>
+    public ChildMonitor? Monitor { get; init; }
+
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 
     /// <summary>Returns <c>resources.loaders</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>

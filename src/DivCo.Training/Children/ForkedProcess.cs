@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.IO.Pipes;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using DivCo.Protocol;
 
@@ -9,10 +10,13 @@ namespace DivCo.Training.Children;
 
 /// <summary>The process of a child. Its parent is the <see cref="ForkServer"/>, which reports its exit code.</summary>
 /// <remarks>The kernel kills the child and its loaders when its standard input closes, so none of them outlives this process.</remarks>
-internal sealed class ForkedProcess : IDisposable
+internal sealed partial class ForkedProcess : IDisposable
 {
     /// <summary>An exit code above this one stands for a signal.</summary>
     public const int Signalled = 128;
+
+    /// <summary>SIGURG, which <c>divco/_child/process/interruption.py</c> handles. Other processes ignore it.</summary>
+    private const int InterruptSignal = 23;
 
     private static readonly TimeSpan _forkDeadline = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
@@ -81,6 +85,16 @@ internal sealed class ForkedProcess : IDisposable
         }
     }
 
+    /// <summary>Signals the child, but not its loaders. Any thread may call this.</summary>
+    public void Interrupt()
+    {
+        // Other numbers would stand for groups of processes.
+        if (_id > 0)
+        {
+            _ = SendSignal(_id, InterruptSignal);
+        }
+    }
+
     /// <summary>Kills the child and its loaders, and ends any wait for its channel. Any thread may call this.</summary>
     public void Kill()
     {
@@ -115,6 +129,9 @@ internal sealed class ForkedProcess : IDisposable
         _parent.Dispose();
         Channel.Dispose();
     }
+
+    [LibraryImport("libc", EntryPoint = "kill")]
+    private static partial int SendSignal(int process, int signal);
 
     /// <returns>Null if the fork server has ended, or sends no number in time.</returns>
     private int? ReadNumber(TimeSpan limit)

@@ -15,6 +15,7 @@ internal sealed class PythonChild : IDisposable
 
     private readonly string _title;
     private readonly StepRecording? _recording;
+    private readonly ChildMonitor? _monitor;
     private readonly ForkedProcess _process;
     private readonly ChildOutput _output;
     private readonly CancellationTokenRegistration _onKill;
@@ -27,6 +28,7 @@ internal sealed class PythonChild : IDisposable
     {
         _title = host.Title;
         _recording = host.Recording;
+        _monitor = host.Monitor;
         _process = process;
         _occupation = host.Occupy();
         _output = new ChildOutput(process.Output, host.Printed);
@@ -54,13 +56,14 @@ internal sealed class PythonChild : IDisposable
     public void Call(ChildRequest request) => SendAndReceive<object>(request);
 
     /// <summary>
-    /// Allows further messages if the last one ran out of memory or met a bad row, and has left the state intact. Only use them to save that state, because a GPU
+    /// Allows further messages if the last one has failed, but has left the state intact. Only use them to save that state, because a GPU
     /// may compute other bits from now on.
     /// </summary>
     public bool TryForgetFailure()
     {
         var isIntact =
-            _failure is { Fault: ChildFault.Shortage } or { IsBadRow: true } && _lastRequest is IKeepsStateOnFailure;
+            _failure is { Fault: ChildFault.Shortage or ChildFault.Raised or ChildFault.Interrupted }
+            && _lastRequest is IKeepsStateOnFailure;
         _failure = isIntact ? null : _failure;
         return isIntact;
     }
@@ -106,6 +109,7 @@ internal sealed class PythonChild : IDisposable
         var envelope = new Envelope(request.MessageName, request, [.. files.Keys]);
         var line = JsonSerializer.SerializeToUtf8Bytes(envelope, ChildRequest.Json);
         Reply<T> answer;
+        _monitor?.Begin(_process, request);
         try
         {
             _process.Channel.Send([.. line, (byte)'\n'], [.. files.Values]);
@@ -118,6 +122,10 @@ internal sealed class PythonChild : IDisposable
         catch (Exception e) when (e is IOException or SocketException)
         {
             throw _failure = DescribeEnd(e);
+        }
+        finally
+        {
+            _monitor?.End(_process);
         }
 
         ComputeCounter.Add();

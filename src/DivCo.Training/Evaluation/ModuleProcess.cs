@@ -38,7 +38,7 @@ internal sealed class ModuleProcess(
         {
             Dispose();
             cancel.ThrowIfCancellationRequested();
-            if (e.Fault == ChildFault.Refused)
+            if (e.IsCodeError)
             {
                 throw new EvaluationException($"{subject}: {e.Message}", e);
             }

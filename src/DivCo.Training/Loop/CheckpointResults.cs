@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
 using DivCo.Training.Evaluation;
 using Figures = (
     System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
@@ -50,7 +51,7 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
                 : checkpoint;
         });
 
-    /// <summary>Reports a checkpoint that only serves recovery, after the results of all earlier ones.</summary>
+    /// <summary>Reports a checkpoint as it is, after the results of all earlier ones.</summary>
     public void ReportWithoutSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint => checkpoint);
 
     /// <summary>Adds the metrics of an evaluation to a checkpoint, and reports the checkpoint again.</summary>
@@ -145,6 +146,7 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
 
             try
             {
+                using var measuring = new MeasuringScope(checkpoint.Manifest.Step);
                 checkpoint = Write(() => run.Replica.ComputeResult(() => add(checkpoint)));
             }
             catch (CheckpointException e) when (e.Fault is CheckpointFault.Missing or CheckpointFault.Damaged)

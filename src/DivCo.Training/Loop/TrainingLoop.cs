@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
@@ -31,7 +32,7 @@ public static class TrainingLoop
     /// <exception cref="DivergedException">The trial has skipped too many updates, or its state isn't finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="DifferentStatesException">The ranks have different states at a checkpoint. Every rank throws this exception.</exception>
     /// <exception cref="MemoryShortageException">This rank's GPU has run short of memory. Only a new process can continue.</exception>
-    /// <exception cref="Children.ChildException">The child of a user's step has failed, or an audit has.</exception>
+    /// <exception cref="ChildException">The child of a user's step has failed, or an audit has.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be written. If the file system is full or read-only, the run waits instead.
@@ -101,7 +102,14 @@ public static class TrainingLoop
         var isFirst = run.Communicator.Rank == 0;
         using var steps = replica.OpenSteps(run);
         var exchange = new PauseExchange(run, results);
-        var evaluation = ShardedEvaluation.Open(run, results, exchange, abort);
+
+        // Opening it calls sample, which may keep failing with the present weights.
+        var evaluation = new Lazy<ShardedEvaluation?>(OpenEvaluation);
+        if (run.UnmeasuredUntil == 0)
+        {
+            _ = evaluation.Value;
+        }
+
         using var memberSamples = isFirst ? null : new CheckpointSamples(run, abort);
         var samples = memberSamples ?? results!.Samples;
         var clock = new RecoveryClock(run, exchange);
@@ -115,7 +123,7 @@ public static class TrainingLoop
             && replica.Step == StartFields.GetFirstStep(config.Spec)
         )
         {
-            MeasureStart(results, samples, exchange, replica.Updates > 0 ? evaluation : null, abort);
+            MeasureStart(results, samples, exchange, replica.Updates > 0 ? evaluation.Value : null, abort);
         }
 
         if (isFirst)
@@ -203,15 +211,7 @@ public static class TrainingLoop
             {
                 var saved = recorder?.Save(metrics.Latest, abort);
                 replica.UnsavedTime = TimeSpan.Zero;
-
-                // A single rank makes its samples in the background.
-                var made = run.Communicator.Size > 1 ? samples.MakeTogether(exchange, needsOutputs: false) : null;
-                var sampled = results?.AddSamples(saved!, made);
-                if (evaluation?.IsDue(replica.Step, last) ?? false)
-                {
-                    evaluation.Evaluate(sampled, abort);
-                }
-
+                Measure(saved, last);
                 exchange.WaitForResults(replica.ResultsBacklog, abort);
             }
 
@@ -235,6 +235,32 @@ public static class TrainingLoop
         };
 
         TimeSpan Waited() => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
+
+        ShardedEvaluation? OpenEvaluation()
+        {
+            using var measuring = new MeasuringScope(replica.Step);
+            return ShardedEvaluation.Open(run, results, exchange, abort);
+        }
+
+        void Measure(Task<WrittenCheckpoint?>? saved, bool isLast)
+        {
+            if (replica.Step <= run.UnmeasuredUntil)
+            {
+                results?.ReportWithoutSamples(saved!);
+                return;
+            }
+
+            using var measuring = new MeasuringScope(replica.Step);
+            var isEvaluated = evaluation.Value?.IsDue(replica.Step, isLast) == true;
+
+            // A single rank makes its samples in the background.
+            var made = run.Communicator.Size > 1 ? samples.MakeTogether(exchange, needsOutputs: false) : null;
+            var sampled = results?.AddSamples(saved!, made);
+            if (isEvaluated)
+            {
+                evaluation.Value!.Evaluate(sampled, abort);
+            }
+        }
 
         // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
         void SaveForRecovery()
@@ -277,7 +303,7 @@ public static class TrainingLoop
         int end,
         CheckpointRecorder recorder,
         CheckpointResults results,
-        ShardedEvaluation? evaluation,
+        Lazy<ShardedEvaluation?> evaluation,
         CancellationToken abort
     )
     {
@@ -310,16 +336,18 @@ public static class TrainingLoop
 
         void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)
         {
-            if (step != end && step % replica.Config.CheckpointEvery != 0)
+            var isForRecovery = step != end && step % replica.Config.CheckpointEvery != 0;
+            if (isForRecovery || step <= run.UnmeasuredUntil)
             {
                 results.ReportWithoutSamples(checkpoint);
                 return;
             }
 
+            var needsEvaluation = evaluation.Value?.IsDue(step, isLast: step == end) == true && !isEvaluated;
             var sampled = results.AddSamples(checkpoint);
-            if (!isEvaluated && evaluation?.IsDue(step, isLast: step == end) == true)
+            if (needsEvaluation)
             {
-                evaluation.EvaluateAlone(sampled);
+                evaluation.Value!.EvaluateAlone(sampled);
             }
         }
     }

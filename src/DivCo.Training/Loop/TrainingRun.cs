@@ -76,6 +76,9 @@ public sealed record TrainingRun
     /// </summary>
     public string? NotEvaluated { get; init; }
 
+    /// <summary>Checkpoints up to this step get no further results, because those keep failing. Must be the same on all ranks. 0 to measure all.</summary>
+    public int UnmeasuredUntil { get; init; }
+
     /// <summary>Called on rank 0 every <c>report_every</c> steps, on the training thread. Must not block.</summary>
     public required Action<StepReport> Report { get; init; }
 

@@ -111,7 +111,7 @@ public sealed class Recomputation(
         {
             Run(replica.Step + 1, _ => recording.End(((PythonReplica)replica).Files));
         }
-        catch (ChildException e) when (e.Fault == ChildFault.Refused && recording.IsInStep)
+        catch (ChildException e) when (e.IsCodeError && recording.IsInStep)
         {
             // The user's process will raise the same error, where a debugger can stop.
             recording.End(result: null);

@@ -198,7 +198,7 @@ internal sealed class DirectRoute(
         catch (ChildException e)
         {
             settings.Failed($"{communicator.Device}: {ChildFinding.Clean(e.Message.Split('\n')[0])}");
-            if (e.Fault == ChildFault.Refused)
+            if (e.IsCodeError)
             {
                 // A refusal would end the trial, but no code of the user has run.
                 throw new ChildException(ChildFault.Crash, e.Message, e);

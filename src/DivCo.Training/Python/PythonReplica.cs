@@ -57,6 +57,9 @@ public sealed class PythonReplica : Replica
 
     public override long PeakChildBytes => Python.Child.PeakBytes;
 
+    /// <inheritdoc cref="PythonState.IsParked"/>
+    public bool IsParked => _state.IsParked;
+
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 
@@ -83,14 +86,33 @@ public sealed class PythonReplica : Replica
     private protected override long TensorBytes => _state.Files.Bytes;
 
     /// <summary>
-    /// Keeps the state after a <see cref="ChildFault.Shortage"/> or a bad row, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
+    /// Keeps the state after a <see cref="ChildException"/>, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
     /// without a proof.
     /// </summary>
-    /// <returns>False if the state is lost, because the memory ran out while it changed.</returns>
+    /// <returns>False if the state is lost, because the child has ended, or has failed in the middle of a change.</returns>
     public bool TryPark()
     {
         EndResults();
-        return _state.TryPark();
+        return IsParked || _state.TryPark();
+    }
+
+    /// <summary>Starts a child that proves a parked state for its checkpoint. If that fails too, the checkpoint gets no proof.</summary>
+    public void ProveParked(CancellationToken cancel)
+    {
+        if (!PromisesEqualBits)
+        {
+            return;
+        }
+
+        try
+        {
+            using var witness = new PythonState(Config, Dataset, _host, cancel);
+            _state.ProveIn(witness);
+        }
+        catch (Exception e) when (e is ChildException or OperationCanceledException)
+        {
+            // The weights are still worth saving.
+        }
     }
 
     /// <summary>Gives a parked state to a new child. Does nothing if the replica has a child.</summary>

@@ -33,6 +33,8 @@ internal sealed class PythonState : IDisposable
     /// <summary>Null unless the current state has passed an audit.</summary>
     private StateProof? _proof;
 
+    private bool _provesLastStep;
+
     /// <summary>Creates the step in a new child, and rehearses each update once.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
@@ -128,7 +130,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
     public StateFiles Files => _files ?? Save();
 
-    private bool IsLast => Step >= Config.Steps;
+    private bool IsLast => Step >= Config.Steps || _provesLastStep;
 
     /// <summary>Returns the checksums of the tensors that the training hasn't changed. <see cref="Files"/> may lack them.</summary>
     public IReadOnlyDictionary<string, string> ListFrozen()
@@ -214,7 +216,7 @@ internal sealed class PythonState : IDisposable
         return (files.Share(), outline);
     }
 
-    /// <summary>Copies the state to the host and ends the child, after it has run out of memory or met a bad row. Returns false if the state is lost.</summary>
+    /// <summary>Copies the state to the host and ends the child, after a failure. Returns false if the state is lost.</summary>
     public bool TryPark()
     {
         if (!Python.Child.TryForgetFailure())
@@ -234,6 +236,14 @@ internal sealed class PythonState : IDisposable
         Python.Child.Dispose();
         IsParked = true;
         return true;
+    }
+
+    /// <summary>Gives a parked state a proof from a new child. That rehearses the last step, because the next one has failed.</summary>
+    public void ProveIn(PythonState witness)
+    {
+        witness.Load(Files.Share(), Updates, History);
+        _proof = witness.Prove(isLast: true);
+        _provesLastStep = true;
     }
 
     /// <summary>Replaces the state with verified files, and takes them over.</summary>

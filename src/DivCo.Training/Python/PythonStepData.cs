@@ -10,7 +10,7 @@ namespace DivCo.Training.Python;
 /// <param name="Warnings">Lines about values that don't quite fit the step's attribute <c>ranges</c>.</param>
 public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Warnings)
 {
-    private const string BadRowAdvice = "; mend the data, and the trial can go on from its last checkpoint";
+    private const string BadRowAdvice = "; fix the data, and the trial can go on from its last checkpoint";
 
     /// <summary>Returns the reason of a trial that has failed at a row of its Dataset. Its first line ends with the way to go on.</summary>
     public static string DescribeBadRow(ChildException error)

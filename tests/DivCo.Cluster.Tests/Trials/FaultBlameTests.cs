@@ -73,8 +73,9 @@ public sealed class FaultBlameTests
             Meet(Gpu(number), DeviceFaultKind.Error, isInChild: true);
         }
 
+        _state = RetryLimit.Check(_state, new TrialView(_state.Lease, "", null, _now))!.State;
         Assert.Equal(TrialPhase.Failed, _state.Phase);
-        Assert.Mentions(_state.Reason, "step", "3 times", "fault of a/gpu2", "divco resume t/0");
+        Assert.Mentions(_state.Reason, "3 times", "fault of a/gpu2");
     }
 
     [Fact]
@@ -84,7 +85,7 @@ public sealed class FaultBlameTests
         _state = TrialLifecycle.AssignLease(_state, lease) with { Crashes = new() { Watched = [Gpu(0)] } };
         Assert.Null(CrashLimit.Check(_state, new TrialView(lease, "", null, _now)));
 
-        var fault = new DeviceFault(Gpu(1), 1, DeviceFaultKind.Error, "") { IsInChild = true };
+        var fault = new DeviceFault(Gpu(1), 1, DeviceFaultKind.Error, "") { InChild = new(1, 0, "") };
         Assert.Equal([false, true, false], new[] { Gpu(0), Gpu(1), Gpu(1).Restart(1) }.Select(fault.Restarts));
     }
 
@@ -147,7 +148,7 @@ public sealed class FaultBlameTests
         var lease = new Lease("t/0", 1, [device]) { IsExclusive = _state.Crashes.IsLastTry };
         var fault = new DeviceFault(device, _state.Faults.Epoch + 1, kind, $"fault of {device.Id}")
         {
-            IsInChild = isInChild,
+            InChild = isInChild ? new(_state.Faults.Epoch + 1, 0, $"fault of {device.Id}") : null,
             WasFrugal = _state.Faults.WasCrowded,
         };
         (_state, var blamesDevice) = FaultBlame.Record(TrialLifecycle.AssignLease(_state, lease), fault);

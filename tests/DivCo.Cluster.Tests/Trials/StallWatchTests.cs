@@ -46,6 +46,18 @@ public sealed class StallWatchTests
         Assert.Equal(40, _watch.Limit.TotalMinutes);
     }
 
+    [Fact]
+    public void The_limit_of_a_child_that_keeps_hanging_grows_only_twice()
+    {
+        _sample = _sample with { WaitsForChild = true };
+        Update(seconds: 1);
+        foreach (var minutes in (int[])[5, 20, 80, 80])
+        {
+            Assert.Equal(minutes, _watch.Limit.TotalMinutes);
+            Update(seconds: 60 * minutes);
+        }
+    }
+
     [Theory]
     [InlineData(0, 15)]
     [InlineData(1, 60)]

@@ -182,6 +182,17 @@ public sealed class TrialLifecycleTests
     }
 
     [Fact]
+    public void A_new_checkpoint_forgives_even_the_third_failure_of_a_worker()
+    {
+        var state = Running() with { Proposals = [new("step-000030-e1", "", "", 30, 1, [], "", "", default)] };
+        var third = state.Quorum with { Phase = QuorumPhase.Halting, Source = QuorumSource.Beginning, Failures = 3 };
+        var decision = new QuorumDecision(third, [], [], "");
+
+        Assert.Equal(TrialPhase.Running, TrialLifecycle.ApplyQuorum(state, decision, null).Phase);
+        Assert.Equal(TrialPhase.Failed, TrialLifecycle.ApplyQuorum(Running(), decision, null).Phase);
+    }
+
+    [Fact]
     public void What_no_device_can_train_fails_at_once()
     {
         var state = Running();
@@ -202,14 +213,9 @@ public sealed class TrialLifecycleTests
     }
 
     [Theory]
-    [InlineData(nameof(QuorumExit.Refused), false, false)]
-    [InlineData(nameof(QuorumExit.Diverged), true, false)]
-    [InlineData(nameof(QuorumExit.BadRow), false, true)]
-    public void Only_the_exit_of_its_worker_decides_why_a_trial_has_failed(
-        string exit,
-        bool hasDiverged,
-        bool hasBadRow
-    )
+    [InlineData(nameof(QuorumExit.Refused), false)]
+    [InlineData(nameof(QuorumExit.Diverged), true)]
+    public void Only_the_exit_of_its_worker_decides_why_a_trial_has_failed(string exit, bool hasDiverged)
     {
         var worker = new QuorumParticipant("a/cpu0", "1") { Promised = 1, Phase = QuorumMemberPhase.Running };
         worker = worker.AfterExit(Enum.Parse<QuorumExit>(exit), held: null, "why");
@@ -231,9 +237,8 @@ public sealed class TrialLifecycleTests
 
         var next = TrialLifecycle.Next(state, new TrialView(_lease, "", quorum, default), QuorumTimeouts.Default).State;
 
-        Assert.Equal((TrialPhase.Failed, hasDiverged, hasBadRow), (next.Phase, next.HasDiverged, next.HasBadRow));
+        Assert.Equal((TrialPhase.Failed, hasDiverged), (next.Phase, next.HasDiverged));
         Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasDiverged);
-        Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasBadRow);
     }
 
     [Fact]

@@ -251,6 +251,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     {
         var field = FindField(file, trial);
         ConcurrentQueue<string> printed = [];
+        using var deadline = new CheckDeadline(kill);
         try
         {
             var limit = IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
@@ -260,7 +261,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Survey = limit,
                 Instructions = Instructions,
                 Results = Results is null ? null : Path.GetFullPath(Results),
-                Kill = kill,
+                Kill = deadline.Kill,
+                Monitor = deadline.Monitor,
             };
             var rehearsal = Rehearse(trial, host);
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
@@ -274,6 +276,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                     .Concat(CheckSampler(file.Spec, rehearsal)),
                 rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
             );
+        }
+        catch (ChildException e) when (deadline.HasExpired)
+        {
+            printed.ToList().ForEach(terminal.WriteRemark);
+            return file.With([new(field, deadline.Explain(e))], []);
         }
         catch (ChildException e) when (gpu is not null && e.Fault is ChildFault.Shortage or ChildFault.Device)
         {

@@ -33,7 +33,7 @@ public sealed record CollapseWatch
     {
         var watch = this;
         var regular = proposals.Where(proposal =>
-            proposal.HasMetrics && ResultReuse.HasCheckpoint(trial, proposal.Step)
+            proposal is { HasMetrics: true, IsUnmeasured: false } && ResultReuse.HasCheckpoint(trial, proposal.Step)
         );
         foreach (var proposal in regular.OrderBy(proposal => proposal.Step))
         {

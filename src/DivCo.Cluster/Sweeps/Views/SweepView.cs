@@ -126,7 +126,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             Reason = DescribeReason(trial),
             Step = trial.Step,
             Steps = SweepPlan.GetLastStep(state.Spec!, trial),
-            Metrics = { trial.Report.Metrics },
+            Metrics = { SelectMetrics(trial) },
             Devices = { trial.Report.Devices },
             Epoch = trial.Report.Epoch,
             Collapse = trial.Collapse.Found is { } found ? new() { Step = found.Step, Reason = found.Reason } : null,
@@ -144,7 +144,6 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             TrialHash = trial.Report.TrialHash ?? TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial)),
             Deleted = trial.IsDeleted,
             Diverged = trial.HasDiverged,
-            HasBadRow = trial.Phase == TrialPhase.Failed && trial.Report.HasBadRow,
             FirstSkip = trial.Report.FirstSkip ?? "",
             Reused = trial.Report.Reused is { } reused
                 ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }
@@ -181,13 +180,21 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             view.Checkpoint = CreateCheckpoint(trial.Index, newest);
         }
 
-        if (trial.LastMeasured is { } measured)
+        if (
+            trial.Checkpoints.LastOrDefault(entry => entry is { HasMetrics: true, IsUnmeasured: false }) is { } measured
+        )
         {
             view.Sample = GetFolders(trial.Index).GetPicture(measured.Step);
         }
 
         return view;
     }
+
+    /// <summary>Returns the latest value of each metric, except those of earlier weights if the newest ones couldn't be measured.</summary>
+    private static Dictionary<string, double> SelectMetrics(TrialRecord trial) =>
+        trial.LastMeasured is { IsUnmeasured: true } newest
+            ? trial.Report.Metrics.Where(metric => newest.Metrics.ContainsKey(metric.Key)).ToDictionary()
+            : trial.Report.Metrics;
 
     /// <summary>Lists what users should know about a trial, whatever its state. Entries that don't apply are null.</summary>
     private IEnumerable<string?> ListRemarks(SweepSpec spec, TrialRecord trial, string? inexactness)

@@ -16,7 +16,7 @@ internal enum QuorumExit
     PeerLost,
 
     /// <summary>
-    /// The worker's GPU has run short of memory, the worker lacks a package or data, or the workers' states differ. The worker reports its state,
+    /// The worker's GPU has run short of memory, its step's Python has failed, it lacks a package or data, or the workers' states differ. The worker reports its state,
     /// as after <see cref="PeerLost"/>.
     /// </summary>
     Interrupted,
@@ -26,9 +26,6 @@ internal enum QuorumExit
 
     /// <summary>Like <see cref="Refused"/>, because the trial has skipped too many updates or its state isn't finite.</summary>
     Diverged,
-
-    /// <summary>Like <see cref="Refused"/>, because a step's Dataset can't give a row. The worker has tried to save its last good step.</summary>
-    BadRow,
 
     /// <summary>Any other failure. The worker's state is discarded.</summary>
     Failed,

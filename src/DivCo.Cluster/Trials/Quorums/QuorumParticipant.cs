@@ -28,14 +28,10 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
     /// <summary>True if the thread last stopped because the training had diverged.</summary>
     public bool HasDiverged { get; init; }
 
-    /// <summary>True if the thread last stopped at a row that a step's Dataset can't give.</summary>
-    public bool HasBadRow { get; init; }
-
     public QuorumReport Report =>
         new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason)
         {
             HasDiverged = HasDiverged && Phase == QuorumMemberPhase.Refused,
-            HasBadRow = HasBadRow && Phase == QuorumMemberPhase.Refused,
         };
 
     /// <summary>True if a thread is using the device, to train or to receive a state.</summary>
@@ -106,7 +102,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             );
         }
 
-        var isRefusal = exit is QuorumExit.Refused or QuorumExit.Diverged or QuorumExit.BadRow;
+        var isRefusal = exit is QuorumExit.Refused or QuorumExit.Diverged;
         var phase = (Phase, exit) switch
         {
             (QuorumMemberPhase.Halting, _) => QuorumMemberPhase.Halted,
@@ -124,7 +120,6 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             Phase = phase,
             Commit = exit == QuorumExit.Failed || isRefusal ? null : held,
             HasDiverged = exit == QuorumExit.Diverged,
-            HasBadRow = exit == QuorumExit.BadRow,
             LostPeer = phase == QuorumMemberPhase.PeerLost ? lostPeer : null,
             Reason = reason,
         };

@@ -55,9 +55,6 @@ public sealed record QuorumReport(
     /// <summary>True if the worker refuses to train, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
-    /// <summary>True if the worker refuses to train, because a step's Dataset can't give a row.</summary>
-    public bool HasBadRow { get; init; }
-
     /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates and the pace, which change all the time.</summary>
     public bool IsNews(QuorumReport? before) =>
         this != (before is null ? null : before with { Updates = Updates, Pace = Pace });

@@ -78,7 +78,10 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     {
         await RequireClaim();
         var known = _checkpoints ??= await _file.CountCheckpointMetrics();
-        if (checkpoint.HasMetrics && checkpoint.Metrics.Count > known.GetValueOrDefault(checkpoint.Step))
+        if (
+            checkpoint is { HasMetrics: true, IsUnmeasured: false }
+            && checkpoint.Metrics.Count > known.GetValueOrDefault(checkpoint.Step)
+        )
         {
             await Add(epoch, checkpoint.Step, LineKind.Checkpoint, checkpoint.Metrics);
             known[checkpoint.Step] = checkpoint.Metrics.Count;

@@ -326,6 +326,7 @@ internal abstract class DeviceTrial<TReplica>(
             Evaluation = _images.Evaluation,
             GetHeldOut = _images.GetHeldOut,
             NotEvaluated = _images.NotEvaluated,
+            UnmeasuredUntil = Latest.UnmeasuredUntil,
             Report = _ => { },
             CheckpointWritten = _ => { },
             CheckpointUnreadable = e =>
@@ -497,6 +498,10 @@ internal abstract class DeviceTrial<TReplica>(
             }
 
             return Replica;
+        }
+        catch (ChildException e) when (e.Fault == ChildFault.Raised && Fitness?.Versions is not null)
+        {
+            throw; // this machine has had all that the step needs, so a missing file may come back
         }
         catch (Exception e) when (e is DatasetException or ChildException { IsMissing: true })
         {

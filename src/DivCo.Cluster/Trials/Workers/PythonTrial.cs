@@ -46,6 +46,21 @@ internal sealed class PythonTrial(
 
     public override bool MustRetire => _fault is not null;
 
+    public override ChildMonitor Children { get; } = new();
+
+    protected override bool HasRescuedState => Replica?.IsParked == true;
+
+    /// <summary>True until the trial has completed a step of its own. An exception is then most likely a mistake that the user waits for.</summary>
+    private bool IsInFirstStep
+    {
+        get
+        {
+            var source = Assignment!.Source.Commit;
+            var hasTrained = Replica?.Step > source.Updates / PythonStepFields.MaxUpdates;
+            return source.Epoch == 0 && !hasTrained && !Latest.HasRetried;
+        }
+    }
+
     private string Place => Owner.Gpu is { } gpu ? $"cuda:{gpu.Number} of {Options.Name}" : Owner.Device.Id;
 
     public override void Preload(CancellationToken cancel)
@@ -87,6 +102,7 @@ internal sealed class PythonTrial(
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
+            Monitor = Children,
         };
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
         config = config with { Step = config.Step! with { Sweep = sweep } };
@@ -113,7 +129,7 @@ internal sealed class PythonTrial(
         {
             return base.TakeState(source, epoch, abort);
         }
-        catch (ChildException e) when (e.IsMissing && Fitness?.Lack is null)
+        catch (ChildException e) when (e is { IsMissing: true, Fault: ChildFault.Refused } && Fitness?.Lack is null)
         {
             // Another server may have the versions that the checkpoint needs.
             ReportLack(e.Message);
@@ -142,16 +158,9 @@ internal sealed class PythonTrial(
 
             throw new MemoryShortageException(ReportShortage(e.Message));
         }
-        catch (ChildException e) when (e.IsBadRow)
+        catch (ChildException e) when (e.Fault is ChildFault.Raised or ChildFault.Interrupted)
         {
-            // A held-out row fails right after a checkpoint, so there is little to save if the state can't be parked.
-            if (Replica.TryPark())
-            {
-                GetLastCommit();
-                Save();
-            }
-
-            reports.Flush(abort);
+            Rescue(reports, abort);
             throw;
         }
     }
@@ -189,26 +198,72 @@ internal sealed class PythonTrial(
     {
         if (_hang is { } hang)
         {
-            return Retire(DeviceFaultKind.Hang, hang);
+            return Retire(DeviceFaultKind.Hang, Describe(failure, hang));
         }
 
         switch (failure)
         {
-            case ChildException { IsBadRow: true } badRow:
-                return (QuorumExit.BadRow, PythonStepData.DescribeBadRow(badRow));
+            case ChildException { Fault: ChildFault.Raised } when IsInFirstStep:
             case ChildException { Fault: ChildFault.Refused }:
-                return (QuorumExit.Refused, failure.Message);
+                return (QuorumExit.Refused, Explain(failure));
             case ChildException { Fault: ChildFault.Shortage }:
                 Dispose();
                 return (QuorumExit.Interrupted, ReportShortage(failure.Message));
             case ChildException { Fault: ChildFault.Device } when Owner.Gpu is not null:
-                return Retire(DeviceFaultKind.Error, $"{Place} failed ({failure.Message})");
-            case not ChildException:
+                return Retire(DeviceFaultKind.Error, Describe(failure, $"{Place} failed ({failure.Message})"));
+            case ChildException:
+                Deliver(Grain.ReportFailure(Describe(failure, Explain(failure))));
+                Log.LogWarning("{Trial}: {Failure}", Ticket.TrialId, failure.Message);
+                return (QuorumExit.Interrupted, States.Headline(failure.Message));
+            default:
                 Log.LogError(failure, "{Trial} failed", Ticket.TrialId);
-                break;
+                return (QuorumExit.Failed, failure.Message);
+        }
+    }
+
+    private static string Explain(Exception failure) =>
+        failure is ChildException { IsBadRow: true } badRow ? PythonStepData.DescribeBadRow(badRow) : failure.Message;
+
+    private ChildFailure Describe(Exception failure, string cause) =>
+        new(Assignment!.Epoch, Math.Max(Updates, Assignment.Source.Commit.Updates), cause)
+        {
+            MeasuredStep = (failure as ChildException)?.MeasuredStep,
+            HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
+        };
+
+    /// <summary>Takes the state out of a failed child if it's intact, saves it, and delivers the last reports.</summary>
+    private void Rescue(ReportSender reports, CancellationToken abort)
+    {
+        if (Replica!.TryPark())
+        {
+            GetLastCommit();
+
+            // A checkpoint can't hold half a step, so such a state stays in memory.
+            if (Replica.IsBetweenSteps)
+            {
+                ProveAndSave();
+            }
         }
 
-        return (QuorumExit.Failed, failure.Message);
+        try
+        {
+            reports.Flush(abort);
+        }
+        catch (OperationCanceledException)
+        {
+            // The failure must still count. The next quorum sends the reports again.
+        }
+    }
+
+    private void ProveAndSave()
+    {
+        // The state from which a retry has started is saved already, and a stop has no time for a new child.
+        if (Updates > Assignment!.Source.Commit.Updates && !Latest.Stop)
+        {
+            Replica!.ProveParked(_dismissed);
+        }
+
+        Save();
     }
 
     /// <summary>Disposes the replica and throws if its inputs aren't those of the sweep's start.</summary>
@@ -241,11 +296,11 @@ internal sealed class PythonTrial(
         Deliver(Grain.ReportRouteFault(cause));
     }
 
-    /// <summary>Makes the device restart. The attempt doesn't count as a failure, because <see cref="FaultBlame"/> bounds these faults.</summary>
-    private (QuorumExit Exit, string Reason) Retire(DeviceFaultKind kind, string cause)
+    /// <summary>Makes the device restart. The failure only counts once <see cref="FaultBlame"/> has cleared the device.</summary>
+    private (QuorumExit Exit, string Reason) Retire(DeviceFaultKind kind, ChildFailure failure)
     {
-        _fault = new(Owner.Device, Assignment!.Epoch, kind, cause) { IsInChild = true };
-        return (QuorumExit.Interrupted, cause);
+        _fault = new(Owner.Device, failure.Epoch, kind, failure.Cause) { InChild = failure };
+        return (QuorumExit.Interrupted, failure.Cause);
     }
 
     /// <summary>Counts a shortage for the trial, or leaves a GPU that other programs use. The child must have ended. Returns the cause.</summary>
@@ -262,7 +317,7 @@ internal sealed class PythonTrial(
         var cause = $"{Place} ran out of memory while other programs held {taken >> 20} MiB of it";
         _fault = new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
         {
-            IsInChild = true,
+            InChild = new(Assignment.Epoch, Updates, cause),
             WasFrugal = true,
         };
         return cause;

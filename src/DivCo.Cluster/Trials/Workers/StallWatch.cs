@@ -18,7 +18,7 @@ internal sealed record StallWatch(TimeSpan Patience)
     /// <summary>The most that the time between two samples counts. If more has passed, the process was suspended.</summary>
     private static readonly TimeSpan _longestTick = TimeSpan.FromSeconds(2);
 
-    /// <summary>The most patience with a GPU while a user waits for the trial to stop.</summary>
+    /// <summary>The most patience with a GPU or a child while a user waits for the trial to stop.</summary>
     private static readonly TimeSpan _stopPatience = TimeSpan.FromSeconds(30);
 
     private WorkerSample Last { get; init; } = new();
@@ -26,6 +26,9 @@ internal sealed record StallWatch(TimeSpan Patience)
     private TimeSpan Quiet { get; init; }
 
     private TimeSpan Longest { get; init; }
+
+    /// <summary>Number of times that a child has stopped at the limit. They raise it like hangs.</summary>
+    private int Interruptions { get; init; }
 
     private bool HasUpdated { get; init; }
 
@@ -49,7 +52,7 @@ internal sealed record StallWatch(TimeSpan Patience)
         get
         {
             var least = HasUpdated ? Patience : Patience * FirstFactor;
-            var granted = least * Math.Pow(4, Math.Min(Last.Hangs, 2));
+            var granted = least * Math.Pow(4, Math.Min(Last.Hangs + Interruptions, 2));
             if (Last.DelaysStop && granted > _stopPatience)
             {
                 granted = _stopPatience;
@@ -72,11 +75,13 @@ internal sealed record StallWatch(TimeSpan Patience)
             return isCutShort ? next with { Quiet = next.Limit } : next;
         }
 
+        var wasInterrupted = MustCancel && Last.WaitsForChild;
         return this with
         {
             Last = sample,
             Quiet = TimeSpan.Zero,
-            Longest = Quiet > Longest ? Quiet : Longest,
+            Longest = Quiet > Longest && !wasInterrupted ? Quiet : Longest,
+            Interruptions = Interruptions + (wasInterrupted ? 1 : 0),
             HasUpdated = HasUpdated || (hasUpdated && Last.IsTraining),
         };
     }
@@ -93,7 +98,10 @@ internal sealed record WorkerSample
 
     public long Updates { get; init; }
 
-    /// <summary>True if the trial has to stop, and waits for work of a GPU that isn't the saving of a state.</summary>
+    /// <inheritdoc cref="Training.Children.ChildMonitor.IsComputing"/>
+    public bool WaitsForChild { get; init; }
+
+    /// <summary>True if the trial has to stop, and waits for work of a GPU or a child that isn't the saving of a state.</summary>
     public bool DelaysStop { get; init; }
 
     /// <summary>A number that grows with all other progress, such as the batches of an evaluation.</summary>

@@ -114,7 +114,7 @@ internal sealed class TrainingSession : IDisposable
             _contactedAt = Stopwatch.GetTimestamp();
             _hangs = ticket.Hangs;
             _isStopping = ticket.Stop;
-            _trial!.Resources = ticket.Resources;
+            _trial!.Latest = ticket;
             if (command is not null)
             {
                 var step = _participant.Handle(command);
@@ -186,6 +186,11 @@ internal sealed class TrainingSession : IDisposable
             if (_watch.MustCancel)
             {
                 _ = _abort.CancelAsync();
+            }
+
+            if (_watch.MustCancel && !before.MustCancel)
+            {
+                trial!.Children?.Interrupt();
             }
 
             if (_watch.IsHung && trial!.TryEndHang(_watch.Limit))
@@ -344,8 +349,12 @@ internal sealed class TrainingSession : IDisposable
             Updates = busyFor?.Updates ?? 0,
             Signs = _computations.Count + _finishedActions,
             Hangs = _hangs,
-            DelaysStop = _isStopping && _device.Driver != "" && !MayBeSaving(busyFor),
+            WaitsForChild = busyFor?.Children?.IsComputing == true,
+            DelaysStop = _isStopping && CanCutShort(busyFor),
         };
+
+    private bool CanCutShort(WorkerTrial? busyFor) =>
+        busyFor?.Children?.IsComputing == true || (_device.Driver != "" && !MayBeSaving(busyFor));
 
     private bool MayBeSaving(WorkerTrial? busyFor) =>
         busyFor is { IsInStep: false, Updates: > 0 }

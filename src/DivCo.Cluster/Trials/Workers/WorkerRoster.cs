@@ -84,6 +84,8 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
         )
         {
             Hangs = state.Faults.Hangs,
+            UnmeasuredUntil = state.Retries.UnmeasuredUntil,
+            HasRetried = state.Retries.Last is not null,
             Stop = state.Order.Stop,
             Trace = state.Trace,
             Identity = state.Order.Identity,

@@ -28,6 +28,12 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="DeviceFaults.Hangs"/>
     public int Hangs { get; init; }
 
+    /// <inheritdoc cref="ChildRetries.UnmeasuredUntil"/>
+    public int UnmeasuredUntil { get; init; }
+
+    /// <summary>True if the trial has already retried a failure of its step in this run.</summary>
+    public bool HasRetried { get; init; }
+
     /// <inheritdoc cref="TrialOrder.Stop"/>
     public bool Stop { get; init; }
 

@@ -4,6 +4,7 @@ using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
@@ -23,8 +24,14 @@ internal abstract class WorkerTrial(
 {
     public WorkerTicket Ticket => ticket;
 
-    /// <summary>The resources in the trial's latest ticket. They apply from the next action on.</summary>
-    public Resources Resources { get; set; } = ticket.Resources;
+    /// <summary>The ticket of the trial's last call. Its changes apply from the next action on.</summary>
+    public WorkerTicket Latest
+    {
+        get => field ?? ticket;
+        set;
+    }
+
+    public Resources Resources => Latest.Resources;
 
     /// <summary>True if the device must not compute any more until it has restarted. It can still save its state.</summary>
     public virtual bool MustRetire => false;
@@ -54,6 +61,12 @@ internal abstract class WorkerTrial(
 
     /// <inheritdoc cref="StepTimer.IsInStep"/>
     public virtual bool IsInStep => false;
+
+    /// <summary>Null if the trial computes in this process.</summary>
+    public virtual ChildMonitor? Children => null;
+
+    /// <summary>True if the worker's state has outlasted a failure, so that the next quorum can start from it.</summary>
+    protected virtual bool HasRescuedState => false;
 
     protected OutputGate Output { get; } = new();
 
@@ -127,8 +140,12 @@ internal abstract class WorkerTrial(
         catch (Exception e)
         {
             var (exit, reason) = Classify(e);
-            Dispose();
-            return new DeviceExit(exit, null, reason);
+            if (exit != QuorumExit.Interrupted || !HasRescuedState)
+            {
+                Dispose();
+            }
+
+            return new DeviceExit(exit, Held, reason);
         }
     }
 
@@ -148,7 +165,7 @@ internal abstract class WorkerTrial(
     /// <summary>Returns the hash of the worker's state.</summary>
     protected abstract string ComputeSha256();
 
-    /// <summary>Decides whether an action that failed may be tried again. The worker's state is discarded afterwards.</summary>
+    /// <summary>Decides whether an action that failed may be tried again. The worker's state is discarded afterwards, unless it <see cref="HasRescuedState"/>.</summary>
     protected virtual (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         (QuorumExit.Failed, failure.Message);
 

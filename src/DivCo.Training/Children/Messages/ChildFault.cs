@@ -3,8 +3,14 @@ namespace DivCo.Training.Children;
 /// <summary>The cause of a <see cref="ChildException"/>.</summary>
 public enum ChildFault
 {
-    /// <summary>The step has raised an exception or broken a rule. A new child would do the same.</summary>
+    /// <summary>The step has broken a rule. A new child would do the same.</summary>
     Refused,
+
+    /// <summary>The user's code has raised an exception, which may not come again.</summary>
+    Raised,
+
+    /// <summary>A loader has died, or a <see cref="ChildMonitor"/> has interrupted the user's code.</summary>
+    Interrupted,
 
     /// <summary>A checkpoint belongs to other tensors than the step has now.</summary>
     Changed,

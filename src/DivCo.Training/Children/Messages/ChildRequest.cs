@@ -86,5 +86,5 @@ internal abstract record ChildRequest<TAnswer> : ChildRequest
 /// <summary>A request on which the result of a step depends, so that <see cref="StepRecording"/> must keep it.</summary>
 internal interface IReplayed;
 
-/// <summary>A request that leaves the state intact if it runs out of memory or meets a bad row. The server can then still save that state.</summary>
+/// <summary>A request that leaves the state intact after an exception, an interruption or a lack of memory. The server can then still save that state.</summary>
 internal interface IKeepsStateOnFailure;

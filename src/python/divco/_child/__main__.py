@@ -59,10 +59,11 @@ def run_fork_server() -> int:
 
 
 def run_child(socket: int) -> None:
-    from divco._child.process import channel
+    from divco._child.process import channel, interruption
 
     end_with_owner()
     name_process("divco-child")
+    interruption.listen()
     connection = channel.adopt(socket)
     try:
         create_worker = import_worker()

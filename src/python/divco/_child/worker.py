@@ -22,6 +22,7 @@ from divco._child.handlers.state import StateFiles
 from divco._child.handlers.training import Batches, Trainer
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
+from divco._child.process.interruption import Interruption
 from divco._child.training import construction
 from divco._child.training.buffers import BufferChanges
 from divco._child.training.direct_route import Route
@@ -35,7 +36,10 @@ from divco._child.training.step import Step
 from divco._child.training.updates import Places, Training
 from divco._core import messages, tensors
 from divco._core.errors import (
+    HangError,
+    LoaderError,
     OrderError,
+    RaisedError,
     RowError,
     StepError,
     explain_lack,
@@ -284,15 +288,20 @@ class Worker(messages.Child):
         """Returns the error that the server gets for an exception."""
         if isinstance(error, StepError):
             return error
+        if isinstance(error, Interruption):
+            if error.rows:
+                return LoaderError(f"reading {error.rows} hung")
+            return HangError(f"the step hung, and was interrupted\n{format_traceback(error)}")
         if fault := self.device.explain(error) or explain_lack(error):
             return fault
         text = format_traceback(error)
         last = summarize(error)
         if "use_deterministic_algorithms" in str(error):
-            last = f"{last.partition(', but you set')[0]}; use another operator, or set exact: false"
-        elif advice := suggest_fix(error):
+            operator = last.partition(", but you set")[0]
+            return StepError(f"{operator}; use another operator, or set exact: false\n{text}")
+        if advice := suggest_fix(error):
             last = f"{last}; {advice}"
-        return StepError(f"{last}\n{text}")
+        return RaisedError(f"{last}\n{text}")
 
     def _refuse_while_sampling(self) -> None:
         """A session has replaced the weights of the training."""

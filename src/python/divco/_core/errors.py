@@ -24,12 +24,34 @@ class StepError(Exception):
     kind: messages.ChildFault = "refused"
 
 
-class MissingError(StepError):
+class RaisedError(StepError):
+    """An exception of the user's code. It may not come again in a new child."""
+
+    kind = "raised"
+
+
+class HangError(StepError):
+    """Code of the user that the server has interrupted."""
+
+    kind = "interrupted"
+
+
+class MissingError(RaisedError):
     """A package or a file that this machine lacks. Another machine may have it."""
 
 
-class RowError(StepError):
-    """Rows that the step's Dataset can't give. The trial can go on once their files are mended."""
+class RowError(RaisedError):
+    """Rows that the step's Dataset can't give. The trial can go on once their files are fixed."""
+
+
+class CollateError(RowError):
+    """Rows that can be read, but not joined into a batch."""
+
+
+class LoaderError(RowError):
+    """Rows whose loader has died or hung."""
+
+    kind = "interrupted"
 
 
 class MissingRowError(RowError, MissingError):

@@ -1,27 +1,29 @@
-"""Processes that read a Dataset ahead of the training. A killed one is replaced, and its batches are read again."""
+"""Processes that read a Dataset ahead of the training. After a failure, the server decides what follows."""
 
 import collections
 import contextlib
 import dataclasses
 import io
+import mmap
 import os
 import pickle
 import socket
 import struct
-import sys
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from typing import Any, NoReturn
 
 import torch
 from torch import Tensor
 
-from divco._child.process import forks
+from divco._child.process import forks, interruption
 from divco._child.process.device import Device
 from divco._core import tensors
-from divco._core.errors import RowError, StepError, format_traceback
+from divco._core.errors import LoaderError, RowError, StepError, format_traceback
 
 _NUMBER = struct.Struct("<Q")
-_MOST_CRASHES = 3
+
+_current_row: mmap.mmap | None = None
+"""In a loader, its `_Loader.current_row`."""
 
 
 class PackedBatch:
@@ -84,8 +86,11 @@ class PackedBatch:
 
 @dataclasses.dataclass
 class _Loader:
+    """A process. It shares `current_row` with the child: a place in its first request, from 1, or 0 for none."""
+
     process: int
     connection: socket.socket
+    current_row: mmap.mmap
     requests: collections.deque[Hashable] = dataclasses.field(default_factory=collections.deque)
     position: int = 0
 
@@ -105,16 +110,21 @@ class Loaders:
         count: The number of processes. With 0, the caller reads each batch when it needs it.
         find_position: Returns how far a request moves its process, such as to an epoch. A process can't go back, so
             a new one may take its place. None for a request that any process can read.
+        describe: Names the row at a place of a request, or the whole request for None.
     """
 
     def __init__(
-        self, read: Callable[[Any], Any], count: int, find_position: Callable[[Any], int | None] = lambda _: None
+        self,
+        read: Callable[[Any], Any],
+        count: int,
+        find_position: Callable[[Any], int | None] = lambda _: None,
+        describe: Callable[[Any, int | None], str] = lambda request, _: str(request),
     ):
         self._read = read
         self._find_position = find_position
+        self._describe = describe
         self._loaders: list[_Loader] = []
         self._batches: dict[Hashable, PackedBatch | None] = {}
-        self._crashes: collections.Counter[Hashable] = collections.Counter()
         for _ in range(count):
             self._loaders.append(self._start())
 
@@ -138,7 +148,8 @@ class Loaders:
             if loader := self._find_loader(request):
                 self._receive(loader)
             else:
-                self._batches[request] = _read_safely(self._read, request)
+                with _reading(lambda: self._describe(request, None)):
+                    self._batches[request] = _read_safely(self._read, request)
         batch = packed.unpack(device)
         if isinstance(batch, Failure):
             raise batch.error
@@ -161,51 +172,67 @@ class Loaders:
         chosen = min(able or self._loaders, key=lambda loader: len(loader.requests))
         if not able:
             _stop(chosen)
-            self._loaders.remove(chosen)
-            for unread in chosen.requests:
-                self.forget(unread)
-            chosen = self._start()
-            self._loaders.append(chosen)
+            chosen = self._replace(chosen)
         chosen.position = position or chosen.position
         return chosen
 
     def _receive(self, loader: _Loader) -> None:
         try:
-            _, files, _, _ = socket.recv_fds(loader.connection, 1, 1)
+            with _reading(lambda: self._describe_work(loader)):
+                _, files, _, _ = socket.recv_fds(loader.connection, 1, 1)
         except ConnectionError:
             files = []
         if not files:
+            ending = _stop(loader)
             self._replace(loader)
-            return
+            raise LoaderError(
+                f"a loader process ended with {ending} while it read {self._describe_work(loader)}; "
+                "check that, and the machine's memory"
+            )
         request = loader.requests.popleft()
         batch = PackedBatch(files[0])
         if request in self._batches:
             self._batches[request] = batch
 
-    def _replace(self, loader: _Loader) -> None:
-        ending = _stop(loader)
-        request = loader.requests[0]
-        self._crashes[request] += 1
-        if self._crashes[request] >= _MOST_CRASHES:
-            raise RowError(
-                f"{_MOST_CRASHES} loader processes ended with {ending} while they read {request}; "
-                "check these rows, and the machine's memory"
-            )
-        print(f"a loader process ended with {ending}; a new one reads its rows again", file=sys.stderr)
-        self._loaders.remove(loader)
+    def _describe_work(self, loader: _Loader) -> str:
+        [place] = _NUMBER.unpack(loader.current_row)
+        return self._describe(loader.requests[0], place - 1 if place else None)
+
+    def _replace(self, stopped: _Loader) -> _Loader:
+        self._loaders.remove(stopped)
+        for unread in stopped.requests:
+            self.forget(unread)
         self._loaders.append(self._start())
-        self._loaders[-1].position = loader.position
-        for request in loader.requests:
-            _send(self._loaders[-1], request)
+        return self._loaders[-1]
 
     def _start(self) -> _Loader:
+        global _current_row
         own, other = socket.socketpair()
+        current_row = mmap.mmap(-1, _NUMBER.size)
         process = forks.fork()
         if process == 0:
             own.close()
+            _current_row = current_row
             _serve(other, self._read)
         other.close()
-        return _Loader(process, own)
+        return _Loader(process, own, current_row)
+
+
+def note_row(place: int | None) -> None:
+    """Notes which row of its request a loader reads, so that a crash or a hang can name it."""
+    if _current_row is not None:
+        _NUMBER.pack_into(_current_row, 0, 0 if place is None else place + 1)
+
+
+@contextlib.contextmanager
+def _reading(describe: Callable[[], str]) -> Iterator[None]:
+    """Lets the server interrupt a wait for rows, and names them if it does."""
+    try:
+        with interruption.allowed():
+            yield
+    except interruption.Interruption as hang:
+        hang.rows = describe()
+        raise
 
 
 def _send(loader: _Loader, request: Hashable) -> None:
@@ -238,6 +265,7 @@ def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:
         while header := requests.read(_NUMBER.size):
             request = pickle.loads(requests.read(*_NUMBER.unpack(header)))
             batch = _read_safely(read, request)
+            note_row(None)
             socket.send_fds(connection, [b"."], [batch.file])
             del batch
     finally:

@@ -15,13 +15,14 @@ from torch.utils.data import DataLoader, Dataset, IterableDataset, Subset, defau
 from divco._bundle import digests, environment
 from divco._child.data import epochs
 from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
-from divco._child.data.loaders import Loaders
+from divco._child.data.loaders import Loaders, note_row
 from divco._child.process import forks
 from divco._child.process.device import Device
 from divco._child.training import object_graph
 from divco._child.training.seeds import Generators
 from divco._core import tensors
 from divco._core.errors import (
+    CollateError,
     MissingError,
     MissingRowError,
     RowError,
@@ -224,10 +225,15 @@ class Rows:
 
     def _start_loaders(self, count: int) -> Loaders:
         if not self._epochs.followers:
-            return Loaders(self._read, count)
+            return Loaders(self._read, count, describe=self._describe)
         training = set(map(id, epochs.list_parts(self._data.train)))
         is_apart = training.isdisjoint(map(id, epochs.list_parts(self._data.held_out)))
-        return Loaders(self._read, count, lambda request: None if request.is_held_out and is_apart else request.epoch)
+        return Loaders(
+            self._read,
+            count,
+            lambda request: None if request.is_held_out and is_apart else request.epoch,
+            describe=self._describe,
+        )
 
     def _enter_epoch(self, epoch: int) -> None:
         """Prepares this process for the user's code."""
@@ -271,7 +277,7 @@ class Rows:
             )
 
     def _read_in_new_process(self, requests: list[Request]) -> list[str]:
-        loaders = Loaders(self._read, 1)
+        loaders = Loaders(self._read, 1, describe=self._describe)
         try:
             loaders.plan(requests)
             return [checksum_batch(loaders.get(request, _HOST)) for request in requests]
@@ -290,18 +296,26 @@ class Rows:
             "one that __init__ creates, or set exact: false"
         )
 
+    def _describe(self, request: Request, place: int | None) -> str:
+        names = self.name(request, may_read=False)
+        return "held-out " * request.is_held_out + ", ".join(names if place is None else names[place : place + 1])
+
     def _read(self, request: Request) -> dict[str, Any]:
         if _reads_batches(self.get_dataset(request.is_held_out)):
             rows = self._fetch_together(request)
         else:
-            rows = [self._fetch_or_explain(single)[0] for single in request.split()]
+            rows = []
+            for place, single in enumerate(request.split()):
+                note_row(place)
+                rows.append(self._fetch_or_explain(single)[0])
+            note_row(None)
         try:
             return self.collate(request, rows)
         except StepError:
             raise
         except Exception as error:
             names = ", ".join(self.name(request, may_read=False))
-            raise RowError(
+            raise CollateError(
                 f"rows of the Dataset can't be joined into a batch: {summarize(error)}\n"
                 f"its entries are {names}\n{format_traceback(error)}"
             ) from None

@@ -18,6 +18,7 @@ from divco._child.evaluation import image_features
 from divco._child.evaluation.call_counts import counting_calls
 from divco._child.evaluation.measuring import PROBE, REDUCE, Measurer, Measures
 from divco._child.evaluation.tiling import read_tiling
+from divco._child.process import interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training import object_graph
@@ -27,7 +28,7 @@ from divco._child.training.state import StoredFile, read_tree
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, tensors
 from divco._core.batch import Batch, create_batch
-from divco._core.errors import ChangedError, StepError, format_names, require
+from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
 
 _PROBED_ROWS = 2
 
@@ -278,7 +279,7 @@ class Session(messages.SamplingRole):
             return [(self._read(file, batch), 1)]
         for later in [batch["indexes"], *batch["later"]]:
             self._loaders.prefetch(_to_request(later, batch["is_held_out"]))
-        with contextlib.suppress(StepError):  # any error but that of collating comes again below
+        with contextlib.suppress(CollateError):
             return [(self._read(file, batch), len(batch["indexes"]))]
         return [(self._load(_to_request([index], batch["is_held_out"])), 1) for index in batch["indexes"][:count]]
 
@@ -343,7 +344,7 @@ def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, *
     if not callable(function):
         return {}
     precision = contextlib.nullcontext() if method == REDUCE else step.autocast()
-    with torch.no_grad(), precision:
+    with torch.no_grad(), precision, interruption.allowed():
         result = function(*arguments, **keywords)
     switches.check(method)
     named = result if isinstance(result, Mapping) else {method: result}

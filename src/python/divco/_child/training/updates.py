@@ -8,6 +8,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from divco._child.process import interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.training.buffers import BufferChanges
 from divco._child.training.gradient_sums import Layout, Slots, as_real, measure_norm
@@ -269,7 +270,11 @@ class Training:
         self.generators.seed(self.seed, step, update, shard)
         scale = self.optimizers.scales[update].value if self.optimizers.scales else None
         with torch.enable_grad():
-            with watch_backward(self.step.device, scale) as backpropagated, self.step.autocast():
+            with (
+                watch_backward(self.step.device, scale) as backpropagated,
+                self.step.autocast(),
+                interruption.allowed(),
+            ):
                 result = getattr(self.step.module, update)(create_batch(rows, step))
             outcome = self.losses.backpropagate(update, result, backpropagated, scale)
 

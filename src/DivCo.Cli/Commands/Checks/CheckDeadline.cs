@@ -1,0 +1,47 @@
+using DivCo.Cli.Options;
+using DivCo.Training.Children;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The time limit of a step's check. Like a worker, it first interrupts the child, which then prints its stack, and then kills it.</summary>
+internal sealed class CheckDeadline : IDisposable
+{
+    /// <summary>A check gets as much time as a worker's first update.</summary>
+    private const int StallFactor = 3;
+
+    private const int LeastMinutes = 2;
+
+    private static readonly TimeSpan _grace = TimeSpan.FromSeconds(5);
+
+    private readonly TimeSpan _limit;
+    private readonly CancellationTokenSource _expiry;
+    private readonly CancellationTokenSource _kill;
+
+    /// <param name="kill">Kills the child earlier.</param>
+    public CheckDeadline(CancellationToken kill)
+    {
+        var minutes = StallFactor * ServerCommand.Configure([]).Settings.StallMinutes;
+        _limit = TimeSpan.FromMinutes(Math.Max(LeastMinutes, minutes));
+        _expiry = new(_limit);
+        _expiry.Token.Register(Monitor.Interrupt);
+        _kill = CancellationTokenSource.CreateLinkedTokenSource(kill);
+        _kill.CancelAfter(_limit + _grace);
+    }
+
+    public ChildMonitor Monitor { get; } = new();
+
+    public CancellationToken Kill => _kill.Token;
+
+    public bool HasExpired => _expiry.IsCancellationRequested;
+
+    /// <summary>Returns the error of a check that has failed after the limit.</summary>
+    public string Explain(ChildException failure) =>
+        $"its check didn't end within {_limit.TotalMinutes:0.#} minutes; if the step is only slow, raise DIVCO_SERVER_STALL_MINUTES"
+        + (failure.Fault == ChildFault.Crash ? "" : $"\n{failure.Message}");
+
+    public void Dispose()
+    {
+        _expiry.Dispose();
+        _kill.Dispose();
+    }
+}

@@ -1,0 +1,28 @@
+using System.Collections.Concurrent;
+
+namespace DivCo.Training.Children;
+
+/// <summary>The unanswered requests of all children of one <see cref="ChildHost"/>. Any thread may use it.</summary>
+public sealed class ChildMonitor
+{
+    private readonly ConcurrentDictionary<ForkedProcess, ChildRequest> _unanswered = [];
+
+    /// <summary>True while a child works on anything but the copy of its state.</summary>
+    public bool IsComputing => _unanswered.Values.Any(request => request is not StateRole.WriteState);
+
+    /// <summary>
+    /// Makes each busy child print its stack. If it runs the user's Python or waits for a loader, its request fails with
+    /// <see cref="ChildFault.Interrupted"/>. Unlike a kill, that can keep the state.
+    /// </summary>
+    public void Interrupt()
+    {
+        foreach (var process in _unanswered.Keys)
+        {
+            process.Interrupt();
+        }
+    }
+
+    internal void Begin(ForkedProcess process, ChildRequest request) => _unanswered[process] = request;
+
+    internal void End(ForkedProcess process) => _unanswered.TryRemove(process, out _);
+}

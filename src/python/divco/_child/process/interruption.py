@@ -1,0 +1,41 @@
+"""Lets the server end a hang without killing the child, whose state it can then save: see ChildMonitor.cs."""
+
+import contextlib
+import faulthandler
+import signal
+from collections.abc import Iterator
+
+_is_allowed = False
+
+
+class Interruption(BaseException):
+    """Raised in code that hangs. Like KeyboardInterrupt, it passes `except Exception`.
+
+    Attributes:
+        rows: The rows that the child has waited for. None if it hung elsewhere.
+    """
+
+    rows: str | None = None
+
+
+def listen() -> None:
+    """Handles the server's signal from now on. The stack appears in the log even if native code hangs."""
+    signal.signal(signal.SIGURG, _interrupt)
+    faulthandler.register(signal.SIGURG, chain=True)
+
+
+@contextlib.contextmanager
+def allowed() -> Iterator[None]:
+    """Marks a block that may fail at any point. Elsewhere, an exception could leave the state half restored."""
+    global _is_allowed
+    was_allowed = _is_allowed
+    try:
+        _is_allowed = True
+        yield
+    finally:
+        _is_allowed = was_allowed
+
+
+def _interrupt(*_: object) -> None:
+    if _is_allowed:
+        raise Interruption

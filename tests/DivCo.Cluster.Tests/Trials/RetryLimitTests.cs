@@ -1,0 +1,128 @@
+using DivCo.Cluster.Devices;
+using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Cluster.Tests.Trials;
+
+public sealed class RetryLimitTests
+{
+    private static readonly DateTimeOffset _now = new(2026, 11, 1, 0, 0, 0, TimeSpan.Zero);
+    private static readonly Lease _lease = new(
+        "t/0",
+        1,
+        [new("a/cpu0", "a", "cpu", new Uri("http://127.0.0.1:1"), "1")]
+    );
+    private static readonly TrialSpec _trial = new()
+    {
+        Steps = 100,
+        Checkpoint = new() { Every = 10, KeepLast = 1 },
+    };
+
+    private TrialState _state = new()
+    {
+        Order = new(1, "hash", _trial, new Resources { Workers = 1 }, false, []),
+        Phase = TrialPhase.Running,
+        Lease = _lease,
+        Quorum = new() { Phase = QuorumPhase.Halting },
+    };
+
+    [Theory]
+    [InlineData(true, 45, 45, 45)]
+    [InlineData(true, 45, 30, 44)]
+    [InlineData(false, 45, 45, 46, 46, 47, 47)]
+    public void Only_three_failures_without_progress_end_a_trial(bool ends, params int[] updates)
+    {
+        Array.ForEach(updates, position => Fail(position));
+        Assert.Equal(ends, Check(seconds: 0)!.State.Phase == TrialPhase.Failed);
+    }
+
+    [Fact]
+    public void The_workers_of_one_quorum_count_once()
+    {
+        Fail(45);
+        Assert.Same(_state, RetryLimit.Count(_state, _state.Retries.Last!, _now));
+    }
+
+    [Theory]
+    [InlineData(0, 2, 10)]
+    [InlineData(24, 60, 300)]
+    public void A_longer_training_pauses_longer(int hours, params int[] pauses)
+    {
+        _state = _state with
+        {
+            Times = new() { Until = _now, Training = TimeSpan.FromHours(hours) },
+        };
+        foreach (var seconds in pauses)
+        {
+            Fail(45);
+            Assert.Mentions(Check(seconds - 1)!.Reason, $"{seconds} s", "OSError");
+            Assert.Null(Check(seconds));
+        }
+    }
+
+    [Fact]
+    public void A_single_kill_needs_no_pause()
+    {
+        _state = RetryLimit.Count(_state, new(1, 45, "killed") { HasEnded = true }, _now);
+        Assert.Null(Check(seconds: 0));
+    }
+
+    [Fact]
+    public void A_stop_ends_the_pause()
+    {
+        Fail(45);
+        _state = _state with { Order = _state.Order! with { Stop = true } };
+        Assert.Equal(TrialPhase.Stopped, Check(seconds: 0)!.State.Phase);
+    }
+
+    [Fact]
+    public void A_checkpoint_gets_three_tries_unless_the_one_before_was_given_up()
+    {
+        List<int> givenUp = [];
+        foreach (var step in (int[])[20, 20, 20, 30, 50, 50, 50])
+        {
+            Fail(updates: 60, step);
+            givenUp.Add(_state.Retries.UnmeasuredUntil);
+        }
+
+        Assert.Equal([0, 0, 20, 30, 30, 30, 50], givenUp);
+        Assert.Null(Check(seconds: 10));
+        Assert.Mentions(_state.Remark!, "step 20", "OSError");
+    }
+
+    [Fact]
+    public void An_unmeasured_checkpoint_replaces_the_old_value_until_it_is_measured()
+    {
+        var spec = new SweepSpec
+        {
+            Metric = new() { Name = "error" },
+            Trial = _trial,
+        };
+        _state = _state with { Retries = new() { UnmeasuredUntil = 20 } };
+        var old = RetryLimit.MarkUnmeasured(_state, Checkpoint(10, error: 0.1));
+        var unmeasured = RetryLimit.MarkUnmeasured(_state, Checkpoint(20, error: null));
+
+        var values = SweepPlan.MergeValues(spec, [], [old, unmeasured]);
+
+        Assert.False(old.IsUnmeasured);
+        Assert.Equal((20, double.NaN), (values[^1].Step, values[^1].Values[0]));
+        Assert.Equal([old, unmeasured], CheckpointLedger.Update([], [old, unmeasured], spec, _trial).Ledger);
+        Assert.Equal([0.2], SweepPlan.MergeValues(spec, values, [Checkpoint(20, error: 0.2)])[^1].Values);
+    }
+
+    private static CheckpointEntry Checkpoint(int step, double? error)
+    {
+        Dictionary<string, double> metrics = error is { } value ? new() { ["error"] = value } : [];
+        return new($"step-{step}", "", "", step, 1, metrics, "", "", _now) { HasMetrics = error is not null };
+    }
+
+    private void Fail(long updates, int? measuredStep = null)
+    {
+        var epoch = (_state.Retries.Last?.Epoch ?? 0) + 1;
+        _state = RetryLimit.Count(_state, new(epoch, updates, "OSError") { MeasuredStep = measuredStep }, _now);
+    }
+
+    private TrialDecision? Check(int seconds) =>
+        RetryLimit.Check(_state, new(_lease, "", null, _now.AddSeconds(seconds)));
+}

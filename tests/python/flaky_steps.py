@@ -1,0 +1,83 @@
+"""A step with two updates that fails at one place, as often as its arguments say."""
+
+import itertools
+import os
+import pathlib
+import signal
+import threading
+
+import divco
+import torch
+from torch import nn
+
+BAD_ROW = 29
+
+
+def misbehave(fault, here, step=0):
+    """Fails as a string such as "after raise 2 5 6" says: in `after`, with an exception, twice in steps 5 and 6."""
+    place, kind, times, *steps = fault.split()
+    if place != here or str(int(step)) not in steps:
+        return
+    marks = (pathlib.Path(f"{fault} at {int(step)}, {number}") for number in itertools.count())
+    mark = next((one for one in itertools.islice(marks, int(times)) if not one.exists()), None)
+    if mark is None:
+        return
+    mark.touch()
+    if kind == "raise":
+        raise OSError(116, "Stale file handle")
+    if kind == "hang":
+        threading.Event().wait()
+    os.kill(os.getpid(), {"kill": signal.SIGKILL, "freeze": signal.SIGSTOP}[kind])
+
+
+class Points(torch.utils.data.Dataset):
+    def __init__(self, fault):
+        self.fault = fault
+
+    def __len__(self):
+        return 32
+
+    def __getitem__(self, index):
+        if index == BAD_ROW and os.path.exists(f"{self.fault} is due"):
+            misbehave(self.fault, "row")
+        return {"x": torch.randn(4) + index / 32}
+
+
+class Flaky(nn.Module):
+    goal = {"error": "minimize"}
+
+    def __init__(self, fault="nowhere raise 0"):
+        super().__init__()
+        self.D = nn.Linear(4, 4)
+        self.G = nn.Sequential(nn.BatchNorm1d(4), nn.Linear(4, 4))
+        self.fault = fault
+
+    def load_data(self):
+        return divco.Data(Points(self.fault), held_out=[{"x": torch.ones(4)}] * 2)
+
+    @divco.update("D")
+    def d(self, batch):
+        if batch["step"] == 3:
+            pathlib.Path(f"{self.fault} is due").touch()
+        loss = self.D(self.G(batch["x"])).square()
+        misbehave(self.fault, "d", batch["step"])
+        return loss
+
+    @divco.update("G")
+    def g(self, batch):
+        loss = (self.D(self.G(batch["x"])) - batch["x"]).square()
+        misbehave(self.fault, "g", batch["step"])
+        return loss
+
+    @divco.after("g")
+    def shrink(self, step):
+        self.G[1].weight.mul_(0.99)
+        misbehave(self.fault, "after", step)
+
+    def sample(self, batch):
+        misbehave(self.fault, "sample", batch["step"])
+        return {"x": self.G(batch["x"])}
+
+    def measure(self, batch, sample):
+        misbehave(self.fault, "measure", batch["step"])
+        return {"error": (sample["x"] - batch["x"]).square()}

@@ -1,0 +1,119 @@
+"""Tests that an exception, a crash or a hang in the user's code costs no run. RetryLimitTests has the rule."""
+
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+from unittest import mock
+
+import divco
+import flaky_steps
+import pytest
+import stand_in
+import workspace
+from assertions import assert_mentions
+from divco._child.data.rows import Request, Rows
+from divco._child.process import interruption
+from divco._child.process.device import Device
+from divco._child.worker import Worker
+
+STEP = f"{flaky_steps.__file__}:Flaky"
+SETTINGS = {"steps": 30, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 10}, "progress": False}
+ROW = f"row {flaky_steps.BAD_ROW}"
+
+
+def fail(function, *arguments):
+    """Returns the error that the server would get."""
+    with pytest.raises((Exception, interruption.Interruption)) as caught:
+        function(*arguments)
+    return Worker().explain(caught.value)
+
+
+class TestChild:
+    @pytest.fixture(autouse=True)
+    def interrupt_hangs(self):
+        """Plays a server without patience."""
+        child = os.getpid()
+
+        def hang():
+            while True:
+                os.kill(child, signal.SIGURG)
+
+        handler = signal.signal(signal.SIGURG, interruption._interrupt)
+        with mock.patch.object(flaky_steps, "threading") as threading:
+            threading.Event().wait = hang
+            yield
+        signal.signal(signal.SIGURG, handler)
+
+    @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("hang", "interrupted")])
+    def test_a_failed_update_leaves_the_state_intact(self, fault, kind):
+        trial = stand_in.Trial(lambda: flaky_steps.Flaky(f"d {fault} 1 2")).train(2)
+        before = trial.hash()
+        error = fail(trial.train, 3)
+        assert (error.kind, trial.hash()) == (kind, before)
+        assert_mentions(str(error), "flaky_steps.py", "misbehave")
+
+    @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("kill", "interrupted")])
+    def test_a_failed_loader_names_its_row(self, fault, kind):
+        pathlib.Path(f"row {fault} 1 0 is due").touch()
+        rows = Rows(flaky_steps.Points(f"row {fault} 1 0"), loaders=1)
+        with contextlib.closing(rows.loaders):
+            error = fail(rows.loaders.get, Request(tuple((row, 0) for row in range(32))), Device("cpu"))
+        assert error.kind == kind
+        assert ROW in str(error)
+
+
+@pytest.mark.long
+class TestProgram:
+    def train(self, *faults, workers=1):
+        """Returns an undisturbed trial, and one for each fault."""
+        sweep = divco.run(
+            step=STEP,
+            method="grid",
+            parameters={"arguments.fault": ["nowhere raise 0", *faults]},
+            devices="cpu:4",
+            resources={"workers": workers, "grow": False},
+            limits={"max_concurrent": 4},
+            **SETTINGS,
+        )
+        assert [fault for fault in faults if not list(pathlib.Path().glob(f"{fault} at *"))] == []
+        return [sweep[index] for index in range(1 + len(faults))]
+
+    @pytest.mark.parametrize("workers", [1, 2])
+    def test_passing_faults_end_with_the_undisturbed_result(self, workers):
+        faults = ["d raise 2 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
+        faults += ["row raise 1 0", "row kill 1 0", "measure raise 1 30", "sample raise 99 10"]
+        trials = self.train(*faults, workers=workers)
+        assert {(one.weights_sha256, one.value) for one in trials} == {(trials[0].weights_sha256, trials[0].value)}
+
+    def test_a_hanging_row_is_named(self):
+        with mock.patch.dict(os.environ, DIVCO_SERVER_STALL_MINUTES="0.2"):
+            whole, hung = self.train("row hang 1 0")
+        assert hung.weights_sha256 == whole.weights_sha256
+        assert_mentions(hung.remark, ROW, "hung")
+
+    def test_lasting_faults_keep_what_they_can(self):
+        faults = ["measure raise 99 20 30", "d raise 99 15", "after raise 99 15", "d raise 99 0"]
+        whole, unmeasured, update, after, first = self.train(*faults)
+
+        assert (unmeasured.weights_sha256, unmeasured.value) == (whole.weights_sha256, None)
+        assert "error" not in unmeasured.metrics
+        assert_mentions(unmeasured.reason, "step 30", "Stale file handle")
+        for trial, step in [(update, 15), (after, 10)]:
+            assert_mentions(trial.reason, "3 times", "Stale file handle", "flaky_steps.py")
+            newest = max(pathlib.Path("results").glob(f"*/trials/{trial.id[-1]}/checkpoints/step-*"))
+            assert newest.name.startswith(f"step-{step:06}")
+        assert "Stale file handle" in first.reason
+        assert "3 times" not in first.reason
+
+    def test_ctrl_c_ends_a_run_whose_child_is_frozen(self):
+        settings = SETTINGS | {"step": STEP, "devices": "cpu:1", "arguments": {"fault": "g freeze 1 15"}}
+        script = f"import divco, signal; signal.signal(2, signal.default_int_handler); divco.run(**{settings})"
+        run = subprocess.Popen([sys.executable, "-c", script], env=os.environ | {"DIVCO_SERVER_STALL_MINUTES": "600"})
+        workspace.wait_until("the child freezes", lambda: list(pathlib.Path().glob("* at 15, 0")))
+        run.send_signal(signal.SIGINT)
+        run.wait(workspace.PATIENCE_SECONDS)
+        [table] = pathlib.Path("results").glob("*/trials.csv")
+        assert "stopped" in table.read_text()
