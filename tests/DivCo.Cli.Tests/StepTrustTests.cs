@@ -31,17 +31,14 @@ public sealed class StepTrustTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Theory]
-    [InlineData("run", true)]
-    [InlineData("plan", true)]
-    [InlineData("verify", true)]
-    [InlineData("run", false)]
-    [InlineData("validate", false)]
-    [InlineData("submit", false)]
-    public async Task No_command_runs_the_code_of_its_spec(string command, bool isPacked)
+    [InlineData("run")]
+    [InlineData("plan")]
+    [InlineData("verify")]
+    public async Task No_command_runs_the_code_of_its_spec(string command)
     {
         var mark = Path.Combine(_folder.Path, "ran");
         File.WriteAllText(Path.Combine(_sweep.Root, "train.py"), $"open('{mark}', 'w')");
-        File.WriteAllText(_sweep.SpecPath, WriteSweep(isPacked ? _step : "train.py:Step", "metric: {name: loss_g}"));
+        File.WriteAllText(_sweep.SpecPath, WriteSweep(_step, "metric: {name: loss_g}"));
         var result = await Divco.RunAsync(command, _sweep.SpecPath);
         Assert.Equal((int)ExitCode.Usage, result.Code);
         Assert.Mentions(result.Error, "trial.step", "train.py:Step", "--trust-code");

@@ -256,9 +256,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
             else
             {
-                var permission = hasCode ? " --allow-code" : "";
                 terminal.WriteInfo(
-                    $"to view the sweep in a browser again, or to add trials there: {CpuInstructions.ShellPrefix}{Quote(Display.Program)} serve --results {Quote(Display.FormatPath(folder.Path))}{permission}"
+                    $"to view the sweep in a browser again: {Quote(Display.Program)} board --results {Quote(Display.FormatPath(folder.Path))}"
                 );
             }
 

@@ -98,7 +98,7 @@ internal static class BundleStore
             _ = CodeBundle.Read(upload);
             using var source = StoredFile.OpenRead(upload); // compares each byte with the hash
             Directory.CreateDirectory(Folder, AtomicFile.Private | UnixFileMode.UserExecute);
-            AtomicFile.Write(GetPath(step), source.CopyTo);
+            AtomicFile.Write(GetPath(step), source.CopyTo, AtomicFile.Private);
             return GetPath(step);
         }
         catch (Exception e)

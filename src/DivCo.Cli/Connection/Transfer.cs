@@ -236,7 +236,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
 
             if (isResult || !StoredFile.IsIntact(Path.Combine(results, header.File)))
             {
-                await using var part = File.Open(Path.Combine(parts, HashName(header.File)), FileMode.OpenOrCreate);
+                await using var part = FileTransfer.OpenPart(Path.Combine(parts, HashName(header.File)), header);
                 try
                 {
                     var count = Count("receiving", header, part);

@@ -53,12 +53,8 @@ internal static class CodePacker
                 continue;
             }
 
-            // divco writes only hashes into a spec.yaml. So a stranger may have prepared this one, with a file beside it.
-            var isForeign = place.Kind == PlaceKind.File && Path.GetFileName(file.Path) == new SweepFolder("").SpecPath;
-            var answer =
-                isForeign && !trustsCode
-                    ? new Answer(Error: BundleStore.DescribeDistrust(Violation.Shorten(step)))
-                    : await PackAsync(field, step, folder, cancel);
+            var isTrusted = trustsCode || place.Kind != PlaceKind.File;
+            var answer = await PackAsync(field, step, folder, cancel, isTrusted);
             if (answer.Remark is { } remark)
             {
                 terminal.WriteRemark(remark);
@@ -92,7 +88,14 @@ internal static class CodePacker
     /// <param name="field">The field or the option that names it.</param>
     /// <param name="step">A file or a module, a colon, and a name in it.</param>
     /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
-    public static async Task<Answer> PackAsync(string field, string step, string folder, CancellationToken cancel)
+    /// <param name="isTrusted">False if a stranger may have chosen the name: see <c>divco/_bundle/trust.py</c>.</param>
+    public static async Task<Answer> PackAsync(
+        string field,
+        string step,
+        string folder,
+        CancellationToken cancel,
+        bool isTrusted = true
+    )
     {
         var isStep = PythonStepFields.IsStepField(field);
         var colon = step.LastIndexOf(':');
@@ -118,6 +121,7 @@ internal static class CodePacker
         {
             ["step"] = module + step[colon..],
             ["is_step"] = isStep,
+            ["is_trusted"] = isTrusted,
             ["has_arguments"] = Environment.GetEnvironmentVariable(ArgumentsVariable) == "1",
         };
         return await RunPythonAsync(request.ToJsonString(), folder, cancel);

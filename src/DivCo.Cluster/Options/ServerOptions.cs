@@ -148,6 +148,24 @@ internal sealed record ServerOptions
             select new Violation(code.Field, refusal),
         ];
 
+    /// <summary>Returns why the code of a sweep in the records must not run, although the server allows code. Null if it may.</summary>
+    public string? FindCopiedCode(string id, SweepSpec spec)
+    {
+        // A divco run only allows its own code anyway, and records in Redis don't travel with a folder.
+        if (!Settings.AllowCode || Settings.AllowedSteps is not null || !OpensRecords)
+        {
+            return null;
+        }
+
+        var permits = new CodePermits(Data);
+        return (
+            from code in UploadFields.ListCode(spec)
+            where !UploadFields.IsUpload(code.Value) || !permits.Has(UploadFields.HashOf(code.Value))
+            select $"{Violation.Shorten(UploadName.Split(code.Value).Name)} is code that came with copied results, and would run with the rights of server {Name}; "
+                + $"if you trust its author, run divco submit {GetSweepFolder(id).SpecPath} --id {id} --trust-code, and then divco resume {id}"
+        ).FirstOrDefault();
+    }
+
     /// <summary>Returns why this server must not run the code of a bundle. Null if it may.</summary>
     /// <param name="step">A value of <c>trial.step</c>, or of another field that names code.</param>
     public string? FindCodeRefusal(string step)

@@ -1,5 +1,7 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Settings;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -38,6 +40,19 @@ internal static class FileTransfer
                 sent(data.Length);
             }
         }
+    }
+
+    /// <summary>Opens or creates the file for <see cref="Receive"/>. A bundle has a user's sources and variables, so only its owner can read it.</summary>
+    public static FileStream OpenPart(string path, FileChunk header)
+    {
+        var options = new FileStreamOptions
+        {
+            Mode = FileMode.OpenOrCreate,
+            Access = FileAccess.ReadWrite,
+            BufferSize = 0,
+            UnixCreateMode = Path.GetExtension(header.File) == UploadFields.BundleEnding ? AtomicFile.Private : null,
+        };
+        return new(path, options);
     }
 
     /// <summary>Completes a file that may be empty, partial or wrong, and checks it. The caller must then request the offset of its end.</summary>

@@ -285,6 +285,11 @@ internal sealed class CoordinatorGrain(
         }
 
         await Obstacle.TryWrite(() => NoteDeleted(Enumerable.Range(0, State.Trials.Count)), log);
+        if (State is { Phase: SweepPhase.Running, Spec: { } spec } && options.FindCopiedCode(Id, spec) is { } copied)
+        {
+            await Obstacle.TryWrite(() => Write(SweepControl.Stop(State, copied)), log);
+        }
+
         CountState();
         if (!State.IsAtRest())
         {

@@ -53,6 +53,11 @@ internal sealed class TransferService(
                 {
                     await Store(name, header, requestStream, responseStream, cancel);
                 }
+
+                if (options.OpensRecords && Path.GetExtension(name) == UploadFields.BundleEnding)
+                {
+                    new CodePermits(options.Data).Grant(header.Sha256);
+                }
             }
 
             await uploads.Renew(name, cancel);
@@ -189,9 +194,7 @@ internal sealed class TransferService(
 
         try
         {
-            await using (
-                var part = new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.Read, 0)
-            )
+            await using (var part = FileTransfer.OpenPart(path, header))
             {
                 await MakeRoom(isPack ? DiskRoom.FindReserve(path) : 0, cancel);
                 await FileTransfer.Receive(header, part, chunks, requests, _ => { }, cancel);

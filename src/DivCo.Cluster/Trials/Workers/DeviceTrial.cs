@@ -488,6 +488,14 @@ internal abstract class DeviceTrial<TReplica>(
                     throw ChildException.Missing($"{refusal}");
                 }
 
+                if (
+                    options.FindCopiedCode(TrialId.Parse(Ticket.TrialId).Sweep, new() { Trial = Ticket.Trial }) is
+                    { } copied
+                )
+                {
+                    throw ChildException.Missing(copied);
+                }
+
                 var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
                 CheckMemory(config, workers: 1);
                 var dataset = _images.Open(config, cancel);

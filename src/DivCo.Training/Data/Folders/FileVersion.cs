@@ -7,7 +7,7 @@ namespace DivCo.Training.Data.Folders;
 /// time: no program can set the time of the last change. For file systems without that time, see <see cref="FileStamps"/>.
 /// </summary>
 [StructLayout(LayoutKind.Explicit, Size = 256)]
-internal readonly partial record struct FileVersion(
+public readonly partial record struct FileVersion(
     [field: FieldOffset(136)] ulong Device,
     [field: FieldOffset(28)] ushort Mode,
     [field: FieldOffset(32)] ulong Inode,

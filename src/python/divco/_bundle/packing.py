@@ -26,7 +26,7 @@ from typing import IO, Any
 import torch
 from torch import nn
 
-from divco._bundle import bundle, command_line, pickling, sources
+from divco._bundle import bundle, command_line, pickling, sources, trust
 from divco._bundle.digests import hash_libraries, hash_stream, hash_value
 from divco._bundle.identity import CODE, DATA_TENSORS, Identity
 from divco._bundle.module_variables import describe_variables
@@ -63,12 +63,14 @@ class Request:
         data: The Dataset or divco.Data that goes into the bundle.
         is_step: False for a metric or a network for features, which is packed in the same way.
         has_arguments: True if the caller of divco.run has arguments on its command line.
+        is_trusted: False if a sweep file has named the step, and the user hasn't added --trust-code.
     """
 
     step: Any
     data: Any = None
     is_step: bool = True
     has_arguments: bool = False
+    is_trusted: bool = True
 
 
 def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packed:
@@ -88,6 +90,8 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             identity.add("step", target)
         else:
             with command_line.guard(request.has_arguments):
+                if not request.is_trusted:
+                    trust.check_target(request.step, module, request.is_step)
                 target = bundle.import_target(module, attribute, name)
             identity.add("step", f"{module}:{attribute}")
             identity.modules.add(module)
