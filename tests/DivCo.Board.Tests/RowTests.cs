@@ -6,6 +6,7 @@ using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using Microsoft.AspNetCore.Builder;
+using SkiaSharp;
 
 namespace DivCo.Board.Tests;
 
@@ -13,6 +14,7 @@ namespace DivCo.Board.Tests;
 public sealed class RowTests(Chromium browser) : IAsyncLifetime
 {
     private const int Rate = 8000;
+    private const string Prompt = "<b>一只猫</b> & a dog";
 
     /// <summary>Returns the grey level near the top left corner of each image that a selector finds.</summary>
     private const string ReadLevels = """
@@ -33,6 +35,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
     {
         WriteSweep("photos", (row, sample) => Fill(sample ?? row));
         WriteSweep("voices", (_, sample) => Hum(seconds: sample is null ? 1 : 2));
+        WriteSweep("clips", (_, _) => Blink());
         _board = await BoardInBrowser.Serve(new ResultsReader(_folder), sessions: null, _folder);
     }
 
@@ -133,6 +136,26 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
     private static RowTensor Fill(int level) =>
         RowTensor.FromFloats("image", [1, 32, 32], Enumerable.Repeat((level / 127.5f) - 1, 32 * 32).ToArray());
 
+    [Fact]
+    public async Task A_video_plays_beside_its_prompt()
+    {
+        await using var tab = await browser.Open("sweeps/clips/0", Address);
+        Assert.Equal(Prompt, await tab.Page.Locator("#panels blockquote").TextContentAsync());
+
+        var screen = tab.Page.Locator("#panels .screen").First;
+        HashSet<byte> levels = [];
+        using var deadline = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        while (!levels.IsSupersetOf([0, 255]))
+        {
+            deadline.Token.ThrowIfCancellationRequested();
+            using var shot = SKBitmap.Decode(await screen.ScreenshotAsync());
+            levels.Add(shot.GetPixel(shot.Width / 2, shot.Height / 2).Red);
+        }
+    }
+
+    /// <summary>Returns a black frame and a white one.</summary>
+    private static RowTensor Blink() => RowTensor.FromFloats("video", [2, 1, 2, 2], [0, 0, 0, 0, 1, 1, 1, 1]);
+
     private static RowTensor Hum(int seconds) =>
         RowTensor.FromFloats(
             "wave",
@@ -161,10 +184,14 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
             select (trial, step)
         )
         {
-            var picture = new SamplePicture(config, new Dictionary<string, int> { ["wave"] = Rate }, rows);
+            var picture = new SamplePicture(config, new Dictionary<string, int> { ["wave"] = Rate }, rows, fps: 3);
             for (var row = 0; row < 3; row++)
             {
-                picture.AddDraw(row, [create(row, ChooseLevel(trial, step))]);
+                picture.AddDraw(
+                    row,
+                    [create(row, ChooseLevel(trial, step))],
+                    id == "clips" ? [new("prompt", Prompt, IsSample: false)] : []
+                );
             }
 
             var folders = new TrialFolders(Path.Combine(root, "trials", $"{trial}"));

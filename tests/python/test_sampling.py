@@ -202,7 +202,8 @@ class TestSessions:
         with pytest.raises(StepError, match=r"2 rows.*\[3, 5\]"):
             probe(lambda *_: torch.zeros(3, 5))
         with pytest.raises(StepError, match="words.*tensor"):
-            probe(lambda _, batch: {"words": batch["text"]})
+            probe(lambda _, batch: {"words": None})
+        assert probe(lambda _, batch: {"words": batch["text"]}) == (["text"], False, 3)
 
 
 class Remembering(Plain):

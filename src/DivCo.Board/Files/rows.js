@@ -16,13 +16,27 @@ function loadPicture(address) {
   return pictures.get(address);
 }
 
-/** Returns the figure of one tensor, with a player if it's a sound. */
-function createFigure({ address, image }, cell, hasDraws) {
+/** Returns a cell's part of the picture. A canvas would only get the first frame of a video. */
+function cutOut({ address, image }, cell, words) {
+  if (cell.kind !== 'video') {
+    const canvas = element('canvas', { width: cell.width, height: cell.height, role: 'img', ariaLabel: words });
+    canvas.getContext('2d').drawImage(image, -cell.x, -cell.y);
+    return canvas;
+  }
+  const share = pixels => `${100 * pixels / cell.width}%`;
+  const whole = element('img', { src: address, alt: words });
+  Object.assign(whole.style, { width: share(image.naturalWidth), marginLeft: share(-cell.x), marginTop: share(-cell.y) });
+  const screen = element('div', { className: 'screen' }, whole);
+  screen.style.aspectRatio = cell.width / cell.height;
+  return screen;
+}
+
+/** Returns the figure of one tensor or string, with a player if it's a sound. */
+function createFigure(picture, cell, hasDraws) {
   const words = [cell.name, cell.kind === 'detail' ? ', detail' : '', hasDraws ? `, draw ${cell.draw + 1}` : ''].join('');
-  const canvas = element('canvas', { width: cell.width, height: cell.height, role: 'img', ariaLabel: words });
-  canvas.getContext('2d').drawImage(image, -cell.x, -cell.y);
-  const figure = element('figure', { className: hasDraws ? `${cell.kind} draw` : cell.kind }, element('div', { className: 'frame' }, canvas), element('figcaption', { textContent: words }));
-  if (cell.sound !== null) figure.append(element('audio', { controls: true, preload: 'metadata', src: `${address}/sounds/${cell.sound}`, ariaLabel: words }));
+  const content = cell.kind === 'text' ? element('blockquote', { textContent: cell.text, dir: 'auto' }) : element('div', { className: 'frame' }, cutOut(picture, cell, words));
+  const figure = element('figure', { className: hasDraws ? `${cell.kind} draw` : cell.kind }, content, element('figcaption', { textContent: words }));
+  if (cell.sound !== null) figure.append(element('audio', { controls: true, preload: 'metadata', src: `${picture.address}/sounds/${cell.sound}`, ariaLabel: words }));
   return figure;
 }
 

@@ -120,8 +120,8 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             return () => (whole.EncodePng(), new MetricSet("pixels", "each other", MeasureDiversity([])));
         }
 
-        var picture = whole ?? new SamplePicture(config, probe.SampleRates, shown.Select(_rows.Get));
-        var draws = probe.IsRandom ? SamplePicture.MostDraws : Math.Min(1, probe.Outputs.Count);
+        var picture = whole ?? new SamplePicture(config, probe.SampleRates, shown.Select(_rows.Get), probe.Fps);
+        var draws = probe.IsRandom ? SamplePicture.MostDraws : Convert.ToInt32(probe.HasSample);
         var conditions = shown.Select(row => comparison?.GetCondition(direction: 0, row) ?? row).ToList();
 
         // Rows of one class must not repeat each other's samples.
@@ -137,7 +137,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
             var row = position % shown.Count;
             if (whole is null)
             {
-                picture.AddDraw(row, sample.Tensors);
+                picture.AddDraw(row, sample.Tensors, sample.Strings);
             }
 
             var names = comparison?.Names ?? [];

@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
+using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
@@ -35,7 +36,7 @@ public sealed record SampleCheck(
         CheckOwnMetrics(config, probe, measures);
         List<string> metrics = [.. measures, .. config.Metrics.Keys];
         string?[] onRows = [rows, judge.DescribeSizes(sampler, limit.Most)];
-        List<string> remarks = [.. onRows.OfType<string>()];
+        List<string> remarks = [.. onRows.OfType<string>(), .. Video.DescribeVolumes(probe)];
         if (probe.HasImage)
         {
             var comparison = new Comparison(probe, heldOut ?? training);

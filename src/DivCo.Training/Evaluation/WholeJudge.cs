@@ -86,14 +86,14 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         var probe = plan.Sampler.Probe;
         var leader = plan.Rule.Input.Field.Name;
         var chosen = Choose(plan, leader, PictureRows, PictureParts);
-        var picture = new SamplePicture(config, probe.SampleRates, chosen.Select(Read));
+        var picture = new SamplePicture(config, probe.SampleRates, chosen.Select(Read), probe.Fps);
         var fitting = megapixels * 1e6 / PictureParts / chosen.Sum(row => plan.Rule.Data.CountPixels(row.Size));
         var draws = probe.IsRandom ? (int)Math.Clamp(fitting, 1, PictureDraws) : 1;
         foreach (
             var (position, sample) in plan.Sampler.Share(Enumerable.Range(0, draws * chosen.Count), Sample).Index()
         )
         {
-            picture.AddDraw(position % chosen.Count, sample.Tensors);
+            picture.AddDraw(position % chosen.Count, sample.Tensors, sample.Strings);
         }
 
         return picture;

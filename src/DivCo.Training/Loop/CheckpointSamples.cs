@@ -36,7 +36,7 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
         FinishSamples? Share(Sampler own)
         {
             var isShared = run.Communicator.Size > 1 && HaveSameInputs(own.Probe, exchange);
-            if (needsOutputs && own.Probe.Outputs.Count == 0)
+            if (needsOutputs && !own.Probe.HasSample)
             {
                 return null;
             }

@@ -101,6 +101,21 @@ public sealed record PictureFile(
         return file.ToArray();
     }
 
+    /// <summary>Returns the compressed pixels of a PNG file.</summary>
+    internal static byte[] ReadPixels(ReadOnlyMemory<byte> png)
+    {
+        using var pixels = new MemoryStream();
+        for (var rest = png[SignatureBytes..]; FindChunk(rest) is { IsEmpty: false } chunk; rest = rest[chunk.Length..])
+        {
+            if (chunk.Span[4..8].SequenceEqual("IDAT"u8))
+            {
+                pixels.Write(chunk.Span[8..^4]);
+            }
+        }
+
+        return pixels.ToArray();
+    }
+
     /// <summary>Returns the first chunk with its frame. Empty unless it's complete.</summary>
     private static ReadOnlyMemory<byte> FindChunk(ReadOnlyMemory<byte> rest)
     {
@@ -132,7 +147,7 @@ public sealed record PictureFile(
             && (cell.Sound is null || (cell.Sound >= 0 && cell.Sound < sounds));
     }
 
-    private static void WriteChunk(MemoryStream file, ReadOnlySpan<byte> type, ReadOnlySpan<byte> content)
+    internal static void WriteChunk(MemoryStream file, ReadOnlySpan<byte> type, ReadOnlySpan<byte> content)
     {
         var checksum = new Crc32();
         checksum.Append(type);
@@ -155,22 +170,21 @@ public sealed record PictureRow(string Name, IReadOnlyList<PictureCell> Cells);
 /// <param name="Name">The tensor's name.</param>
 /// <param name="Draw">Number of the sample in its row. Null for a tensor of the data.</param>
 /// <param name="Sound">Number of its sound in the file. Null if it has none.</param>
-public sealed record PictureCell(
-    string Name,
-    int? Draw,
-    CellKind Kind,
-    int X,
-    int Y,
-    int Width,
-    int Height,
-    int? Sound
-);
+public sealed record PictureCell(string Name, int? Draw, CellKind Kind, int X, int Y, int Width, int Height, int? Sound)
+{
+    /// <summary>Null unless the cell shows a string. The picture has only its start, and only Latin letters.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Text { get; init; }
+}
 
 /// <summary>The contents of cells. Earlier ones say more about a trial at a glance.</summary>
 public enum CellKind
 {
     /// <summary>A spectrogram.</summary>
     Sound,
+
+    /// <summary>A part of the picture that is animated.</summary>
+    Video,
 
     /// <summary>A part of a large image, with all its pixels.</summary>
     Detail,
@@ -183,4 +197,7 @@ public enum CellKind
 
     /// <summary>Curves or a number.</summary>
     Values,
+
+    /// <summary>A string, such as a prompt.</summary>
+    Text,
 }

@@ -26,7 +26,8 @@ internal sealed class RowNames
         + "a00E1FHF bGGUHHHU c00EGGHE d11FHHHF e00EHVGE f698S888 g00FHHHF1E hGGMPHHH i40C444E j2062222IC kGGIKOKI lC44444E m00QLLLL n00MPHHH o00EHHHE "
         + "p00UHHHUGG q00FHHHF11 r00MPGGG s00FGE1U t88S8896 u00HHHJD v00HHHA4 w00HHLLA x00HA4AH y00HHHHF1E z00V248V "
         + "0EHJLPHE 14C4444E 2EH1248V 3V2421HE 426AIV22 5VGU11HE 668GUHHE 7V124888 8EHHEHHE 9EHHF12C "
-        + "-000E000 _000000V .00000CC ,00000C48 /11248GG (2488842 )8422248 &CIK8LID '4480000 +044V440 =00V0V00 :0CC0CC0 ?EH12404";
+        + "-000E000 _000000V .00000CC ,00000C48 /11248GG (2488842 )8422248 &CIK8LID '4480000 +044V440 =00V0V00 :0CC0CC0 ?EH12404 "
+        + "!4444404 \"AA00000 ;0CC0C48 <248G842 >8421248";
 
     private static readonly Dictionary<char, int[]> _points = Letters
         .Split(' ')
@@ -95,6 +96,21 @@ internal sealed class RowNames
             .SelectMany(path => Path.GetFileName(path).Chunk(WrappedLetters))
             .Select(letters => new string(letters))
             .TakeLast(lines);
+
+    /// <summary>Breaks a string into lines between its words. If it doesn't fit, the last line ends with dots.</summary>
+    public static RowNames WrapWords(string text, int letters, int mostLines)
+    {
+        var rest = string.Join(' ', text.Split(default(char[]), StringSplitOptions.RemoveEmptyEntries));
+        List<string> lines = [];
+        while (rest.Length > letters && lines.Count < mostLines - 1)
+        {
+            var end = rest.LastIndexOf(' ', letters) is > 0 and var space ? space : letters;
+            lines.Add(rest[..end]);
+            rest = rest[end..].TrimStart();
+        }
+
+        return new([.. lines, rest], letters);
+    }
 
     /// <summary>Replaces characters that the font doesn't have, and shortens long names.</summary>
     private static string Plain(string name, int mostLetters)

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using SkiaSharp;
@@ -17,7 +18,7 @@ internal sealed class SamplePicture
     public const int LineHeight = RowNames.Height + Gutter;
 
     private const int MostTensors = 32; // of the data, and of the samples
-    private const int LeastDraws = 2; // and the most that have sound
+    private const int LeastDraws = 2; // and the most that have audio, a video or a string
     private const int MostSeconds = 10;
     private const int MostSoundValues = 1 << 22; // in all clips together: 8 MiB
     private const int Gutter = SampleGrid.Gutter;
@@ -26,18 +27,29 @@ internal sealed class SamplePicture
     private const int NumberWidth = 120;
     private const int DrawsWidth = 1536; // Further draws must fit into this many pixels.
     private const int FileLines = 3;
+    private const int MostStrings = 4; // of the data, and of the samples
+    private const int LongestString = 1000;
+    private const int LineLetters = 28;
 
     private readonly TrainingConfig _config;
     private readonly IReadOnlyDictionary<string, int> _sampleRates;
+    private readonly double? _fps;
     private readonly List<Row> _rows = [];
     private bool _hasReducedImage;
 
     /// <summary>Reads the first rows, and keeps only what the picture shows of them.</summary>
     /// <param name="sampleRates">See <see cref="SampleProbe.SampleRates"/>.</param>
     /// <param name="rows">At least one row. Tensors that only some of them have are left out, and so are empty ones.</param>
-    public SamplePicture(TrainingConfig config, IReadOnlyDictionary<string, int> sampleRates, IEnumerable<DataRow> rows)
+    /// <param name="fps">See <see cref="SampleProbe.Fps"/>.</param>
+    public SamplePicture(
+        TrainingConfig config,
+        IReadOnlyDictionary<string, int> sampleRates,
+        IEnumerable<DataRow> rows,
+        double? fps = null
+    )
     {
         _config = config;
+        _fps = fps;
         _sampleRates = sampleRates;
         foreach (var row in rows.Take(FixedSamples.LargestPicture))
         {
@@ -54,16 +66,28 @@ internal sealed class SamplePicture
     }
 
     /// <summary>Adds a sample, if the picture has room for it. In the end, all rows must have equally many.</summary>
-    public void AddDraw(int row, IReadOnlyList<RowTensor> tensors)
+    /// <param name="strings">See <see cref="SampleResult.Strings"/>.</param>
+    public void AddDraw(int row, IReadOnlyList<RowTensor> tensors, IReadOnlyList<RowString>? strings = null)
     {
-        var hasSound = tensors.Any(tensor => _sampleRates.ContainsKey(tensor.Field.Name));
-        if (row < _rows.Count && _rows[row].Draws.Count < (hasSound ? LeastDraws : MostDraws))
+        if (_rows.ElementAtOrDefault(row) is not { IsFull: false } shown)
         {
-            var middle = FindLargestImage(tensors) is { } image
-                ? ImageDetail.ChooseMiddle(ImageDetail.FindSize(image)!.Value)
-                : null;
-            _rows[row].Draws.Add(CreateCells(tensors, _rows[row].Detail ?? middle));
+            return;
         }
+
+        strings ??= [];
+        if (shown.Draws.Count == 0)
+        {
+            // The row's label has its file already.
+            shown.Data.AddRange(CreateCells(strings.Where(one => !one.IsSample && one.Value != shown.File)));
+        }
+
+        var middle = FindLargestImage(tensors) is { } image
+            ? ImageDetail.ChooseMiddle(ImageDetail.FindSize(image)!.Value)
+            : null;
+        shown.Draws.Add([
+            .. CreateCells(tensors, shown.Detail ?? middle),
+            .. CreateCells(strings.Where(one => one.IsSample)),
+        ]);
     }
 
     /// <summary>Returns the picture as a <see cref="PictureFile"/>. The same tensors give the same bytes.</summary>
@@ -101,21 +125,56 @@ internal sealed class SamplePicture
 
         var layout = _rows.ConvertAll(_ => new List<PictureCell>());
         List<byte[]> sounds = [];
+        List<Screen> screens = [];
         foreach (var block in blocks)
         {
             left += Gap;
             Write(bitmap, block.Heading, left, Gutter);
             for (var row = 0; row < _rows.Count; row++)
             {
-                layout[row].AddRange(Paint(bitmap, block, row, new(left, tops[row]), heights[row], sounds));
+                var places = Paint(bitmap, block, row, new(left, tops[row]), heights[row], sounds);
+                layout[row].AddRange(places);
+                screens.AddRange(
+                    from pair in block.Column.Rows[row].Zip(places)
+                    where pair.First.Video is not null
+                    select new Screen(pair.First.Video!, pair.Second, block.Range)
+                );
             }
 
             left += block.Width;
         }
 
         var rows = _rows.Zip(layout, (row, cells) => new PictureRow($"{row.Caption} {row.File}".Trim(), cells));
-        return PictureFile.Encode(SampleGrid.Encode(bitmap), [.. rows], sounds);
+        var png = screens.Count == 0 ? SampleGrid.Encode(bitmap) : Animate(bitmap, screens);
+        return PictureFile.Encode(png, [.. rows], sounds);
     }
+
+    /// <summary>Plays all videos together. Shorter ones keep their last frame.</summary>
+    private byte[] Animate(SKBitmap bitmap, List<Screen> screens)
+    {
+        var area = screens
+            .Select(one => SKRectI.Create(one.Place.X, one.Place.Y, one.Place.Width, one.Place.Height))
+            .Aggregate(SKRectI.Union);
+        return AnimatedPng.Encode(bitmap, area, screens.Max(one => one.Video.Frames.Count), _fps!.Value, PaintFrame);
+
+        void PaintFrame(int frame)
+        {
+            foreach (var (video, place, range) in screens.Where(one => frame < one.Video.Frames.Count))
+            {
+                var size = new ImageSize(place.Height, place.Width);
+                Copy(video.Frames[frame].Draw(size, range), size, bitmap, place.X, place.Y);
+            }
+        }
+    }
+
+    private static IEnumerable<Cell> CreateCells(IEnumerable<RowString> strings) =>
+        from one in strings.Take(MostStrings)
+        let text = one.Value.Length <= LongestString ? one.Value : $"{one.Value[..LongestString]}..."
+        select new Cell(Violation.Shorten(one.Name), CellKind.Text, HasFixedRange: true)
+        {
+            Text = text,
+            View = new(ViewKind.Text, Channels: 1, new(1, new RowNames([text], LineLetters).Width), Values: []),
+        };
 
     private static RowTensor? FindLargestImage(IEnumerable<RowTensor> tensors) =>
         tensors
@@ -133,6 +192,12 @@ internal sealed class SamplePicture
                 cells.Add(
                     new(name, CellKind.Sound, HasFixedRange: true) { Sound = sound.Take(MostSeconds * sound.Rate) }
                 );
+                continue;
+            }
+
+            if (_fps is not null && Video.Find(tensor) is { } video)
+            {
+                cells.Add(new(name, CellKind.Video, HasFixedRange: false) { Video = video });
                 continue;
             }
 
@@ -161,6 +226,7 @@ internal sealed class SamplePicture
     {
         var all = _rows.SelectMany(row => row.Draws.Prepend(row.Data)).SelectMany(cells => cells);
         var valuesPerSound = MostSoundValues / Math.Max(1, all.Count(cell => cell.Sound is not null));
+        var valuesPerVideo = Video.MostValues / Math.Max(1, all.Count(cell => cell.Video is not null));
         return
         [
             .. tensors
@@ -174,9 +240,18 @@ internal sealed class SamplePicture
                     cells.Key.Name,
                     isSample,
                     cells.Key.IsDetail,
-                    [.. cells.Select(DrawSound).Chunk(tensors.Count / _rows.Count)]
+                    [.. cells.Select(DrawSound).Select(DrawVideo).Chunk(tensors.Count / _rows.Count)]
                 )),
         ];
+
+        Cell DrawVideo(Cell cell) =>
+            cell.Video?.Shrink(valuesPerVideo) is { } video
+                ? cell with
+                {
+                    Video = video,
+                    View = video.Frames[0],
+                }
+                : cell;
 
         Cell DrawSound(Cell cell) =>
             cell.Sound?.Take(valuesPerSound / cell.Sound.Channels) is { } clip
@@ -215,7 +290,7 @@ internal sealed class SamplePicture
         return view switch
         {
             { Kind: ViewKind.Number } => new(height, NumberWidth),
-            { Kind: ViewKind.Curves or ViewKind.Sound } => new(height, view.Size.Width),
+            { Kind: ViewKind.Curves or ViewKind.Sound or ViewKind.Text } => new(height, view.Size.Width),
             { Channels: 3 } when width > TensorView.MaxWidth => new(
                 Math.Max(1, height * TensorView.MaxWidth / width),
                 TensorView.MaxWidth
@@ -273,6 +348,11 @@ internal sealed class SamplePicture
                 Write(bitmap, new RowNames([Format(number)]), x, corner.Y + ((height - LineHeight) / 2));
             }
 
+            if (cell.Text is { } text)
+            {
+                Write(bitmap, RowNames.WrapWords(text, LineLetters, height / LineHeight), x, corner.Y);
+            }
+
             var place = new PictureCell(
                 cell.Name,
                 Draw: null,
@@ -282,7 +362,10 @@ internal sealed class SamplePicture
                 size.Width,
                 size.Height,
                 Sound: null
-            );
+            )
+            {
+                Text = cell.Text,
+            };
             if (cell.Sound is { } sound)
             {
                 place = place with { Sound = sounds.Count };
@@ -326,15 +409,28 @@ internal sealed class SamplePicture
         ImageDetail? Detail,
         List<Cell> Data,
         List<List<Cell>> Draws
-    );
+    )
+    {
+        public bool IsFull =>
+            Draws.Count >= (Draws is [var first, ..] && first.Exists(IsLarge) ? LeastDraws : MostDraws);
+
+        private static bool IsLarge(Cell cell) => cell.Kind is CellKind.Sound or CellKind.Video or CellKind.Text;
+    }
+
+    /// <summary>A video at its place in the picture.</summary>
+    private sealed record Screen(Video Video, PictureCell Place, (float Low, float High) Range);
 
     /// <param name="HasFixedRange">True if the view is in [-1, 1].</param>
     private sealed record Cell(string Name, CellKind Kind, bool HasFixedRange)
     {
-        /// <summary>A sound gets its view last, because its length depends on the number of sounds.</summary>
+        /// <summary>A sound or a video gets its view last, because its size depends on how many there are.</summary>
         public TensorView View { get; init; } = new(ViewKind.Number, Channels: 1, Size: 1, Values: []);
 
         public Sound? Sound { get; init; }
+
+        public Video? Video { get; init; }
+
+        public string? Text { get; init; }
     }
 
     /// <param name="Rows">The draws of each row, or its one tensor of the data.</param>
@@ -343,7 +439,8 @@ internal sealed class SamplePicture
         public (float Low, float High) FindRange()
         {
             var cells = Rows.SelectMany(row => row).ToList();
-            var values = cells.SelectMany(cell => cell.View.Values).Where(float.IsFinite).DefaultIfEmpty();
+            var views = cells.SelectMany(cell => cell.Video?.Frames ?? [cell.View]);
+            var values = views.SelectMany(view => view.Values).Where(float.IsFinite).DefaultIfEmpty();
             return cells.TrueForAll(cell => cell.HasFixedRange) ? (-1, 1) : (values.Min(), values.Max());
         }
     }

@@ -10,6 +10,9 @@ internal enum ViewKind
     /// <summary>A single value, as text.</summary>
     Number,
 
+    /// <summary>The area for a string.</summary>
+    Text,
+
     /// <summary>A curve for each channel, such as a waveform.</summary>
     Curves,
 
@@ -63,7 +66,7 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
         };
     }
 
-    /// <summary>Returns the pixels, [3, H, W] in [-1, 1]. A number is only a black area.</summary>
+    /// <summary>Returns the pixels, [3, H, W] in [-1, 1]. A number or a string is only a black area.</summary>
     /// <param name="range">The values that become black and white, or the bottom and the top of a curve.</param>
     public float[] Draw(ImageSize size, (float Low, float High) range)
     {

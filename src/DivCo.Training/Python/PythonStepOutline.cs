@@ -34,7 +34,7 @@ internal sealed record PythonStepOutline(
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
-    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
+    /// <summary>True if the trial ended or failed here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
     public bool IsLast { get; init; }
 
     /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>

@@ -31,11 +31,19 @@ public sealed record SampleProbe(
     /// <summary>The rate in Hz of each tensor of the data or of a sample that is a sound.</summary>
     public IReadOnlyDictionary<string, int> SampleRates { get; init; } = new Dictionary<string, int>();
 
+    /// <summary>Names of the strings of a sample.</summary>
+    public IReadOnlyList<string> Strings { get; init; } = [];
+
+    /// <summary>Frames per second of the tensors that have the shape of a video. Null if they are volumes.</summary>
+    public double? Fps { get; init; }
+
     /// <summary>How often a Python step's sample passes through its networks, such as 50 for 50 denoising steps. Null if unknown.</summary>
     public int? Passes { get; init; }
 
     /// <summary>The sizes that a Python step declares. Null if it declares none.</summary>
     public Tiling? Tiling { get; init; }
+
+    public bool HasSample => Outputs.Count + Strings.Count > 0;
 
     public bool HasMeasure => Measure is not null;
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 
 namespace DivCo.Training.Sampling;
@@ -45,7 +46,10 @@ internal static class SampleRecord
         return samples.ConvertAll(sample => new SampleResult(
             [.. sample.Tensors.Select(ReadTensor)],
             new(sample.Numbers, Take(sample.PackedBytes))
-        ));
+        )
+        {
+            Strings = sample.Strings,
+        });
 
         RowTensor ReadTensor(FieldEntry entry)
         {
@@ -68,12 +72,14 @@ internal static class SampleRecord
     private static SampleEntry Describe(SampleResult sample) =>
         new(
             [.. sample.Tensors.Select(one => new FieldEntry(one.Field.Name, one.Field.Shape, one.Field.IsInteger))],
+            sample.Strings,
             sample.Measures.Numbers,
             sample.Measures.Packed.Length
         );
 
     private sealed record SampleEntry(
         FieldEntry[] Tensors,
+        IReadOnlyList<RowString> Strings,
         IReadOnlyDictionary<string, double> Numbers,
         int PackedBytes
     );

@@ -1,3 +1,5 @@
+using DivCo.Training.Children;
+
 namespace DivCo.Training.Sampling;
 
 /// <summary>One sample.</summary>
@@ -7,4 +9,7 @@ internal sealed record SampleResult(IReadOnlyList<RowTensor> Tensors, Measures M
     /// <summary>Creates a sample without measures.</summary>
     public SampleResult(IReadOnlyList<RowTensor> tensors)
         : this(tensors, Measures.None) { }
+
+    /// <summary>The strings of the sample and of its row.</summary>
+    public IReadOnlyList<RowString> Strings { get; init; } = [];
 }

@@ -1,3 +1,5 @@
+using DivCo.Training.Children;
+
 namespace DivCo.Training.Sampling;
 
 /// <summary>A sampler for rows of any size. It gives another sampler one row at a time, as a whole or in tiles.</summary>
@@ -40,13 +42,13 @@ public sealed class TiledSampler : Sampler
         foreach (var (number, draw) in draws.Index())
         {
             var alone = request with { Position = request.Position.GetValueOrDefault() + number };
-            yield return new(Translate(draw, alone));
+            yield return Translate(draw, alone);
         }
     }
 
     internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) => Tiler.Rule;
 
-    private IReadOnlyList<RowTensor> Translate(Draw draw, SampleRequest request)
+    private SampleResult Translate(Draw draw, SampleRequest request)
     {
         var rule = Tiler.Rule;
         var row = draw.Row.Read();
@@ -54,7 +56,9 @@ public sealed class TiledSampler : Sampler
         if (Tiler.Describe(size) is { } tiles)
         {
             var others = Probe.Outputs.Select(output => output.Name).Where(name => rule.Outputs.Find(name) is null);
-            var firsts = string.Concat(others.Select(name => $"; {name} comes from the first tile"));
+            var firsts = string.Concat(
+                others.Concat(Probe.Strings).Select(name => $"; {name} comes from the first tile")
+            );
             Tiled($"translating {draw.Row.Name} ({rule.Format(size)}) in {tiles}{firsts}");
         }
 
@@ -63,8 +67,13 @@ public sealed class TiledSampler : Sampler
             from tensor in rule.Data.Tensors
             where Probe.Sized.Contains(tensor.Field.Name) && row.All(given => given.Field.Name != tensor.Field.Name)
             select RowTensor.CreateZeros(tensor.Field);
-        return Tiler.Translate([.. row, .. blanks], size, tile =>
-            _inner.Sample([draw with { Row = draw.Row.WithTensors(tile) }], request).Single().Tensors
-        );
+        IReadOnlyList<RowString>? strings = null;
+        var tensors = Tiler.Translate([.. row, .. blanks], size, tile =>
+        {
+            var sample = _inner.Sample([draw with { Row = draw.Row.WithTensors(tile) }], request).Single();
+            strings ??= sample.Strings;
+            return sample.Tensors;
+        });
+        return new(tensors) { Strings = strings ?? [] };
     }
 }

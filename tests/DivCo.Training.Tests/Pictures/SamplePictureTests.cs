@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
@@ -11,6 +12,47 @@ namespace DivCo.Training.Tests.Pictures;
 public sealed class SamplePictureTests
 {
     private static readonly Dictionary<string, int> _noSounds = [];
+
+    [Theory]
+    [InlineData(8.0, 5, 3, CellKind.Video)]
+    [InlineData(8.0, 3, 5, CellKind.Image)]
+    [InlineData(null, 5, 3, CellKind.Image)]
+    public void Only_a_declared_video_with_its_frames_first_is_animated(
+        double? fps,
+        int first,
+        int second,
+        CellKind kind
+    )
+    {
+        var tensor = RowTensor.FromFloats("x", [first, second, 4, 4], new float[first * second * 16]);
+        var png = new SamplePicture(
+            TestTrials.Config(),
+            _noSounds,
+            [new("", "") { Read = () => [tensor] }],
+            fps
+        ).EncodePng();
+
+        Assert.Equal(kind, Assert.Single(PictureFile.Parse(png).Rows[0].Cells).Kind);
+        Assert.Equal(kind == CellKind.Video ? first : 0, png.AsSpan().Count("fcTL"u8));
+        Assert.NotEmpty(Thumbnail.Create(PictureFile.Parse(png)));
+        Assert.NotEmpty(PictureSheet.EncodePng([(png, ["trial"])]));
+    }
+
+    [Fact]
+    public void The_longest_strings_still_fit_into_the_layout()
+    {
+        var rows = Enumerable.Repeat(new DataRow("", "") { Read = () => [] }, FixedSamples.LargestPicture).ToList();
+        var text = "a" + string.Concat(Enumerable.Repeat("😀", 4000));
+        var strings = Enumerable.Range(0, 16).Select(i => new RowString($"s{i}", text, IsSample: i >= 8)).ToList();
+        var picture = new SamplePicture(TestTrials.Config(), _noSounds, rows);
+        for (var draw = 0; draw < SamplePicture.MostDraws * rows.Count; draw++)
+        {
+            picture.AddDraw(draw % rows.Count, [], strings);
+        }
+
+        var cells = PictureFile.Parse(picture.EncodePng()).Rows[^1].Cells;
+        Assert.Equal(12, cells.Count(cell => cell.Text!.StartsWith("a😀", StringComparison.Ordinal)));
+    }
 
     [Fact]
     public void A_row_of_pairs_has_its_input_its_target_and_at_most_eight_samples()

@@ -82,7 +82,7 @@ internal sealed class PythonStepGeneration(
     /// <summary>Returns the number of files written.</summary>
     private long Generate()
     {
-        if (Probe.Outputs.Count == 0)
+        if (!Probe.HasSample)
         {
             throw new CommandException(
                 ExitCode.Usage,
@@ -99,7 +99,7 @@ internal sealed class PythonStepGeneration(
         var series = ChooseSeries();
         var usual = Probe.IsRandom && !arguments.IsGiven(Input) ? UsualCount : 1;
         var draws = arguments.IsGiven(Count) ? arguments.GetValue(Count) : usual;
-        var outputs = Probe.Outputs.Select(output => output.Name).ToList();
+        var outputs = Probe.Outputs.Select(output => output.Name).Concat(Probe.Strings).ToList();
         if (arguments.IsGiven(Input) && ReadsBothDomains)
         {
             terminal.WriteRemark($"sample gets each image as both a and b; writing only its result {TargetDomain}");

@@ -93,6 +93,8 @@ internal sealed record LoadedRows(
 /// <param name="Tiling">Null if the step declares none.</param>
 /// <param name="SampleRate">The step's attribute <c>sample_rate</c> if it's a number. Otherwise null.</param>
 /// <param name="SampleRates">That attribute if it's a dictionary. Otherwise empty.</param>
+/// <param name="Strings">Names of the strings of a sample.</param>
+/// <param name="Fps">The step's attribute <c>fps</c>. Null unless it's a number.</param>
 internal sealed record ProbedSample(
     IReadOnlyList<TensorForm> Batch,
     IReadOnlyList<TensorForm> Outputs,
@@ -104,11 +106,17 @@ internal sealed record ProbedSample(
     int? Passes,
     Tiling? Tiling,
     double? SampleRate,
-    IReadOnlyDictionary<string, double> SampleRates
+    IReadOnlyDictionary<string, double> SampleRates,
+    IReadOnlyList<string> Strings,
+    double? Fps
 );
 
-/// <summary>The tensors of one row in a file, and its results of <c>measure</c>.</summary>
-internal sealed record WrittenRow(IReadOnlyList<TensorEntry> Tensors, WrittenMeasures Measures);
+/// <summary>The tensors of one row in a file, its strings, and its results of <c>measure</c>.</summary>
+internal sealed record WrittenRow(
+    IReadOnlyList<TensorEntry> Tensors,
+    IReadOnlyList<RowString> Strings,
+    WrittenMeasures Measures
+);
 
 /// <param name="Numbers">The mean of each result. Empty if the step has <c>reduce_measures</c>.</param>
 /// <param name="Offset">Position of the packed results for that method in the file.</param>

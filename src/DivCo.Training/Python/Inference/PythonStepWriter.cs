@@ -1,3 +1,4 @@
+using System.Text;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Pictures;
@@ -7,7 +8,7 @@ namespace DivCo.Training.Python;
 
 /// <summary>
 /// Writes the samples of a user's step, with a folder for each tensor and an overview picture. Images get the format of the training images,
-/// sounds become WAV files, and other tensors become NumPy arrays. It never replaces a file.
+/// sounds become WAV files, strings text files, and other tensors become NumPy arrays. It never replaces a file.
 /// </summary>
 /// <param name="outputs">Names of the samples to write.</param>
 /// <param name="draws">Number of samples for each row.</param>
@@ -29,7 +30,12 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
         Action<string, double> progress
     )
     {
-        var picture = new SamplePicture(step.Config, step.Probe.SampleRates, series.SelectMany(rows => rows));
+        var picture = new SamplePicture(
+            step.Config,
+            step.Probe.SampleRates,
+            series.SelectMany(rows => rows),
+            step.Probe.Fps
+        );
         var request = new SampleRequest(seed, SampleRequest.Shown) { Names = outputs };
         var files = 0L;
         var earlierRows = 0;
@@ -44,8 +50,8 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
             {
                 progress("generating samples", (double)position / rows.Count / draws);
                 var (draw, row) = Math.DivRem(position++, rows.Count);
-                files += WriteSample(sample.Tensors, rows[(int)row], draw, folder);
-                picture.AddDraw(earlierRows + (int)row, sample.Tensors);
+                files += WriteSample(sample, rows[(int)row], draw, folder);
+                picture.AddDraw(earlierRows + (int)row, sample.Tensors, sample.Strings);
             }
 
             earlierRows += rows.Count;
@@ -55,17 +61,26 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
         return files;
     }
 
-    private int WriteSample(IReadOnlyList<RowTensor> tensors, DataRow row, long draw, string folder)
+    private int WriteSample(SampleResult sample, DataRow row, long draw, string folder)
     {
         var digits = $"{draw}".PadLeft(Math.Max(4, $"{draws - 1}".Length), '0');
         var name = draws == 1 ? row.Name : $"{row.Name}-{digits}";
-        foreach (var tensor in tensors)
+        foreach (var tensor in sample.Tensors)
         {
             var (ending, bytes) = Encode(tensor);
             ResultFile.Create(FolderBounds.Resolve(folder, $"{tensor.Field.Name}/{name}{ending}"), bytes);
         }
 
-        return tensors.Count;
+        var strings = sample.Strings.Where(one => one.IsSample).ToList();
+        foreach (var one in strings)
+        {
+            ResultFile.Create(
+                FolderBounds.Resolve(folder, $"{one.Name}/{name}.txt"),
+                Encoding.UTF8.GetBytes(one.Value)
+            );
+        }
+
+        return sample.Tensors.Count + strings.Count;
     }
 
     private (string Ending, byte[] Bytes) Encode(RowTensor tensor)

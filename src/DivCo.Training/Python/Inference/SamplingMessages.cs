@@ -60,7 +60,10 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             throw child.Reject("its tiling has an impossible length");
         }
 
-        SampleProbe.CheckNames([.. found.Outputs.Select(output => output.Name)], found.Measure?.Names ?? []);
+        SampleProbe.CheckNames(
+            [.. found.Outputs.Select(output => output.Name), .. found.Strings],
+            found.Measure?.Names ?? []
+        );
         var probe = new SampleProbe(
             [.. found.Batch.Select(ToField)],
             [.. found.Outputs.Select(ToField)],
@@ -72,7 +75,14 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         );
         TensorField[] fields = [.. probe.Batch, .. probe.Outputs];
         var rates = Sound.ResolveRates(found.SampleRate, found.SampleRates, fields, areComplete: measures);
-        return probe with { SampleRates = rates, Passes = found.Passes, Tiling = found.Tiling };
+        return probe with
+        {
+            SampleRates = rates,
+            Passes = found.Passes,
+            Tiling = found.Tiling,
+            Strings = found.Strings,
+            Fps = Video.FindFps(found.Fps),
+        };
     }
 
     /// <summary>Returns rows of the step's own Dataset. It needs no <see cref="Begin"/>.</summary>
@@ -105,7 +115,14 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         var samples = Call(message, batch.Count);
         foreach (var sample in samples)
         {
-            SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name)], measures: []);
+            // Python counts a pair of surrogates as one character.
+            if (sample.Strings.Any(one => one.Value.Length > 2 * RowString.MaxLength))
+            {
+                throw child.Reject("a string of a row is too long");
+            }
+
+            var strings = sample.Strings.Where(one => one.IsSample).Select(one => one.Name);
+            SampleProbe.CheckNames([.. sample.Tensors.Select(tensor => tensor.Field.Name), .. strings], measures: []);
         }
 
         return samples;
@@ -223,7 +240,10 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         return answers.ConvertAll(answer => new SampleResult(
             [.. answer.Tensors.Select(ReadTensor)],
             ReadMeasures(answer.Measures)
-        ));
+        )
+        {
+            Strings = answer.Strings,
+        });
     }
 
     private Measures ReadMeasures(WrittenMeasures answer)

@@ -17,7 +17,7 @@ _SOUND = b"dvSO"
 
 @dataclasses.dataclass(frozen=True)
 class Picture:
-    """A PNG file in memory. Notebooks display it, and play its sounds below their spectrograms."""
+    """A PNG file in memory. Notebooks display it, and play its videos and its audio."""
 
     png: bytes = dataclasses.field(repr=False)
 
@@ -28,11 +28,12 @@ class Picture:
         return remove_sounds(self.png)
 
     def _repr_html_(self) -> str | None:
-        """Returns None without sounds, so that notebooks show the PNG."""
+        """Returns None without audio and strings, so that notebooks show the PNG."""
         sounds = _read_contents(self.png, _SOUND)
-        if not sounds:
+        layouts = _read_contents(self.png, _LAYOUT)
+        rows = json.loads(layouts[0]) if layouts else []
+        if not sounds and not any("text" in cell for row in rows for cell in row["cells"]):
             return None
-        rows = json.loads(_read_contents(self.png, _LAYOUT)[0])
 
         # All cells are windows on one copy of the picture.
         name = f"divco-{hashlib.sha256(self.png).hexdigest()[:16]}"
@@ -53,6 +54,9 @@ def _render_cell(cell: Json, sounds: list[bytes]) -> str:
     x, y, width, height = (int(cell[key]) for key in ("x", "y", "width", "height"))
     caption = f"{cell['name']}, {'data' if cell['draw'] is None else 'sample'}"
     window = f'<div style="width: {width}px; height: {height}px; background-position: -{x}px -{y}px"></div>'
+    if "text" in cell:  # notebooks look for formulas everywhere but in <pre>
+        style = "width: 30ch; max-height: 12em; overflow: auto; white-space: pre-wrap"
+        window = f'<pre dir="auto" style="{style}">{html.escape(cell["text"])}</pre>'
     player = ""
     if cell["sound"] is not None:
         address = _to_address("audio/wav", sounds[cell["sound"]])

@@ -67,7 +67,7 @@ class Envelope(TypedDict):
     files: list[str]
 
 
-ChildFault = Literal["refused", "changed", "shortage", "device", "crash"]
+ChildFault = Literal["refused", "raised", "interrupted", "changed", "shortage", "device", "crash"]
 
 
 class ChildError(TypedDict):
@@ -193,6 +193,12 @@ class ChecksRole(Protocol):
     def watch_state(self) -> None: ...
 
 
+class RowString(TypedDict):
+    name: str
+    value: str
+    is_sample: bool
+
+
 class WrittenMeasures(TypedDict):
     numbers: dict[str, float]
     offset: int
@@ -201,6 +207,7 @@ class WrittenMeasures(TypedDict):
 
 class WrittenRow(TypedDict):
     tensors: list[TensorEntry]
+    strings: list[RowString]
     measures: WrittenMeasures
 
 
@@ -322,6 +329,8 @@ class ProbedSample(TypedDict):
     tiling: Tiling | None
     sample_rate: float | None
     sample_rates: dict[str, float]
+    strings: list[str]
+    fps: float | None
 
 
 class SamplingRole(Protocol):

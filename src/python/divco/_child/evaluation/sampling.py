@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+import numbers
 import pathlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -31,14 +32,23 @@ from divco._core.batch import Batch, create_batch
 from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
 
 _PROBED_ROWS = 2
+_LONGEST_STRING = 10_000  # RowString.MaxLength
+_MOST_PROMPTS = 8
 
 
 @dataclasses.dataclass
 class Row:
-    """The tensors of one row, without the axis of the rows, and the results of `measure`."""
+    """The tensors of one row, without the axis of the rows, and the results of `measure`.
+
+    Attributes:
+        strings: Those that `sample` has returned.
+        prompts: The strings of the data.
+    """
 
     tensors: dict[str, Tensor]
     measures: Measures = dataclasses.field(default_factory=Measures)
+    strings: dict[str, str] = dataclasses.field(default_factory=dict)
+    prompts: dict[str, str] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass
@@ -162,13 +172,14 @@ class Session(messages.SamplingRole):
             with counting_calls(self._step.module) as calls:
                 results = self._call_sample(watched)
             is_random = bool(before.list_changes())
-            if results and all(tensor.shape[:1] == (1,) for tensor in results.values()):
+            if results and all(_find_shape(value)[:1] == [1] for value in results.values()):
                 count = copies = 1
             sample = self._split_samples(results, copies)[0]
+            fps = getattr(self._step.module, "fps", None)
             sample_rate, sample_rates = _read_sample_rate(self._step)
             return {
                 "batch": [tensors.describe(name, tensor) for name, tensor in data.items()],
-                "outputs": [tensors.describe(name, tensor) for name, tensor in sample.items()],
+                "outputs": [tensors.describe(name, tensor) for name, tensor in sample.tensors.items()],
                 "inputs": [name for name in single if name in watched.inputs],
                 "sized": [name for name in single if name in watched.sized - watched.inputs],
                 "is_random": is_random,
@@ -178,6 +189,8 @@ class Session(messages.SamplingRole):
                 "tiling": read_tiling(self._step),
                 "sample_rate": sample_rate,
                 "sample_rates": sample_rates,
+                "strings": list(sample.strings),
+                "fps": float(fps) if isinstance(fps, numbers.Real) else None,
             }
 
     def sample(
@@ -199,11 +212,12 @@ class Session(messages.SamplingRole):
                 start = len(rows)
                 unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
                 self._generators.seed(seed, "sample", series, first + start)
+                prompts = _split_strings(part, size)
                 needed = None if unchanged else names  # measure may read any result
                 samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
-                rows += map(Row, samples)
+                rows += [dataclasses.replace(sample, prompts=own) for sample, own in zip(samples, prompts)]
                 for position, single in enumerate(unchanged, start):
-                    rows[position].measures = self._call_measure(single, rows[position].tensors, first + position)
+                    rows[position].measures = self._call_measure(single, rows[position], first + position)
             return write_rows(results_file, rows[:count], names)
 
     def measure_sample(
@@ -218,7 +232,7 @@ class Session(messages.SamplingRole):
         with self._device.checking():
             row = self._read(rows_file, batch)
             sample = {entry["name"]: tensors.read(results_file, entry)[0].to(self._device.name) for entry in outputs}
-            return self._call_measure(row, sample, position).write(results_file, 0)
+            return self._call_measure(row, Row(sample), position).write(results_file, 0)
 
     def reduce_measures(self, *, file: int, lengths: list[int]) -> dict[str, list[float]]:
         with self._device.checking():
@@ -290,18 +304,18 @@ class Session(messages.SamplingRole):
         training = split_rows(self._load(_to_request([0], is_held_out=False)), 1)[0]
         return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
 
-    def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor]:
+    def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor | list[str]]:
         """`names` are the results that are needed, or None for all. Only a method with that parameter gets them."""
         method = getattr(self._step.module, "sample", None)
         takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
         keywords = {"names": names} if names and takes_names else {}
         results = self._call("sample", batch, **keywords)
-        return {name: self._to_tensor(name, value) for name, value in results.items()}
+        return {name: self._convert_result(name, value) for name, value in results.items()}
 
-    def _call_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor], position: int | str) -> Measures:
+    def _call_measure(self, row: Mapping[str, Any], sample: Row, position: int | str) -> Measures:
         return self._measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
 
-    def _probe_measure(self, row: Mapping[str, Any], sample: Mapping[str, Tensor]) -> messages.MeasureProbe | None:
+    def _probe_measure(self, row: Mapping[str, Any], sample: Row) -> messages.MeasureProbe | None:
         if not self._measurer.exists:
             return None
         self._measurer.watch()  # before the hooks that count, or a rewind would bring them back
@@ -315,23 +329,27 @@ class Session(messages.SamplingRole):
             "accumulator": self._measurer.find_accumulator(changes),
         }
 
-    def _to_tensor(self, name: str, value: Any) -> Tensor:
+    def _convert_result(self, name: str, value: Any) -> Tensor | list[str]:
+        if _are_strings(value):
+            return list(value)
         try:
             return _convert(torch.as_tensor(value))
         except (TypeError, ValueError, RuntimeError):
             raise StepError(
-                f"{self._step.name}.sample returns {value!r:.60} for {name!r}; return a tensor, an array or a number"
+                f"{self._step.name}.sample returns {value!r:.60} for {name!r}; "
+                "return a tensor, an array or a list of strings"
             ) from None
 
-    def _split_samples(self, results: Mapping[str, Tensor], count: int) -> list[dict[str, Tensor]]:
-        for name, tensor in results.items():
-            if tensor.shape[:1] != (count,):
+    def _split_samples(self, results: Mapping[str, Tensor | list[str]], count: int) -> list[Row]:
+        for name, value in results.items():
+            if _find_shape(value)[:1] != [count]:
                 raise StepError(
                     f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
-                    f"{list(tensor.shape)}; return one sample for each row, [{count}, ...]. If a row of your "
+                    f"{_find_shape(value)}; return one sample for each row, [{count}, ...]. If a row of your "
                     "Dataset is a whole batch, return single rows there, and give divco.Data a batch_sampler"
                 )
-        return split_rows(results, count)
+        parts = zip(split_rows(results, count), _split_strings(results, count))
+        return [Row(own, strings=strings) for own, strings in parts]
 
 
 def _to_request(indexes: list[int], is_held_out: bool) -> Request:
@@ -510,6 +528,26 @@ def split_rows(batch: Mapping[str, Any], count: int) -> list[dict[str, Tensor]]:
     return [{name: tensor[row] for name, tensor in whole.items()} for row in range(count)]
 
 
+def _split_strings(batch: Mapping[str, Any], count: int) -> list[dict[str, str]]:
+    """Returns the rows of each list of `count` strings."""
+    whole = {str(name): value for name, value in batch.items() if _are_strings(value) and len(value) == count}
+    return [{name: strings[row] for name, strings in whole.items()} for row in range(count)]
+
+
+def _are_strings(value: Any) -> bool:
+    return isinstance(value, (list, tuple)) and all(isinstance(part, str) for part in value)
+
+
+def _find_shape(value: Tensor | list[str]) -> list[int]:
+    return list(value.shape) if isinstance(value, Tensor) else [len(value)]
+
+
+def _describe_string(name: str, value: str, is_sample: bool) -> messages.RowString:
+    short = value if len(value) <= _LONGEST_STRING else f"{value[: _LONGEST_STRING - 3]}..."
+    valid = short.encode(errors="replace").decode()  # the server refuses a lone surrogate
+    return {"name": name, "value": valid, "is_sample": is_sample}
+
+
 def _take_row(value: Any, row: int, count: int) -> Any:
     """Returns a copy of one row of a batch with `count` rows, as a batch of its own."""
     if isinstance(value, Tensor):
@@ -526,16 +564,15 @@ def _take_row(value: Any, row: int, count: int) -> Any:
     return [_take_row(part, row, count) for part in value]
 
 
-def _copy_arguments(
-    row: Mapping[str, Any], sample: Mapping[str, Tensor], number: int
-) -> tuple[Batch, dict[str, Tensor]]:
+def _copy_arguments(row: Mapping[str, Any], sample: Row, number: int) -> tuple[Batch, dict[str, Any]]:
     """Returns the arguments of `measure`, which may change them."""
-    copies = {name: tensor[None].clone() for name, tensor in sample.items()}
+    copies: dict[str, Any] = {name: tensor[None].clone() for name, tensor in sample.tensors.items()}
+    copies |= {name: [value] for name, value in sample.strings.items()}
     return create_batch(pytree.tree_map_only(Tensor, Tensor.clone, dict(row)), number), copies
 
 
 def write_rows(file: int, rows: Iterable[Row], names: list[str] | None = None) -> list[messages.WrittenRow]:
-    """Writes the tensors with these names to a file, or all. Returns the "tensors" and the "measures" of each row."""
+    """Writes the tensors with these names to a file, or all. Returns the answer for each row."""
     answers: list[messages.WrittenRow] = []
     end = 0
     for row in rows:
@@ -545,7 +582,11 @@ def write_rows(file: int, rows: Iterable[Row], names: list[str] | None = None) -
                 entries.append(tensors.place(tensors.describe(name, tensor), end))
                 tensors.write(file, end, tensor)
                 end += tensor.nbytes
-        answers.append({"tensors": entries, "measures": row.measures.write(file, end)})
+        strings = [_describe_string(*prompt, is_sample=False) for prompt in list(row.prompts.items())[:_MOST_PROMPTS]]
+        for name, value in row.strings.items():
+            if names is None or name in names:
+                strings.append(_describe_string(name, value, is_sample=True))
+        answers.append({"tensors": entries, "strings": strings, "measures": row.measures.write(file, end)})
         end += len(row.measures.packed)
     return answers
 
