@@ -35,6 +35,7 @@ public static class TrialsCsv
             new("weights_sha256", trial => trial.Checkpoint?.WeightsSha256),
             new("reason", trial => trial.Reason),
             new("rank", trial => trial.HasRank ? trial.Rank : null),
+            new("changed_at", trial => string.Join(' ', trial.Changes.Select(change => change.Step))),
             new("inexact", trial => trial.Inexact ? "true" : "false"),
         ];
         yield return string.Join(',', columns.Select(column => Cell(column.Name))) + "\n";

@@ -33,34 +33,6 @@ public sealed class ContinuingTests
     }
 
     [Fact]
-    public void A_Dataset_is_only_continued_by_a_sweep_that_is_named_after_its_content()
-    {
-        var trial = new TrialSpec { Step = "vae.py:Step" };
-        var next = Create("new", trial);
-        var withFolder = Create("new", new TrialSpec(trial) { Dataset = new() { Path = "photos" } });
-        Assert.True(EarlierRun.MustBeFresh(next.Spec, hasIdFromContent: false));
-        Assert.False(EarlierRun.MustBeFresh(next.Spec, hasIdFromContent: true));
-        Assert.False(EarlierRun.MustBeFresh(withFolder.Spec, hasIdFromContent: false));
-        Assert.Mentions(
-            EarlierRun.Explain(next, [Create("old", trial)], mustBeFresh: true)!,
-            "from step 0",
-            "--id-from-content",
-            "start_from: old/0"
-        );
-    }
-
-    [Fact]
-    public void A_submission_says_why_more_steps_with_a_Dataset_start_anew()
-    {
-        var old = Create("old", new TrialSpec { Step = "vae.py:Step" });
-        var submitted = Create("new", new TrialSpec { Step = "vae.py:Step", Steps = 5000 });
-        submitted.Status = new();
-        Assert.Mentions(EarlierRun.ExplainFresh(submitted, [old])!, "new", "step 0", "old", "--id-from-content");
-        Assert.Null(EarlierRun.ExplainFresh(submitted, []));
-        Assert.Null(EarlierRun.ExplainFresh(submitted, [old, submitted]));
-    }
-
-    [Fact]
     public void A_square_size_is_the_same_as_a_number_and_as_a_list()
     {
         var side = Value.ForNumber(8);
@@ -97,7 +69,7 @@ public sealed class ContinuingTests
         Sweep[] revisions = [sweep, sweep];
         List<string> messages = [];
         await EarlierRun
-            .WatchAsync(revisions.ToAsyncEnumerable(), [Create("old", new TrialSpec())], false, messages.Add)
+            .WatchAsync(revisions.ToAsyncEnumerable(), [Create("old", new TrialSpec())], messages.Add)
             .ToListAsync(TestContext.Current.CancellationToken);
         Assert.Mentions(Assert.Single(messages), "optimizer.lr", "0.5");
     }

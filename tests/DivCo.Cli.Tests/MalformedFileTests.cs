@@ -373,6 +373,24 @@ public sealed class MalformedFileTests : IDisposable
     }
 
     [Fact]
+    public Task Observations_of_a_call()
+    {
+        var call = new SweepCall("settings", "training")
+        {
+            Step = new([new(Training.Children.ObservationKind.Source, "train.py", "1")]),
+            Bundles = ["train.py:Step"],
+            Inputs = [new(InputUse.Place, "arguments.root", "/a")],
+            Continues = "old",
+            Places = new Dictionary<string, string> { ["/a"] = "/b" },
+        };
+        return Mutate("results/s/call.json", FileMutations.OfJsonFile(call.Encode(), 80), _ =>
+        {
+            call.ListDifferences(SweepCall.Read(Sweep)!);
+            return null;
+        });
+    }
+
+    [Fact]
     public Task Places_of_images()
     {
         var valid = """[{"name": "/photos", "given": "/photos", "from_sweep": "../../photos"}]"""u8.ToArray();

@@ -1,10 +1,10 @@
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
-using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Pictures;
@@ -171,7 +171,7 @@ public sealed class SweepSourceTests : IDisposable
         "second.safetensors",
         "parameters: {evaluation.features: {values: [first.safetensors, second.safetensors]}}, trial: {evaluation: {}}"
     )]
-    public async Task The_id_changes_with_the_content_of_a_file_and_not_with_its_time(string changed, string spec)
+    public async Task A_call_differs_by_the_content_of_a_file_and_not_by_its_time(string changed, string spec)
     {
         foreach (var number in Enumerable.Range(0, 4))
         {
@@ -190,9 +190,9 @@ public sealed class SweepSourceTests : IDisposable
         }
 
         var file = Write(spec);
-        var before = await FindId(file);
+        var before = await Observe(file);
         File.WriteAllBytes(At(changed), File.ReadAllBytes(At(changed)));
-        Assert.Equal(before, await FindId(file));
+        Assert.Empty((await Observe(file)).ListDifferences(before));
 
         var time = File.GetLastWriteTimeUtc(At(changed));
         var content = Path.GetExtension(changed) switch
@@ -203,7 +203,9 @@ public sealed class SweepSourceTests : IDisposable
         };
         File.WriteAllBytes(At(changed), content);
         File.SetLastWriteTimeUtc(At(changed), time);
-        Assert.NotEqual(before, await FindId(file));
+        var after = await Observe(file);
+        Assert.NotEmpty(after.ListDifferences(before));
+        Assert.Equal(before.Settings, after.Settings);
 
         static byte[] Draw(int shade) => ImagePng.Encode([.. Enumerable.Repeat(shade / 8f, 8 * 8)], 1, 8);
     }
@@ -211,8 +213,18 @@ public sealed class SweepSourceTests : IDisposable
     [Fact]
     public async Task The_id_of_the_longest_name_is_valid()
     {
-        var id = await FindId($"{{name: {new string('a', SweepId.MaxNameLength)}}}");
-        Assert.True(SweepId.IsValid(id));
+        var name = new string('a', SweepId.MaxNameLength);
+        Assert.True(SweepId.IsValid(SweepFinder.CreateId(name, await Observe($"{{name: {name}}}"))));
+    }
+
+    [Fact]
+    public async Task More_steps_are_other_settings_of_the_same_training()
+    {
+        var first = await Observe("{steps: 100}");
+        var longer = await Observe("{steps: 5000}", "resources.workers=2");
+        Assert.NotEqual(first.Settings, longer.Settings);
+        Assert.Equal(first.Training, longer.Training);
+        Assert.NotEqual(first.Training, (await Observe("{steps: 100}", "optimizer.lr=0.01")).Training);
     }
 
     [Fact]
@@ -290,7 +302,7 @@ public sealed class SweepSourceTests : IDisposable
         [
             "run",
             source,
-            "--id-from-content",
+            "--id-from-settings",
             .. changes.SelectMany(change => new[] { "--set", change }),
         ];
         return SweepSource.OpenAsync(
@@ -303,11 +315,10 @@ public sealed class SweepSourceTests : IDisposable
     private async Task<SweepFile> Resolve(string source, params string[] changes) =>
         (await Open(source, changes)).Resolve();
 
-    private async Task<string> FindId(string source)
+    private async Task<SweepCall> Observe(string source, params string[] changes)
     {
-        var file = await Resolve(source);
+        var file = await Resolve(source, changes);
         Assert.Empty(file.Errors);
-        using var sweeps = ClusterConnection.ToFolder(At("results"), new Uri("http://127.0.0.1:1"), Cancel);
-        return await ContentId.CreateAsync(file, sweeps, Cancel);
+        return CallObserver.Observe(file, origin: null);
     }
 }

@@ -182,7 +182,6 @@ class TestStepWithDataset(Features):
         second = self.train(seed=6, steps=2, resources={"loaders": 2})
         status = self.get_status(second)
         assert "reused" not in status
-        assert re.search("from the beginning.*update g", status["remark"])
         assert first[0].weights_sha256 != second[0].weights_sha256
         assert first[0].value != second[0].value
 

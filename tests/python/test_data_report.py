@@ -181,10 +181,10 @@ class TestMending:
         file.write_text(f"{content}.0")  # the same row from other bytes
         sweep, shown = run(clips, **settings)
         assert saved.parts[1] == sweep.id
-        assert_mentions(shown, "mended data", str(file))
+        assert_mentions(shown, sweep.id, "compared")
         assert expected.best.weights_sha256 == sweep.best.weights_sha256
         assert sweep.id == run(clips, **settings)[0].id
 
-        # Without a failure, another file makes another sweep.
-        pathlib.Path(clips.files[1]).write_text("7")
+        # Another row in the sample makes another sweep.
+        pathlib.Path(clips.files[0]).write_text("7")
         assert sweep.id != run(clips, **settings)[0].id

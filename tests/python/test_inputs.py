@@ -6,7 +6,7 @@ another result. With the id of the first sweep, the command must refuse. A damag
 
 `CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep.
 Every case meets `TestSubmit` and `TestSubmitAndSend`, which have a server. The others have three cases each, and
-SweepSourceTests tests the id of `divco.run` without a training. The namings take turns. All combinations would take
+SweepSourceTests tests what `divco.run` observes without a training. The namings take turns. All combinations would take
 hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
 """
 
@@ -357,7 +357,8 @@ class Inputs:
         return pathlib.Path(tempfile.mkdtemp(dir=os.getcwd()))
 
     def assert_refused(self, field, project, id=None):
-        with pytest.raises((divco.InputError, RuntimeError), match=field.rpartition(".")[2]):
+        name = STEP.file if field == STEP.field else field.rpartition(".")[2]
+        with pytest.raises((divco.InputError, RuntimeError), match=name):
             self.train(project, id)
 
     def check(self, field, project, change, is_damage):

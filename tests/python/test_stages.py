@@ -1,20 +1,14 @@
 """Tests second stages with the real program."""
 
 import copy
-import importlib
-import json
 import math
-import os
 import pathlib
 import re
-import sys
-import zipfile
 
 import divco
 import pytest
 import torch
 from divco import _program
-from divco._bundle import packing
 from divco._client.weights import read_file
 from torch import nn
 
@@ -235,101 +229,8 @@ class TestMeasuring:
         expected = {"error": errors[2], "judged": 1.0}
         evaluated = trial.evaluate(step=2, using=more, against="train")
         torch.testing.assert_close({name: evaluated[name] for name in expected}, expected)
-        again = run(more, **settings).best
-        assert f"takes the training of {trial.id}" in again.remark
+        again = run(more, name="tuned", resume=True, **settings).best
+        assert f"step 4 of {trial.id}" in again.remark
         assert "from the beginning" not in again.remark
         assert again.weights_sha256 == trial.weights_sha256
         assert read_curve(again, "judged") == dict.fromkeys([2, 4], expected["judged"])
-
-
-STEP = """
-import divco, torch
-from torch import nn
-
-PASSES = 1
-FACTOR = 1
-
-def judge(step):
-    return step.measure
-
-def scale(x):
-    return FACTOR * x
-
-class Step(nn.Module):
-    goal = {"error": "minimize"}
-
-    def __init__(self, width=2):
-        super().__init__()
-        self.G = nn.Linear(2, width)
-        self.margin = 1
-
-    @divco.update("G")
-    def g(self, batch):
-        return scale(self.G(batch["x"]).sample)  # update
-
-    def denoise(self, x):
-        return [self.G(x) for _ in range(PASSES)]
-
-    @torch.no_grad()
-    def sample(self, batch):
-        return {"x": self.denoise(batch["x"])}
-
-    def measure(self, batch, sample):
-        return {"error": self.margin}
-"""
-
-
-class TestIdentities:
-    def digest(self, *changes, imports=True, **arguments):
-        """Returns the digest of the training. Without `imports`, the process keeps the code that it has imported."""
-        text = STEP
-        for old, new in changes:
-            assert old in text
-            text = text.replace(old, new)
-        pathlib.Path("staged.py").write_text(text)
-        if imports:
-            sys.modules.pop("staged", None)
-        importlib.invalidate_caches()
-        packed = packing.pack(packing.Request(os.path.abspath("staged.py:Step"), arguments))
-        with zipfile.ZipFile(f"steps/{packed.value.rpartition(':')[2]}.zip") as bundle:
-            return json.loads(bundle.read("bundle.json"))["training"]
-
-    @pytest.fixture(autouse=True)
-    def forgotten_module(self, monkeypatch):
-        monkeypatch.setattr(sys, "dont_write_bytecode", True)
-        yield
-        sys.modules.pop("staged", None)
-
-    def test_what_only_samples_and_measures_does_not_count(self):
-        changes = [
-            ("PASSES = 1", "PASSES = 2"),
-            ("[self.G(x) for", "[-self.G(x) for"),
-            ("self.margin = 1", "self.margin = 2"),
-            ('"error": self.margin', '"error": self.margin, "other": judge(self)'),
-            ('"minimize"}', '"maximize"}\n    sample_rate = 8000'),
-        ]
-        assert self.digest(*changes) == self.digest()
-
-    @pytest.mark.parametrize(
-        ("use", "change"),
-        [
-            ("", ("FACTOR = 1", "FACTOR = 2")),
-            ("", ("nn.Linear(2, width)", "nn.Linear(2, width, bias=False)")),
-            ("", ("PASSES = 1", "torch.backends.mkldnn.enabled = True; PASSES = 1")),
-            ("+ self.sample(batch)", ("PASSES = 1", "PASSES = 2")),
-            ("+ sum(self.denoise(x) for x in batch)", ("PASSES = 1", "PASSES = 2")),
-            ("+ self.margin", ("self.margin = 1", "self.margin = 2")),
-            ("+ judge(self)", ("self.margin = 1", "self.margin = 2")),
-            ("+ getattr(self, 'margin')", ("self.margin = 1", "self.margin = 2")),
-        ],
-    )
-    def test_what_an_update_can_reach_counts(self, use, change):
-        update = ("# update", use)
-        assert self.digest(update, change) != self.digest(update)
-
-    def test_a_constructor_with_arguments_counts(self):
-        change = ("nn.Linear(2, width)", "nn.Linear(2, min(width, 3))")
-        assert self.digest(change, width=3) != self.digest(width=3)
-
-    def test_a_file_counts_even_if_this_process_has_older_code(self):
-        assert self.digest() != self.digest(("FACTOR * x", "FACTOR + x"), imports=False)

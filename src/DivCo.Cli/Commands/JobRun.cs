@@ -151,17 +151,14 @@ internal sealed class JobRun(
         }
 
         // 1. Check the sweep, and divide the devices of all tasks. The sweep's id isn't random, so that the next job finds the sweep.
-        var (spec, id) = await _run.PrepareAsync(
-            name => name,
-            sweep =>
-            {
-                _code = SweepCode.Of(sweep);
-                _growsTrials = sweep.Resources.Grow;
-                folder.Write(note => note with { Code = _code, GrowsTrials = _growsTrials });
-                return ListDevicesAsync(stop.Token);
-            }
-        );
-        var complete = DeviceAssignment.Complete(spec);
+        var chosen = await _run.PrepareAsync(isJob: true, sweep =>
+        {
+            _code = SweepCode.Of(sweep);
+            _growsTrials = sweep.Resources.Grow;
+            folder.Write(note => note with { Code = _code, GrowsTrials = _growsTrials });
+            return ListDevicesAsync(stop.Token);
+        });
+        var complete = DeviceAssignment.Complete(chosen.Spec);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);
         RunCommand.CheckDevices(complete, shares.Sum(share => share.Count), $"job {job.Id}");
@@ -208,7 +205,7 @@ internal sealed class JobRun(
         await WaitForAllAsync(note => note.IsReady);
 
         // 3. Train.
-        var training = _run.TrainAsync(spec, id, _servers, results);
+        var training = _run.TrainAsync(chosen, _servers, results);
         var needed = complete.Resources.Elastic?.Min ?? complete.Resources.Workers;
         HashSet<int> lost = [];
         while (

@@ -4,6 +4,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
@@ -37,36 +38,49 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             : new RunCommand(arguments, terminal, cancel).RunHereAsync();
 
     /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
-    /// <param name="createId">Returns the id for the sweep's name, if the command line chooses none.</param>
+    /// <param name="isJob">True if the sweep's name is its id, unless the command line chooses one.</param>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
-    public async Task<(SweepSpec Spec, string Id)> PrepareAsync(
-        Func<string, string> createId,
-        Func<SweepSpec, Task> checkMachine
-    )
+    public async Task<ChosenSweep> PrepareAsync(bool isJob, Func<SweepSpec, Task> checkMachine)
     {
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(_instructions));
-        var written = source.Resolve().RequireTrust();
+        var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
+        var own = arguments.GetValue(Arguments.Id) is { } id ? new ResultsLayout(results).GetSweep(id) : null;
+        var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
+        var written = (isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve()).RequireTrust();
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Spec));
         }
 
         var file = await CheckAsync(written);
-        var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
-        using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
-        var named = arguments.GetValue(Arguments.Id) ?? createId(file.Spec.Name);
-        _start = await RecomputedStart.FindAsync(sweeps, file.Spec, named, arguments, terminal, cancel);
-        file = await MendedData.ContinueAsync(file, FindIdAsync, sweeps, terminal);
-        var id = await FindIdAsync(file) ?? named;
-        var stored = new ResultsLayout(results).GetSweep(id).SpecPath;
-        var spec = File.Exists(stored)
-            ? source.Continue(file, SweepFile.Read(stored).Spec)
-            : await source.BeginAsync(file, trainsHere: true, terminal, cancel);
-        return (spec, id);
+        if ((isOwnSpec || arguments.GetValue(Extend)) && File.Exists(own?.SpecPath))
+        {
+            return new(own.Id, source.Continue(file, SweepFile.Read(own.SpecPath).Spec), Call: null);
+        }
 
-        Task<string?> FindIdAsync(SweepFile version) => source.FindIdAsync(version, sweeps, _start, cancel);
+        using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
+        var named = own?.Id ?? (isJob && !arguments.GetValue(Arguments.IdFromSettings) ? file.Spec.Name : null);
+        _start = await RecomputedStart.FindAsync(sweeps, file.Spec, named, arguments, terminal, cancel);
+        return await new SweepFinder(source, sweeps, terminal, cancel) { Named = named, Start = _start }.ChooseAsync(
+            file
+        );
+    }
+
+    /// <summary>Returns a sweep's own spec.yaml with the places of its latest call.</summary>
+    private SweepFile Locate(SweepFile file, SweepFolder sweep)
+    {
+        var spec = SweepCall.Read(sweep)?.Locate(file.Spec) ?? file.Spec;
+        foreach (var (_, bundle) in UploadFields.ListCode(spec).Except(UploadFields.ListCode(file.Spec)))
+        {
+            BundleStore.Locate(bundle, sweep.Root, arguments.GetValue(Arguments.TrustCode));
+        }
+
+        return file with
+        {
+            Spec = spec,
+        };
     }
 
     private async Task<SweepFile> CheckAsync(SweepFile written)
@@ -113,7 +127,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             _instructions = CpuInstructions.ForNewSweep;
         }
 
-        var (spec, id) = await PrepareAsync(SweepId.Create, async complete =>
+        var chosen = await PrepareAsync(isJob: false, async complete =>
         {
             machine = await LocalMachine.ResolveForServersAsync(
                 choice,
@@ -123,6 +137,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             );
             CheckMachine(complete, machine, processes);
         });
+        var spec = chosen.Spec;
         var planned = DeviceAssignment.Complete(spec);
         var devices = AssignDevices(planned, machine, processes);
 
@@ -154,7 +169,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
         if (
             machine.Gpus.Count == 0
-            && CpuInstructions.Select(CheckpointFolder.FindHardwareClass(folder.Layout.GetSweep(id)))
+            && CpuInstructions.Select(
+                CheckpointFolder.FindHardwareClass(folder.Layout.GetSweep(chosen.Call?.Continues ?? chosen.Id))
+            )
                 is { } instructions
         )
         {
@@ -172,18 +189,18 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             $"starting {CountText.Format(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
         await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
-        return await TrainAsync(spec, id, servers, folder);
+        return await TrainAsync(chosen, servers, folder);
     }
 
     /// <summary>Trains the sweep on running servers, and shows its progress. When cancelled, stops the sweep with checkpoints.</summary>
-    public async Task<ExitCode> TrainAsync(SweepSpec spec, string id, ServerGroup servers, ResultsFolder folder)
+    public async Task<ExitCode> TrainAsync(ChosenSweep chosen, ServerGroup servers, ResultsFolder folder)
     {
         // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
+        var (id, spec, call) = chosen;
         IReadOnlyList<Sweep> earlier;
         var hasCode = UploadFields.ListCode(spec).Any();
         var output = hasCode ? new PrintedOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
         output?.SkipEarlierLines();
-        var mustBeFresh = EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent));
         using (var connection = servers.Connect(cancel))
         {
             foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.SetAside.Length > 0))
@@ -196,7 +213,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
             var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend))
             {
-                MustBeFresh = mustBeFresh,
+                Call = call,
+                TrainsAnew = chosen.TrainsAnew,
                 Source = _start,
             };
             await exclusive.StartAsync(
@@ -205,7 +223,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                 arguments.GetValue(Arguments.Inexact),
                 arguments.GetValue(Arguments.Fresh)
             );
-            earlier = exclusive.Earlier;
+            earlier = chosen.IsExplained ? [] : exclusive.Earlier;
             await ShowBoardAsync(connection.Address, $"sweeps/{id}");
         }
 
@@ -220,12 +238,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         try
         {
             var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
-            var revisions = EarlierRun.WatchAsync(
-                servers.FollowAsync(id, giveUp.Token),
-                earlier,
-                mustBeFresh,
-                terminal.WriteInfo
-            );
+            var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
             revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
@@ -247,11 +260,19 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                     $"the same settings and data would diverge again; for the skipped updates and their rows: {Quote(Display.Program)} why {diverged} --results {Quote(Display.FormatPath(folder.Path))}"
                 );
             }
+            else if (sweep.Status is { State: State.Failed, ChecksKeptTrials: true })
+            {
+                terminal.WriteInfo("nothing was trained, and the earlier sweep is unchanged");
+            }
             else if (sweep.Status.State != State.Succeeded)
             {
                 var hasStarted = sweep.Status.Trials.Any(trial => trial.Checkpoint is not null);
+                var afterFix =
+                    hasStarted && sweep.Status.State == State.Failed
+                        ? "; after a fix of the code or the data, add resume=True (--resume)"
+                        : "";
                 terminal.WriteInfo(
-                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {DescribeContinuation(id)}"
+                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {DescribeContinuation(id)}{afterFix}"
                 );
             }
             else
@@ -343,13 +364,13 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     private string BuildContinueCommand(string id)
     {
         string[] words = [Display.Program, .. arguments.Tokens.Select(token => token.Value)];
-        var findsSweep = arguments.GetValue(Arguments.Id) is not null || arguments.GetValue(Arguments.IdFromContent);
+        var findsSweep = arguments.GetValue(Arguments.Id) is not null || arguments.GetValue(Arguments.IdFromSettings);
         return string.Join(' ', (findsSweep ? words : [.. words, "--id", id]).Select(Quote));
     }
 
-    /// <summary>Python finds its sweep by the content, and its user has never seen this command.</summary>
+    /// <summary>Python finds its sweep by the settings, and its user has never seen this command.</summary>
     private string DescribeContinuation(string id) =>
-        arguments.GetValue(Arguments.IdFromContent) ? "repeat the same call" : BuildContinueCommand(id);
+        arguments.GetValue(Arguments.IdFromSettings) ? "repeat the same call" : BuildContinueCommand(id);
 
     /// <summary>Puts a word of a shell command into quotes if it contains special characters.</summary>
     private static string Quote(string word) =>

@@ -21,7 +21,7 @@ internal static class SweepCommands
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var file = source.Resolve();
         file = file.Errors.Count == 0 ? await PythonStepCheck.CheckDatasetAsync(file, cancel) : file;
-        var name = SpecInput.Read(file, terminal).Name;
+        SpecInput.Read(file, terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
         if (file.DatasetSurvey is { } survey)
         {
@@ -31,29 +31,27 @@ internal static class SweepCommands
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
         var named = arguments.GetValue(Arguments.Id);
         var start = await RecomputedStart.FindAsync(connection, file.Spec, named, arguments, terminal, cancel);
-        file = await MendedData.ContinueAsync(
-            file,
-            version => source.FindIdAsync(version, connection, start, cancel),
-            connection,
-            terminal
-        );
-        var chosen = await source.FindIdAsync(file, connection, start, cancel);
-        var id = chosen ?? SweepId.Create(name);
-        var spec =
-            chosen is not null && source.DependsOnEarlierSweep && await FindSpecAsync(connection, id) is { } earlier
-                ? source.Continue(file, earlier)
-                : await source.BeginAsync(file, trainsHere: false, terminal, cancel);
+        var chosen = await new SweepFinder(source, connection, terminal, cancel)
+        {
+            Named = named,
+            Start = start,
+        }.ChooseAsync(file);
+        var (id, spec, call) = chosen;
         await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
-        var wantsFresh = arguments.GetValue(Arguments.Fresh);
-        var mustBeFresh = EarlierRun.MustBeFresh(spec, arguments.GetValue(Arguments.IdFromContent));
-        IReadOnlyList<Sweep> earlierSweeps = mustBeFresh && !wantsFresh ? await connection.ListSweeps() : [];
         var request = new SubmitRequest
         {
             Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel, isNew: true),
             Id = id,
-            Fresh = wantsFresh || mustBeFresh,
+            Call = ByteString.CopyFrom(call!.Encode()),
+            Fresh = arguments.GetValue(Arguments.Fresh) || chosen.TrainsAnew,
             SourceManifest = await new Transfer(connection, terminal, cancel).UploadSourceAsync(start),
         };
+        if (call.Continues is { } old && !(await connection.GetSweep(old)).HasEnded())
+        {
+            terminal.WriteRemark($"stopping {old}, whose trials save checkpoints first");
+            await StopAndWaitAsync(connection, old, cancel);
+        }
+
         try
         {
             var sweep = await connection.Sweeps.SubmitAsync(request, connection.CheckDeadline);
@@ -62,15 +60,15 @@ internal static class SweepCommands
                 terminal.WriteRemark(sweep.SubmitRemark);
             }
 
-            if (EarlierRun.ExplainFresh(sweep, earlierSweeps) is { } explanation)
-            {
-                terminal.WriteRemark(explanation);
-            }
-
             var canContinue = sweep.Status.State is State.Stopped or State.Failed && !sweep.Status.HasDiverged();
-            if (arguments.GetValue(Arguments.IdFromContent) && canContinue)
+            var inexact = arguments.GetValue(Arguments.Inexact);
+            var wantsToContinue = source.FindsBySettings || source.Resume is not null || inexact;
+            if ((wantsToContinue && canContinue) || (inexact && sweep.Status.State == State.Running))
             {
-                sweep = await connection.Sweeps.ResumeAsync(new ResumeRequest { Id = id }, connection.Deadline);
+                sweep = await connection.Sweeps.ResumeAsync(
+                    new ResumeRequest { Id = id, Inexact = inexact },
+                    connection.Deadline
+                );
             }
 
             terminal.WriteResult(sweep, Display.FormatState(sweep));
@@ -228,16 +226,15 @@ internal static class SweepCommands
     public static ExitCode GetExitCode(Sweep sweep) =>
         sweep.Status.State == State.Succeeded ? ExitCode.Ok : ExitCode.Failed;
 
-    /// <summary>Returns the spec of a sweep. Null if the server has none with this id.</summary>
-    private static async Task<SweepSpec?> FindSpecAsync(ClusterApi cluster, string id)
+    /// <summary>Stops a sweep, and waits a limited time for its end. The server refuses to keep the trials of a sweep that hasn't ended.</summary>
+    private static async Task StopAndWaitAsync(ClusterApi cluster, string id, CancellationToken cancel)
     {
-        try
+        var start = TimeProvider.System.GetTimestamp();
+        var sweep = await cluster.Stop(id);
+        while (!sweep.HasEnded() && TimeProvider.System.GetElapsedTime(start) < ServerGroup.StopTimeout)
         {
-            return (await cluster.GetSweep(id)).Spec;
-        }
-        catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
-        {
-            return null;
+            await Task.Delay(TimeSpan.FromMilliseconds(300), cancel);
+            sweep = await cluster.GetSweep(id);
         }
     }
 

@@ -10,19 +10,11 @@ internal static class EarlierRun
 {
     private const int MostShownChanges = 3;
 
-    /// <summary>
-    /// Returns true if a sweep must not reuse earlier trials, because no hash covers the files of a Python Dataset. With an id from its content, the
-    /// user already relies on the step's identity, so the sweep may.
-    /// </summary>
-    public static bool MustBeFresh(SweepSpec spec, bool hasIdFromContent) =>
-        !hasIdFromContent && PythonStepFields.HasPythonData(SweepDefaults.Apply(spec).Trial);
-
     /// <summary>Passes on a sweep's revisions. When any trial has begun, writes the result of <see cref="Explain"/>.</summary>
     /// <param name="sweeps">The sweeps that the results folder had before this run.</param>
     public static async IAsyncEnumerable<Sweep> WatchAsync(
         IAsyncEnumerable<Sweep> revisions,
         IReadOnlyList<Sweep> sweeps,
-        bool mustBeFresh,
         Action<string> write
     )
     {
@@ -32,7 +24,7 @@ internal static class EarlierRun
             if (!hasBegun && FindBegun(sweep) is not null)
             {
                 hasBegun = true;
-                if (Explain(sweep, sweeps, mustBeFresh) is { } message)
+                if (Explain(sweep, sweeps) is { } message)
                 {
                     write(message);
                 }
@@ -43,28 +35,22 @@ internal static class EarlierRun
     }
 
     /// <summary>Returns null if the sweep isn't new, or there is nothing to say.</summary>
-    /// <param name="mustBeFresh">See <see cref="MustBeFresh"/>.</param>
-    public static string? Explain(Sweep sweep, IReadOnlyList<Sweep> sweeps, bool mustBeFresh = false) =>
+    public static string? Explain(Sweep sweep, IReadOnlyList<Sweep> sweeps) =>
         FindBegun(sweep) switch
         {
             _ when sweeps.Any(other => other.Id == sweep.Id) => null,
-            { Reused: null } => ExplainChanges(sweep, sweeps, mustBeFresh),
+            { Reused: null } => ExplainChanges(sweep, sweeps),
             { Reused: var reused } trial when reused.Steps < trial.Steps =>
                 $"{trial.Id} goes on from step {reused.Steps} of {reused.TrialId}, which stays as it is; for the new model, name {sweep.Id}",
             _ => null,
         };
-
-    /// <summary>Returns why a submitted sweep that <see cref="MustBeFresh"/> doesn't continue an earlier one. Null if it isn't new, or has no such predecessor.</summary>
-    /// <param name="sweeps">The sweeps that the cluster had before the submission.</param>
-    public static string? ExplainFresh(Sweep sweep, IReadOnlyList<Sweep> sweeps) =>
-        sweeps.Any(other => other.Id == sweep.Id) ? null : ExplainChanges(sweep, sweeps, mustBeFresh: true);
 
     /// <summary>Returns the first trial that isn't queued. That needn't be trial 0, because trials ask for devices at the same time.</summary>
     private static Trial? FindBegun(Sweep sweep) =>
         sweep.Status.Trials.FirstOrDefault(trial => trial.State != State.Queued);
 
     /// <summary>Names the settings that differ from those of the last sweep of the same project.</summary>
-    private static string? ExplainChanges(Sweep sweep, IReadOnlyList<Sweep> sweeps, bool mustBeFresh)
+    private static string? ExplainChanges(Sweep sweep, IReadOnlyList<Sweep> sweeps)
     {
         var old = sweeps
             .Where(other => other.Status.Best.Length > 0 && IsSameProject(other.Spec, sweep.Spec))
@@ -84,8 +70,6 @@ internal static class EarlierRun
             { Count: > MostShownChanges } =>
                 $"it differs from {old.Id}: {shown}; and {changes.Count - MostShownChanges} more",
             [_, ..] => $"it differs from {old.Id}: {shown}",
-            [] when mustBeFresh =>
-                $"divco can't see all files of a Dataset; if they are still those of {old.Id}, stop {sweep.Id}, and add --id-from-content to continue {old.Id}",
             [] => null,
         };
         return reason is null

@@ -1,8 +1,11 @@
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace DivCo.Cli.LocalCluster;
@@ -28,7 +31,10 @@ internal sealed class ExclusiveSweep(
     public IReadOnlyList<Sweep> Earlier { get; private set; } = [];
 
     /// <summary>True to reuse no trials of earlier sweeps, even without --fresh.</summary>
-    public bool MustBeFresh { get; init; }
+    public bool TrainsAnew { get; init; }
+
+    /// <summary>The command's observations. Null if it has none.</summary>
+    public SweepCall? Call { get; init; }
 
     /// <summary>The recomputed step that <c>start_from</c> names. Null if the sweep needs none.</summary>
     public WrittenCheckpoint? Source { get; init; }
@@ -67,7 +73,7 @@ internal sealed class ExclusiveSweep(
         await WaitForFolderAsync(cancel);
         foreach (var other in Earlier)
         {
-            if (other.Id != id && !other.HasEnded())
+            if (other.Id != id && other.Id != Call?.Continues && !other.HasEnded())
             {
                 terminal.WriteInfo(
                     $"stopping {other.Id}, which an earlier run left {Display.Format(other.Status.State)}; its checkpoints are kept; to continue it later, use --id {other.Id}"
@@ -76,11 +82,22 @@ internal sealed class ExclusiveSweep(
             }
         }
 
+        // After a kill, the servers continue a sweep at once. Its trials must start again to read from new places, and end before others keep them.
+        foreach (var running in Earlier.Where(other => !other.HasEnded()))
+        {
+            if (running.Id == Call?.Continues || (running.Id == id && HasMoved(running.Spec, spec)))
+            {
+                await connection.Stop(running.Id);
+                await WaitForEndAsync(running.Id, cancel);
+            }
+        }
+
         var request = new SubmitRequest
         {
             Spec = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec),
             Id = id,
-            Fresh = fresh || MustBeFresh,
+            Call = ByteString.CopyFrom(Call?.Encode() ?? []),
+            Fresh = fresh || TrainsAnew,
             SourceManifest = await new Transfer(connection, terminal, cancel).UploadSourceAsync(Source),
         };
         var sweep = extends
@@ -101,7 +118,7 @@ internal sealed class ExclusiveSweep(
         if (sweep.Status.State == State.Stopping)
         {
             terminal.WriteInfo($"{id} is still stopping after an earlier run; waiting until it has stopped");
-            sweep = await WaitForEndAsync(cancel);
+            sweep = await WaitForEndAsync(id, cancel);
         }
 
         if (sweep.Status.HasDiverged())
@@ -113,7 +130,7 @@ internal sealed class ExclusiveSweep(
         }
 
         var ended = sweep.Status.State is State.Stopped or State.Failed;
-        if (ended || (inexact && !sweep.HasEnded()))
+        if (ended || (inexact && !sweep.HasEnded() && Call?.Continues is null))
         {
             var before = sweep.Status.State switch
             {
@@ -125,6 +142,10 @@ internal sealed class ExclusiveSweep(
             await connection.Sweeps.ResumeAsync(new ResumeRequest { Id = id, Inexact = inexact }, connection.Deadline);
         }
     }
+
+    private bool HasMoved(SweepSpec stored, SweepSpec given) =>
+        Call?.Move(stored, given).Places.Count > 0
+        || !DatasetFields.PathsIn(stored).SequenceEqual(DatasetFields.PathsIn(given));
 
     /// <summary>Reads <see cref="Earlier"/>, and waits while the servers know the sweep, but can't reach its folder.</summary>
     private async Task WaitForFolderAsync(CancellationToken cancel)
@@ -155,13 +176,13 @@ internal sealed class ExclusiveSweep(
         }
     }
 
-    private async Task<Sweep> WaitForEndAsync(CancellationToken cancel)
+    private async Task<Sweep> WaitForEndAsync(string sweep, CancellationToken cancel)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(ServerGroup.StopTimeout);
         try
         {
-            return await servers.FollowAsync(id, deadline.Token).LastAsync(deadline.Token);
+            return await servers.FollowAsync(sweep, deadline.Token).LastAsync(deadline.Token);
         }
         catch (Exception late)
             when (!cancel.IsCancellationRequested
@@ -171,7 +192,7 @@ internal sealed class ExclusiveSweep(
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"{id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; run the command again to keep waiting"
+                $"{sweep} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; run the command again to keep waiting"
             );
         }
     }

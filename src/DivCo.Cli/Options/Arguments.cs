@@ -104,7 +104,7 @@ internal static class Arguments
     public static readonly Option<bool> Inexact = new("--inexact")
     {
         Description =
-            "If necessary, continue from checkpoints of another hardware class (GPU model, libtorch) or arithmetic; the weights then can't be reproduced bit for bit, and later checkpoints say so",
+            "If necessary, continue from checkpoints of another hardware class (GPU model, libtorch) or arithmetic, or whose proof fails; the weights then can't be reproduced bit for bit, and later checkpoints say so",
     };
 
     public static readonly Option<bool> Approximate = new("--approximate")
@@ -193,10 +193,22 @@ internal static class Arguments
         HelpName = "id",
     }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
 
-    public static readonly Option<bool> IdFromContent = new("--id-from-content")
+    public static readonly Option<bool> IdFromSettings = new("--id-from-settings")
     {
         Description =
-            "Name the sweep after a hash of its settings, data, code and start_from; the same command then continues it, until one of them changes",
+            "Find the sweep by its name and settings, so that the same command continues it; see docs/reuse.md",
+    };
+
+    public static readonly Option<bool> Resume = new("--resume")
+    {
+        Description =
+            "If the code or the data differ from those of the earlier sweep, go on from its checkpoints; without --id, implies --id-from-settings",
+    };
+
+    public static readonly Option<bool> NoResume = new("--no-resume")
+    {
+        Description =
+            "If the code or the data differ from those of the earlier sweep, train anew and delete nothing; without --id, implies --id-from-settings",
     };
 
     public static readonly Option<string?> Tag = new("--tag")

@@ -4,6 +4,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Results;
@@ -112,6 +113,21 @@ public sealed class ResultsReader(string folder) : CallInvoker
         }
     }
 
+    /// <summary>Returns a sweep with the <see cref="SweepCall"/> in its folder, if there is one.</summary>
+    internal static Sweep AddCall(Sweep sweep, SweepFolder folder)
+    {
+        try
+        {
+            return SweepCall.Read(folder) is { } call
+                ? new(sweep) { Call = ByteString.CopyFrom(call.Encode()) }
+                : sweep;
+        }
+        catch (IOException e)
+        {
+            throw new RpcException(new Status(StatusCode.DataLoss, e.Message));
+        }
+    }
+
     /// <summary>Returns a sweep without its trials. Null if the folder has none with this id.</summary>
     internal Sweep? FindSweep(string id) => Ids(folder).Contains(id) ? GetSweep(id, withTrials: false) : null;
 
@@ -171,6 +187,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private async Task<object> Answer(object request) =>
         request switch
         {
+            GetSweepRequest { WithCall: true } sweep => AddCall(
+                GetSweep(sweep.Id, !sweep.WithoutTrials),
+                _layout.GetSweep(sweep.Id)
+            ),
             GetSweepRequest sweep => await Show(sweep.Id, !sweep.WithoutTrials),
             ListSweepsRequest => new ListSweepsResponse
             {

@@ -157,7 +157,8 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     private static partial Regex Hash();
 
     /// <summary>Lists the files of a sweep that together have every module and every list of packs that it has ever used.</summary>
-    private static string[] ListMentions(SweepFolder sweep) => [sweep.SpecPath, sweep.DatasetPlaces, sweep.Decisions];
+    private static string[] ListMentions(SweepFolder sweep) =>
+        [sweep.SpecPath, sweep.Call, sweep.DatasetPlaces, sweep.Decisions];
 
     private List<(FileInfo Info, Match Match)> List() =>
         [

@@ -63,10 +63,22 @@ internal sealed class CoordinatorGrain(
         string? submitter,
         bool fresh,
         string? team,
-        string? source
+        string? source,
+        byte[]? call
     )
     {
         await RequireFolder();
+        var observed = call is null ? null : SweepCall.Parse(call);
+        if (observed is { Continues: not null } && !File.Exists(Folder.SpecPath) && FindConflict(spec) is null)
+        {
+            if (await Task.Run(new SuccessorFolder(Folder, spec, observed, time, log).Write) is { } refusal)
+            {
+                return new SweepChange(null, refusal);
+            }
+
+            await Open();
+        }
+
         if (FindConflict(spec) is { } conflict)
         {
             return new SweepChange(
@@ -78,6 +90,7 @@ internal sealed class CoordinatorGrain(
         var lost = LostResults.Judge(State, Folder, await _removal.FindLost(State));
         if (_record.IsKnown || lost.Refusal is not null)
         {
+            await SaveCall(observed);
             return lost;
         }
 
@@ -91,6 +104,7 @@ internal sealed class CoordinatorGrain(
         var owner = await Task.Run(() => SweepFiles.FindSubmitter(folder, (submitter, team)));
         var submitted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
         await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team, Fresh = fresh });
+        await SaveCall(observed);
         return new SweepChange(null) { Remark = _record.Remark ?? lost.Remark };
     }
 
@@ -328,6 +342,13 @@ internal sealed class CoordinatorGrain(
         return State.Spec!.Equals(spec)
             ? null
             : $"sweep {Id} exists with another spec ({Folder.SpecPath}): {SweepDocument.DescribeDifference(SweepDocument.Write(State.Spec), spec)}";
+    }
+
+    private Task SaveCall(SweepCall? call)
+    {
+        var folder = Folder;
+        var claim = _record.Claim;
+        return Task.Run(() => call?.Write(folder, claim));
     }
 
     private void UpdateFiles()

@@ -67,6 +67,9 @@ public sealed record CoordinatorState
     /// <summary>Total running time of the sweep, without the period that began at <see cref="RunningSince"/>.</summary>
     public TimeSpan RunTime { get; init; }
 
+    /// <summary>True until all <see cref="KeptTrials"/> have passed their check.</summary>
+    public bool ChecksKeptTrials { get; init; }
+
     /// <summary>True to train every trial, even if it could reuse the results of an earlier one.</summary>
     public bool Fresh { get; init; }
 }

@@ -19,6 +19,7 @@ public interface ICoordinatorGrain : ISweepReports
     /// <param name="fresh">True to train every trial, even if it could reuse the results of an earlier one.</param>
     /// <param name="team">Team of the caller. Null if the caller has none.</param>
     /// <param name="source">Path of the checkpoint that a new sweep starts from. Null if there is none.</param>
+    /// <param name="call">The encoded <see cref="SweepCall"/> to save. Null to keep the present one.</param>
     /// <returns>A change without the sweep. It has a refusal if the sweep can't have this id.</returns>
     Task<SweepChange> Submit(
         SweepSpec spec,
@@ -26,7 +27,8 @@ public interface ICoordinatorGrain : ISweepReports
         string? submitter = null,
         bool fresh = false,
         string? team = null,
-        string? source = null
+        string? source = null,
+        byte[]? call = null
     );
 
     /// <summary>Returns the sweep. Null if it doesn't exist. This method only reads, so it doesn't wait for a decision in progress.</summary>

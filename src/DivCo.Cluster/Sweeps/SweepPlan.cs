@@ -101,6 +101,8 @@ internal static class SweepPlan
             MayStartOver = false,
             Checkpoints = [],
             Values = [],
+            ValuesFrom = 0,
+            Changes = [],
             Collapse = new(),
             Report = trial.Report with { Reused = null },
             LastCheckedStep = trial.LastCheckedStep == TrialRecord.NeverCheck ? trial.LastCheckedStep : 0,
@@ -189,6 +191,7 @@ internal static class SweepPlan
             // each other's checkpoints. So its trials can't reuse results of earlier trials.
             Fresh = state.Fresh || Population.IsUsed(state.Spec),
             PauseStep = trial.PauseStep,
+            HasChanged = trial.Changes.Count > 0,
             Needs = [.. EarlyStopping.ListNeeds(state.Spec, resolved.Steps)],
             MaxHours = state.Spec.Limits.HasMaxTrialHours ? state.Spec.Limits.MaxTrialHours : null,
             Owner = state.SubmittedBy,
@@ -209,6 +212,12 @@ internal static class SweepPlan
         if (state.Phase.HasEnded())
         {
             return state;
+        }
+
+        if (state.ChecksKeptTrials)
+        {
+            state = KeptTrials.Check(state);
+            return state.ChecksKeptTrials ? state : Next(state, onDisk);
         }
 
         state = Confirmation.RetryFailed(state);
@@ -349,6 +358,7 @@ internal static class SweepPlan
         || before.Halt != after.Halt
         || before.PauseStep != after.PauseStep
         || before.IsDeleted != after.IsDeleted
+        || before.Former != after.Former
         || before.Collapse != after.Collapse
         || before.MayStartOver != after.MayStartOver
         || before.Report.Conflict != after.Report.Conflict

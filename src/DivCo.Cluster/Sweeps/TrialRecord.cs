@@ -111,6 +111,15 @@ public sealed record TrialRecord
     /// <summary>True if a user has deleted the trial or its checkpoints. Its values still count, but it never trains again.</summary>
     public bool IsDeleted { get; init; }
 
+    /// <summary>The changes of code or data across which the trial was kept, oldest first.</summary>
+    public IReadOnlyList<InputChange> Changes { get; init; } = [];
+
+    /// <summary>Null unless the sweep still checks its <see cref="KeptTrials"/>.</summary>
+    public FormerStanding? Former { get; init; }
+
+    /// <inheritdoc cref="Protocol.Search.Curve.ValuesFrom"/>
+    public int ValuesFrom { get; init; }
+
     /// <summary>Cache of the trial's complete spec, see <see cref="SweepPlan.Resolve"/>. It's never stored.</summary>
     [JsonIgnore]
     public TrialSpec? Resolved { get; init; }

@@ -349,7 +349,7 @@ internal sealed class TrialGrain(
     /// <summary>Lets other trials find a new checkpoint, even if this trial never ends. Reports it if they have other weights at the same step.</summary>
     private async Task CompareWithEarlier(CheckpointEntry checkpoint)
     {
-        if (_reuseIndex is null || _differs || checkpoint.Step <= State.Reused?.Steps)
+        if (_reuseIndex is null || _differs || State.Order!.HasChanged || checkpoint.Step <= State.Reused?.Steps)
         {
             return;
         }
@@ -373,7 +373,7 @@ internal sealed class TrialGrain(
     private void AddToReuseIndex()
     {
         var order = State.Order!;
-        if (State.Proposals.Count + order.Checkpoints.Count > 0)
+        if (State.Proposals.Count + order.Checkpoints.Count > 0 && !order.HasChanged)
         {
             var isFromStart = order.Run == 1 && State.Reused is null;
             _reuseIndex?.Add(

@@ -37,7 +37,7 @@ public sealed record TrialOrder(
 
     /// <summary>
     /// True to let the trial continue from a checkpoint of another hardware class
-    /// or arithmetic, if it has to. The weights then can't be reproduced bit for bit.
+    /// or arithmetic, or whose proof fails. The weights then can't be reproduced bit for bit.
     /// </summary>
     public bool Inexact { get; init; }
 
@@ -46,6 +46,9 @@ public sealed record TrialOrder(
 
     /// <summary>True to train the trial even if it could reuse the results of an earlier one.</summary>
     public bool Fresh { get; init; }
+
+    /// <summary>True if the trial was kept across a change of its code or data. No other trial may then take it for an equal one.</summary>
+    public bool HasChanged { get; init; }
 
     /// <summary>Values that the sweep's decisions need. The trial reuses earlier results only as far as it can supply them.</summary>
     public IReadOnlyList<NeededValues> Needs { get; init; } = [];

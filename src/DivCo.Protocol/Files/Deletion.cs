@@ -133,6 +133,7 @@ public static partial class Deletion
               | (spec\.yaml | identity | sweep\.json | trials\.csv | optuna\.log | history\.parquet | decisions\.jsonl) (\.deleting | \.old-\d+)?
               | reads\.json
               | datasets (/(places | [0-9a-f]{16})\.json)?
+              | call\.json
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
               | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?
               | trials (/\d+ (/replaced-e\d+)? (

@@ -23,6 +23,9 @@ public sealed partial record SweepFolder(string Root)
     /// <summary>File with a copy of the sweep's record.</summary>
     public string Decisions => Path.Combine(Root, "decisions.jsonl");
 
+    /// <summary>File with what the sweep's first call has observed of its code and data.</summary>
+    public string Call => Path.Combine(Root, "call.json");
+
     /// <summary>File with the sweep as the API returns it.</summary>
     public string Summary => Path.Combine(Root, "sweep.json");
 

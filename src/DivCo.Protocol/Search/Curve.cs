@@ -22,8 +22,14 @@ public sealed record Curve(int Index, int Steps, IReadOnlyList<(int Step, double
     /// </summary>
     public int Rung { get; init; }
 
+    /// <summary>The step before which scores are missing, because they were measured by other code. Usually 0.</summary>
+    public int ValuesFrom { get; init; }
+
     /// <summary>True if other trials may start from the checkpoint at which this one is paused, because that checkpoint has a finite score.</summary>
     public bool CanBeCopied => IsPaused && !IsLost && ScoreAt(Rung) < double.PositiveInfinity;
+
+    /// <summary>Returns false if <see cref="ScoreAt"/> would return the score of a much later step, against which other trials have no chance.</summary>
+    public bool IsComparableAt(int step) => step >= ValuesFrom || (IsPaused && step == Rung);
 
     /// <summary>
     /// Returns the score at the first checkpoint at or after a step. Null if the trial hasn't reached this step. NaN counts as the worst score.

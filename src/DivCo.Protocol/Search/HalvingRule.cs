@@ -58,6 +58,7 @@ internal sealed class HalvingRule : IStoppingRule
             .Trials.Where(other =>
                 IsControl(other)
                 && !other.IsLost
+                && other.IsComparableAt(rung)
                 && other.ScoreAt(rung) is not null
                 && other.ScoreAt(other.Steps) is not null
             )
@@ -75,7 +76,7 @@ internal sealed class HalvingRule : IStoppingRule
         var better = 0;
         foreach (var other in curves.Trials)
         {
-            if (other.ScoreAt(rung) is { } score)
+            if (other.IsComparableAt(rung) && other.ScoreAt(rung) is { } score)
             {
                 reached++;
                 better += score < own || (score == own && other.Index < trial.Index) ? 1 : 0;

@@ -17,7 +17,9 @@ internal sealed class MedianRule : IStoppingRule
 
         var step = trial.Values[^1].Step;
         var others = curves
-            .Trials.Where(other => other.Index != trial.Index && other.ScoreAt(step) is not null)
+            .Trials.Where(other =>
+                other.Index != trial.Index && other.IsComparableAt(step) && other.ScoreAt(step) is not null
+            )
             .Select(other => Best(other, step))
             .Order()
             .ToList();

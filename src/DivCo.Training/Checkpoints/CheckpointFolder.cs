@@ -228,16 +228,22 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     }
 
     /// <summary>
-    /// Adds another trial's checkpoint to this trial. Use it only if training would give both trials the same weights. The files are hard links, or
+    /// Adds another trial's checkpoint to this trial. The files are hard links, or
     /// copies if the file system doesn't support links. So either checkpoint can be deleted without damaging the other.
     /// </summary>
     /// <param name="other">Checkpoint folder of the other trial.</param>
     /// <param name="found">The other trial's checkpoint, with the metrics to copy.</param>
     /// <param name="own">Facts of this trial: its id, hash, epoch and <c>trial.json</c>. The rest is taken from the other checkpoint.</param>
+    /// <param name="verifies">False to leave it to the readers of the files to find damage.</param>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be read or written, for example because the other one was deleted. The message names the file and the reason.
     /// </exception>
-    public WrittenCheckpoint LinkFrom(CheckpointFolder other, WrittenCheckpoint found, CheckpointFacts own)
+    public WrittenCheckpoint LinkFrom(
+        CheckpointFolder other,
+        WrittenCheckpoint found,
+        CheckpointFacts own,
+        bool verifies = true
+    )
     {
         WrittenCheckpoint shared = Publish(found.Manifest.Step, own.Epoch, LinkFiles);
         shared = found.Samples is { } samples
@@ -260,7 +266,10 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
                     throw new CheckpointException(CheckpointFault.Missing, found.Path, "was deleted meanwhile");
                 }
 
-                CheckpointReader.VerifyFile(folder, file, found.Manifest);
+                if (verifies)
+                {
+                    CheckpointReader.VerifyFile(folder, file, found.Manifest);
+                }
             }
 
             files[TrialFile] = DurableFiles.Write(

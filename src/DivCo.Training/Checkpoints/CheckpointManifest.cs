@@ -108,6 +108,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Approximation { get; init; }
 
+    /// <summary>The trial that has trained this state with other code or data. Absent unless a user has kept it across that change.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? KeptFrom { get; init; }
+
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]
     public bool HasCurrentArithmetic => Arithmetic == CurrentArithmetic;

@@ -105,13 +105,14 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Loads the state of a checkpoint.</summary>
     /// <param name="path">The checkpoint's full path, or its name in <paramref name="checkpoints"/>.</param>
     /// <param name="trialHash">SHA-256 of the trial that the checkpoint must belong to.</param>
+    /// <param name="acceptsInexact">True to go on as inexact if the training no longer computes what it did.</param>
     /// <returns>The <see cref="Sha256"/> of the loaded state.</returns>
     /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
     /// <exception cref="TrainingConfigException">A user's step no longer computes what it did. The replica must be discarded.</exception>
-    public string Load(CheckpointFolder checkpoints, string path, string trialHash)
+    public string Load(CheckpointFolder checkpoints, string path, string trialHash, bool acceptsInexact = false)
     {
         var manifest = checkpoints.ReadManifest(path, trialHash);
-        if (manifest.DatasetSha256 is { } trainedOn && trainedOn != Dataset?.Sha256)
+        if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Dataset?.Sha256)
         {
             throw new CheckpointException(
                 CheckpointFault.Foreign,
@@ -130,8 +131,14 @@ public abstract class Replica(TrainingConfig config) : IDisposable
             HasUpdates = true,
         };
         LoadTensors(checkpoints, path, manifest, history);
+        var change = FindChange(checkpoints.PathOf(path), manifest);
+        if (change is not null && (!acceptsInexact || manifest.Epoch == 0))
+        {
+            throw change;
+        }
+
         _loadedUpdates = Updates;
-        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest);
+        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest) || change is not null;
         RecentReports = [];
         UnsavedTime = TimeSpan.Zero;
         return CheckpointManifest.StateHash(
@@ -286,6 +293,30 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Returns true if this release and this device compute the bits that those of a checkpoint did.</summary>
     private protected bool ComputesAlike(CheckpointManifest manifest) =>
         manifest.HasCurrentArithmetic && manifest.HardwareClass == HardwareClass;
+
+    /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
+    private protected virtual Exception? FindChange(string folder, CheckpointManifest manifest) =>
+        manifest.KeptFrom is not null && manifest.DatasetSha256 != Dataset?.Sha256
+            ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true))
+            : null;
+
+    /// <summary>Returns why a trial can't continue exactly, with the user's choices.</summary>
+    /// <param name="fits">False if the checkpoint can't even be loaded.</param>
+    private protected static string DescribeChange(CheckpointManifest manifest, string change, bool fits)
+    {
+        var problem = $"the trial can't continue exactly from step {manifest.Step}: {change}";
+
+        // A checkpoint that was copied from an equal trial has the epoch 0. The trial then starts over by itself.
+        if (manifest.Epoch == 0)
+        {
+            return problem;
+        }
+
+        var inexact = fits ? "go on as inexact by adding inexact=True (--inexact), " : "";
+        var anew = manifest.KeptFrom is null ? "" : "train anew with resume=False (--no-resume), ";
+        return $"{problem}. Its checkpoints are kept. You can undo the change, {inexact}{anew}"
+            + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
+    }
 
     private protected abstract void ResetTensors();
 

@@ -251,38 +251,30 @@ public sealed class PythonReplica : Replica
 
         // A child that has trained further may have changed tensors that this checkpoint leaves out.
         ResetTensors();
-        string? change;
         try
         {
             _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, history);
-            var mustProve = outline.Proof is not null && ComputesAlike(manifest);
-            change = mustProve ? outline.FindChange(_state.Definition, _state.Prove(outline.IsLast)) : null;
         }
         catch (ChildException e) when (e.Fault == ChildFault.Changed)
         {
-            change = e.Message;
+            throw CreateRefusal(manifest, outline, e.Message, fits: false);
         }
+    }
 
-        if (change is not null)
+    private protected override Exception? FindChange(string folder, CheckpointManifest manifest)
+    {
+        var outline = PythonStepOutline.Read(folder, manifest);
+        var isKept = manifest.KeptFrom is not null;
+        var change = outline switch
         {
-            var versions = outline.CompareVersions(_state.Definition).ToList();
-            var causes = versions.DefaultIfEmpty("a file that the step reads may have changed");
-            var cause = new ChildException(ChildFault.Changed, $"{change} ({string.Join("; ", causes)})");
-            var problem = $"the trial can't continue exactly from step {manifest.Step}: {cause.Message}";
-
-            // A checkpoint that was copied from an earlier trial has the epoch 0. The trial then starts over by itself.
-            if (manifest.Epoch == 0)
-            {
-                throw new TrainingConfigException(problem, cause);
-            }
-
-            var message =
-                $"{problem}. Its checkpoints are kept. Undo the change and resume it, "
-                + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
-            throw versions.Count > 0
-                ? ChildException.Missing(message, cause)
-                : new TrainingConfigException(message, cause);
-        }
+            _ when !ComputesAlike(manifest) => null,
+            { Proof: not null } when !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
+                "the Dataset has other rows",
+            { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast)),
+            { FirstProof: { } proof } when isKept => PythonStepOutline.FindChange(proof, _state.Probe.Proof),
+            _ => null,
+        };
+        return change is null ? null : CreateRefusal(manifest, outline, change, fits: true);
     }
 
     private protected override string TakeTensors(string folder, string origin) =>
@@ -306,6 +298,21 @@ public sealed class PythonReplica : Replica
     }
 
     private protected override void FreeDevice() => _state.Dispose();
+
+    private Exception CreateRefusal(CheckpointManifest manifest, PythonStepOutline outline, string change, bool fits)
+    {
+        var versions = outline.CompareVersions(_state.Definition).ToList();
+        var guess = manifest.KeptFrom is { } old
+            ? $"compared with {old}"
+            : "a file that the step reads may have changed";
+        var cause = new ChildException(
+            ChildFault.Changed,
+            $"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})"
+        );
+        var message = DescribeChange(manifest, cause.Message, fits);
+        var mayFitElsewhere = versions.Count > 0 && manifest is { Epoch: > 0, KeptFrom: null };
+        return mayFitElsewhere ? ChildException.Missing(message, cause) : new TrainingConfigException(message, cause);
+    }
 
     private Content Copy(bool proves)
     {

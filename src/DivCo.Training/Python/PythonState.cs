@@ -206,6 +206,7 @@ internal sealed class PythonState : IDisposable
         )
         {
             IsLast = IsLast,
+            FirstProof = proof is null && Config.Step!.IsExact ? PythonStepOutline.ListParts(Probe.Proof) : null,
             Row = Probe.Row,
             Attributes = _listed.Attributes,
             Numbers = Definition.ListNumbers(),

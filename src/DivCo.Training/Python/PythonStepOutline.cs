@@ -37,6 +37,9 @@ internal sealed record PythonStepOutline(
     /// <summary>True if the trial ended or failed here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
     public bool IsLast { get; init; }
 
+    /// <summary>The proof of the trial's first step, if an error has prevented <see cref="Proof"/>. It's only compared after a change of the code or the data.</summary>
+    public IReadOnlyDictionary<string, string>? FirstProof { get; init; }
+
     /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
     public IReadOnlyList<TensorForm> Row { get; init; } = [];
 
@@ -88,21 +91,21 @@ internal sealed record PythonStepOutline(
     public byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
-    /// <param name="proof">The child's rehearsal from this checkpoint.</param>
-    public string? FindChange(PythonStepDefinition step, StateProof proof)
+    /// <param name="proof">The child's rehearsal of the same step.</param>
+    public static string? FindChange(IReadOnlyDictionary<string, string> saved, StateProof proof)
     {
         var parts = ListParts(proof);
-        var part = Proof!.Keys.Union(parts.Keys).FirstOrDefault(IsDifferent);
+        var part = saved.Keys.Union(parts.Keys).FirstOrDefault(IsDifferent);
         return part switch
         {
-            _ when step.Rows?.Fingerprint != Rows => "the Dataset has other rows",
             null => null,
             RowsPart => "the next step gets other rows",
-            StatePart => "the optimizers, or the methods with @divco.after, compute other values",
+            StatePart =>
+                "the optimizers, or the methods with @divco.after, compute other values, or the step declares other state",
             _ => $"the {part} computes other gradients",
         };
 
-        bool IsDifferent(string name) => Proof.GetValueOrDefault(name) != parts.GetValueOrDefault(name);
+        bool IsDifferent(string name) => saved.GetValueOrDefault(name) != parts.GetValueOrDefault(name);
     }
 
     /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>

@@ -42,11 +42,11 @@ public sealed class SweepFilesTests : IDisposable
 
         var csv = await File.ReadAllLinesAsync(Path.Combine(root, "trials.csv"), TestContext.Current.CancellationToken);
         Assert.Equal(
-            "sweep,trial,state,value,step,steps,params.tau,metrics.loss_g,metrics.diversity,started_at,ended_at,collapsed_at,checkpoint,weights_sha256,reason,rank,inexact",
+            "sweep,trial,state,value,step,steps,params.tau,metrics.loss_g,metrics.diversity,started_at,ended_at,collapsed_at,checkpoint,weights_sha256,reason,rank,changed_at,inexact",
             csv[0]
         );
         Assert.Equal(
-            "demo,0,succeeded,0.25,20,20,0.5,1.5,0.25,2026-01-02T03:04:05.000Z,2026-01-02T03:05:05.000Z,,,,\"finished, as \"\"asked\"\"\",1,false",
+            "demo,0,succeeded,0.25,20,20,0.5,1.5,0.25,2026-01-02T03:04:05.000Z,2026-01-02T03:05:05.000Z,,,,\"finished, as \"\"asked\"\"\",1,,false",
             csv[1]
         );
 

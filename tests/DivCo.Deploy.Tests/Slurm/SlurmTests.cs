@@ -201,6 +201,49 @@ public sealed partial class SlurmTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_script_that_copies_its_data_and_writes_a_log_is_requeued_twice_and_keeps_its_hash()
+    {
+        TestPython.Require("torch");
+        Write("train.py", Source.Read("tests/DivCo.Deploy.Tests/Slurm/requeued.py"));
+        var python = $"PYTHONPATH=/mnt/programs/python /mnt/python/bin/{Path.GetFileName(TestPython.Program)}";
+        Write(
+            "job.sh",
+            $"""
+            #!/bin/bash
+            #SBATCH --nodes=1 --requeue --open-mode=append --output=job.out
+            rm -rf scratch-*
+            cp -r data scratch-$SLURM_RESTART_COUNT
+            {python} train.py $PWD/scratch-$SLURM_RESTART_COUNT results
+            """
+        );
+        await _slurm.AsUser("mkdir data logs && touch slow && for i in $(seq 100); do echo $i >data/$i.txt; done");
+
+        var job = await _slurm.AsUser("sbatch --parsable job.sh");
+        foreach (var starts in (int[])[1, 2])
+        {
+            await WaitForStepAfter(0, () => ReadStart(starts));
+            await _slurm.AsUser($"scontrol requeue {job}");
+            await WaitForJob(job, "JobState=PENDING");
+            await _slurm.AsUser($"scontrol update JobId={job} StartTime=now");
+        }
+
+        await _slurm.AsUser("rm slow");
+        Assert.Mentions(await WaitForJob(job, "JobState=COMPLETED"), "Restarts=2");
+        TestContext.Current.TestOutputHelper!.WriteLine(ReadOutput());
+        Assert.Single(Directory.GetDirectories(_slurm.PathOf("results"), "tiny*"));
+        Assert.Equal(ReadSteps(ReadOutput()).Order(), ReadSteps(ReadOutput()));
+        Assert.Equal(3, File.ReadAllLines(_slurm.PathOf("logs/train.txt")).Length);
+
+        var undisturbed = await _slurm.AsUser(
+            $"env -u DOTNET_SYSTEM_IO_DISABLEFILELOCKING DIVCO_CPU_INSTRUCTIONS=avx2 {python} train.py $PWD/data undisturbed | tail -1"
+        );
+        Assert.StartsWith("weights ", undisturbed, StringComparison.Ordinal);
+        Assert.Mentions(ReadStart(3), "compared", undisturbed);
+
+        string ReadStart(int number) => ReadOutput().Split("the script starts").ElementAtOrDefault(number) ?? "";
+    }
+
+    [Fact]
     public async Task A_follower_saves_and_ends_when_its_leader_is_killed()
     {
         WriteSweep(Never);
@@ -367,6 +410,6 @@ public sealed partial class SlurmTests : IAsyncLifetime
         Assert.Equal(ReadNewest("undisturbed"), ReadNewest("results"));
     }
 
-    [GeneratedRegex(@"^tiny/0 step (\d+)/", RegexOptions.Multiline)]
+    [GeneratedRegex(@"^tiny(?:-\w+)?/0 step (\d+)/", RegexOptions.Multiline)]
     private static partial Regex Step();
 }

@@ -5,7 +5,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Settings;
 
@@ -18,9 +17,16 @@ namespace DivCo.Cli.Commands;
 /// <param name="Proposal">The settings for a folder or a pack. Null for other sources.</param>
 internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
 {
-    /// <summary>True if <see cref="Continue"/> may take values from the earlier sweep.</summary>
-    public bool DependsOnEarlierSweep =>
-        Proposal is not null || Given.IsGiven(PythonStepFields.Path) || CommandLine.GetValue(Arguments.IdFromContent);
+    /// <summary>The user's answer if the code or the data differ from those of an earlier sweep. Null if there is none.</summary>
+    public bool? Resume =>
+        CommandLine.GetValue(Arguments.Resume) || CommandLine.GetValue(Arguments.NoResume)
+            ? CommandLine.GetValue(Arguments.Resume)
+            : null;
+
+    /// <summary>True if the same command finds its sweep again without an id.</summary>
+    public bool FindsBySettings =>
+        CommandLine.GetValue(Arguments.IdFromSettings)
+        || (Resume is not null && CommandLine.GetValue(Arguments.Id) is null);
 
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) =>
@@ -81,11 +87,19 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         Action? foundStep = null
     )
     {
-        if (arguments.GetValue(Arguments.Id) is { } id && arguments.GetValue(Arguments.IdFromContent))
+        if (arguments.GetValue(Arguments.Id) is { } id && arguments.GetValue(Arguments.IdFromSettings))
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"--id {id}: --id-from-content also chooses the id; remove one of them"
+                $"--id {id}: --id-from-settings also chooses the id; remove one of them"
+            );
+        }
+
+        if (arguments.GetValue(Arguments.Resume) && arguments.GetValue(Arguments.NoResume))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "--resume and --no-resume contradict each other; remove one of them"
             );
         }
 
@@ -123,20 +137,6 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         var draft = Proposal is null ? Given : Given.Suggest(Proposal.Write(Proposal.Folder));
         return SpecInput.RequireFolders(draft.Resolve(), CommandLine);
     }
-
-    /// <summary>Returns the id that the command line asks for. Null if it leaves the id to the command.</summary>
-    /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
-    /// <param name="sweeps">The cluster or the results folder that will have the sweep.</param>
-    /// <param name="start">The recomputed step that <c>start_from</c> names. Null if there is none.</param>
-    public async Task<string?> FindIdAsync(
-        SweepFile file,
-        ClusterApi sweeps,
-        WrittenCheckpoint? start,
-        CancellationToken cancel
-    ) =>
-        CommandLine.GetValue(Arguments.IdFromContent)
-            ? await ContentId.CreateAsync(file, sweeps, cancel, start?.Manifest)
-            : CommandLine.GetValue(Arguments.Id);
 
     /// <summary>Returns the spec of a new sweep, and prints the settings that divco chose.</summary>
     /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
@@ -186,7 +186,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         // The id covers the limits with which the sweep began. Since then, divco extend may have changed them.
         var spec = file.Spec.Clone();
-        if (CommandLine.GetValue(Arguments.IdFromContent))
+        if (FindsBySettings)
         {
             spec.Limits = earlier.Limits;
             if (earlier.Resources is { HasPriority: true } resources)

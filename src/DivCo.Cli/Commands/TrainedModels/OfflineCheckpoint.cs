@@ -62,7 +62,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             return await Computation.RunAsync(
                 () =>
                 {
-                    var checkpoint = Open(folder);
+                    var checkpoint = Open(folder, sweep);
                     if (listed is not null && checkpoint.Manifest.StateSha256 != listed.StateSha256)
                     {
                         throw new CommandException(
@@ -105,8 +105,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     }
 
     /// <param name="path">Path of the checkpoint's folder.</param>
+    /// <param name="sweep">The folder of its sweep. Null to look above the checkpoint.</param>
     /// <exception cref="CommandException">The checkpoint can't be used. The message names the file, the problem and the solution.</exception>
-    public static OfflineCheckpoint Open(string path)
+    public static OfflineCheckpoint Open(string path, SweepFolder? sweep = null)
     {
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
         var file = Path.Combine(folder, TrialName);
@@ -139,6 +140,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             {
                 throw new CommandException(ExitCode.Failed, [.. violations.Select(one => $"{file} is invalid: {one}")]);
             }
+
+            trial = SweepCall.Locate(sweep ?? SweepFolder.Containing(folder), trial);
 
             // A checkpoint has no code. See LocateCode.
             var config = TrainingConfig.Parse(trial, locate: _ => "");

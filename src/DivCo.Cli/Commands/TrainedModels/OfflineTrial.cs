@@ -120,6 +120,14 @@ internal sealed class OfflineTrial(
     /// <param name="allowsStart">True to allow the state from which the trial has started.</param>
     public void RequireTrained(int step, bool allowsStart)
     {
+        if (Trial.Changes.FirstOrDefault(change => step <= change.Step) is { } later)
+        {
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"{Trial.Id} hasn't trained step {step} with its present code and data; that step belongs to {later.TrialId}, so name that trial"
+            );
+        }
+
         var spec = Resolve();
         var start = StartFields.GetFirstStep(spec);
         var first = allowsStart ? start : start + 1;
@@ -184,6 +192,7 @@ internal sealed class OfflineTrial(
     /// <inheritdoc cref="BundleStore.Locate" path="/exception"/>
     public TrainingConfig Locate(TrialSpec spec, CheckpointManifest? trained, bool runsCode)
     {
+        spec = SweepCall.Locate(Folder, spec);
         var config = TrainingConfig.Parse(spec, locate: _ => "");
         if (spec.HasStep && runsCode)
         {

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
@@ -14,7 +13,7 @@ namespace DivCo.Cli.Commands;
 internal static class RecomputedStart
 {
     /// <summary>Returns the recomputed step. Null if the sweep needs none, because the cluster has its source.</summary>
-    /// <param name="id">The sweep's id, unless it comes from its content. Null if it will be a new one.</param>
+    /// <param name="id">The sweep's id. Null if it isn't known yet.</param>
     /// <inheritdoc cref="AnyStep.OpenAsync" path="/exception"/>
     public static async Task<WrittenCheckpoint?> FindAsync(
         ClusterConnection connection,
@@ -31,8 +30,7 @@ internal static class RecomputedStart
         }
 
         // A sweep that exists has its own copy, even if the source is gone.
-        var hasId = id is not null && !arguments.GetValue(Arguments.IdFromContent);
-        if (hasId && (await connection.ListSweeps()).Any(sweep => sweep.Id == id))
+        if (id is not null && (await connection.ListSweeps()).Any(sweep => sweep.Id == id))
         {
             return null;
         }

@@ -34,7 +34,8 @@ internal sealed class SweepAdmission(
     public async Task<SweepSpec> Check(string id, SweepSpec spec, Sweep? existing, ServerCallContext context)
     {
         Refuse(SweepSpecRules.Check(spec));
-        Refuse(options.CheckCode(spec));
+        var call = existing is null ? null : SweepCall.Read(options.GetSweepFolder(id));
+        Refuse(options.CheckCode(call?.Locate(spec) ?? spec));
         await CheckDevices(spec);
 
         // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.

@@ -1,6 +1,7 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
@@ -39,8 +40,11 @@ internal sealed class SweepService(
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         await RefuseIfTrainedElsewhere(id);
+        var recorded = SweepCall.Read(options.GetSweepFolder(id));
+        var call = await AdmitCall(id, spec, request, recorded, context);
+        known = (call ?? recorded)?.WithKnownNames(known) ?? known;
         var submitted = await GetCoordinator(id)
-            .Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team, source);
+            .Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team, source, call?.Encode());
         if (submitted.Refusal is { } reason)
         {
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, reason));
@@ -59,8 +63,11 @@ internal sealed class SweepService(
         return answer;
     }
 
-    public override Task<Sweep> Get(GetSweepRequest request, ServerCallContext context) =>
-        Get(RequireValidId(request.Id), !request.WithoutTrials);
+    public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
+    {
+        var sweep = await Get(RequireValidId(request.Id), !request.WithoutTrials);
+        return request.WithCall ? ResultsReader.AddCall(sweep, options.GetSweepFolder(sweep.Id)) : sweep;
+    }
 
     public override async Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context)
     {
@@ -197,6 +204,7 @@ internal sealed class SweepService(
 
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
+        known = SweepCall.Read(options.GetSweepFolder(sweep.Id))?.WithKnownNames(known) ?? known;
         request.Spec = spec is null ? null : known;
         return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Extend(request))).Sweep!;
     }
@@ -230,6 +238,68 @@ internal sealed class SweepService(
         IServerStreamWriter<LogLine> responseStream,
         ServerCallContext context
     ) => SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
+
+    private static SweepCall ParseCall(SubmitRequest request)
+    {
+        try
+        {
+            // Only the server adds places, after it has checked their code.
+            return SweepCall.Parse(request.Call.Span) with { Places = new Dictionary<string, string>() };
+        }
+        catch (InvalidDataException e)
+        {
+            throw ApiErrors.InvalidSpec([new("call", Violation.Shorten(e.Message))]);
+        }
+    }
+
+    /// <summary>Returns the record to save: that of a new sweep, or the old one with new places. Null if there is nothing to save.</summary>
+    private async Task<SweepCall?> AdmitCall(
+        string id,
+        SweepSpec spec,
+        SubmitRequest request,
+        SweepCall? recorded,
+        ServerCallContext context
+    )
+    {
+        if (request.Call.IsEmpty)
+        {
+            return null;
+        }
+
+        var call = ParseCall(request);
+        var sweep = await GetCoordinator(id).Get(withTrials: false);
+        if (recorded is null)
+        {
+            if (call.Continues is { } old && !(await GetForChange(old, context)).HasEnded())
+            {
+                throw ApiErrors.Refused($"{old} is still training; stop it before {id} goes on with its trials");
+            }
+
+            return sweep is null || FindDenial(sweep, context) is null ? call : null;
+        }
+
+        if (call.Training != recorded.Training)
+        {
+            return null; // the coordinator compares the specs
+        }
+
+        // The client has compared the calls too, but another one may have taken the id since.
+        if (call.ListDifferences(recorded) is [var difference, ..])
+        {
+            throw ApiErrors.Refused(
+                $"sweep {id} exists, and differs in {Violation.Shorten(difference)}; repeat the call, or choose another id"
+            );
+        }
+
+        var moved = sweep is null ? recorded : recorded.Move(sweep.Spec, spec);
+        if (moved.Places.SequenceEqual(recorded.Places))
+        {
+            return null;
+        }
+
+        await GetForChange(id, context);
+        return moved;
+    }
 
     /// <summary>Sends the lines of one of a trial's files. With <paramref name="follows"/>, continues until the trial has ended.</summary>
     private Task SendLines<T>(
@@ -300,10 +370,15 @@ internal sealed class SweepService(
     {
         await RefuseIfTrainedElsewhere(id);
         var sweep = await Get(id, withTrials: false);
-        var submitter = sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : null;
-        return AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), id, submitter) is { } denial
+        return FindDenial(sweep, context) is { } denial
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
             : sweep;
+    }
+
+    private static string? FindDenial(Sweep sweep, ServerCallContext context)
+    {
+        var submitter = sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : null;
+        return AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), sweep.Id, submitter);
     }
 
     private async Task RefuseIfTrainedElsewhere(string id)

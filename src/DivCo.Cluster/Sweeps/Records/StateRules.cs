@@ -51,6 +51,9 @@ internal static class StateRules
             CheckIndex(state, trial.Repeats ?? trial.Index),
             CheckOrigin(state, trial.Origin),
             CheckDuration("training_time", trial.TrainingTime),
+            trial.Former?.Values.DistinctBy(values => values.Values.Count).Count() > 1
+                ? $"trial {trial.Index} has former values of different lengths"
+                : null,
             .. trial.Values.Select(values => CheckValues(state.Spec!, values)),
             .. trial
                 .Checkpoints.Concat(trial.Report.Proposals)

@@ -123,6 +123,7 @@ internal static class TrialScores
                 IsPaused = trial.Phase == TrialPhase.Paused,
                 IsManual = trial.IsAddedByUser || trial.LastCheckedStep == TrialRecord.NeverCheck,
                 Rung = trial.Rung,
+                ValuesFrom = trial.ValuesFrom,
             };
         }
     }

@@ -22,6 +22,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             SubmittedAt = state.SubmittedAt.ToTimestamp(),
             Best = best is null ? "" : new TrialId(id, best.Index).ToString(),
             Results = options.GetSweepFolder(id).Root,
+            ChecksKeptTrials = state.ChecksKeptTrials,
             Counts = new TrialCounts
             {
                 Total = state.Trials.Count,
@@ -113,7 +114,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         return trial.Checkpoints is [.., { IsInexact: true }]
-            ? "it continued on another hardware class or arithmetic"
+            ? "it continued on another hardware class or arithmetic, or although its proof had failed"
             : null;
     }
 
@@ -143,6 +144,10 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             DevicesReason = trial.Report.DevicesReason ?? "",
             TrialHash = trial.Report.TrialHash ?? TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial)),
             Deleted = trial.IsDeleted,
+            Changes =
+            {
+                trial.Changes.Select(change => new TrialChange { Step = change.Step, TrialId = change.TrialId }),
+            },
             Diverged = trial.HasDiverged,
             FirstSkip = trial.Report.FirstSkip ?? "",
             Reused = trial.Report.Reused is { } reused
@@ -200,6 +205,12 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     private IEnumerable<string?> ListRemarks(SweepSpec spec, TrialRecord trial, string? inexactness)
     {
         yield return trial.IsDeleted ? ResultsReader.DeletedRemark : trial.Report.Remark;
+        if (trial.Changes.Count > 0)
+        {
+            var steps = trial.Changes.Select(change => $"step {change.Step} of {change.TrialId}");
+            yield return $"was kept across a change of its code or data after {CountText.List([.. steps])}";
+        }
+
         if (inexactness is not null)
         {
             yield return $"is inexact: {inexactness}, so its weights can't be reproduced bit for bit";

@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
 using DivCo.Training.Settings;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
@@ -14,7 +13,7 @@ namespace DivCo.Cluster.Trials;
 /// </summary>
 /// <remarks>
 /// A Python step can read files that no hash covers. So it only reuses trials of sweeps with its own name, its workers must reproduce the proof of
-/// the newest checkpoint, and they measure that checkpoint again. If its code only differs in how it samples and measures, they measure all checkpoints.
+/// the newest checkpoint, and they measure that checkpoint again.
 /// </remarks>
 internal static class ResultReuse
 {
@@ -22,7 +21,7 @@ internal static class ResultReuse
     /// Returns a key for finding trials with equal weights. If two trials have the same key and images, their weights are equal at every
     /// step that both of them reach, as long as their learning rates are: see <see cref="TrainedTrial.FindLastSharedStep"/>.
     /// </summary>
-    /// <param name="code">The <see cref="CodeBundle.Identity"/> of the trial's Python step. Null if there is none.</param>
+    /// <param name="code">A string that stands for the trial's Python step. Null to use the hash of its bundle.</param>
     public static string KeyOf(TrialSpec trial, string? code = null)
     {
         var training = SelectTraining(trial);
@@ -132,7 +131,7 @@ internal static class ResultReuse
         same.RemoveAll(one => one.Manifest.Step > gap?.Step);
         var step = same.Count == 0 ? 0 : same[^1].Manifest.Step;
         var withoutGap = otherRates is null
-            ? DescribeHistory(trial, earlier, history)
+            ? DescribeHistory(earlier, history)
             : $"trains again from step {step}: {otherRates}";
         var remark = gap is null
             ? withoutGap
@@ -164,10 +163,7 @@ internal static class ResultReuse
             && own.TrueForAll(one => IsComplete(trial, one) && earlier.Pictures.Contains(one.Manifest.Step));
         var start = HasCheckpoint(trial, step) ? null : same[^1];
         return new(
-            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step))
-            {
-                HasOtherPictures = !HasSameCode(trial, earlier.Trial),
-            },
+            new Reusable(earlier.Id, step, isWhole, own, start, reports.FindAll(line => line.Step <= step)),
             remark
         );
     }
@@ -209,24 +205,15 @@ internal static class ResultReuse
     public static bool HasCheckpoint(TrialSpec trial, int step) =>
         step == trial.Steps || step % trial.Checkpoint.Every == 0;
 
-    private static bool HasSameCode(TrialSpec one, TrialSpec other) =>
-        UploadFields.HashOf(one.Step) == UploadFields.HashOf(other.Step);
-
     /// <summary>Returns true if equal settings don't imply equal results. A Python step can read any file, so only its workers can tell.</summary>
     public static bool NeedsProof(TrialSpec trial) => trial.HasStep;
 
     /// <summary>Returns true if a Python step may reuse a trial with the same key. Another name for the same step asks for a new training.</summary>
     private static bool IsSameProject(TrialOrder order, TrainedTrial earlier)
     {
-        var hasSameName = earlier.SweepName == order.SweepName;
-        if (HasSameCode(order.Trial, earlier.Trial))
-        {
-            return hasSameName;
-        }
-
-        // A bundle can claim any digest. And divco.run names a sweep after the step's class, which may be a new subclass.
-        var isRenamed = UploadName.Split(order.Trial.Step).Name != UploadName.Split(earlier.Trial.Step).Name;
-        return earlier.Owner == order.Owner && (hasSameName || isRenamed);
+        // A client can claim any observations for its bundle.
+        var hasSameBundle = UploadFields.HashOf(order.Trial.Step) == UploadFields.HashOf(earlier.Trial.Step);
+        return earlier.SweepName == order.SweepName && (hasSameBundle || earlier.Owner == order.Owner);
     }
 
     private static bool IsEvaluated(TrialSpec trial, int step) =>
@@ -341,17 +328,10 @@ internal static class ResultReuse
             step == trial.Steps || step % trial.ReportEvery == 0 || trial.ReportEvery % earlier.Trial.ReportEvery != 0;
     }
 
-    private static string? DescribeHistory(TrialSpec trial, TrainedTrial earlier, IReadOnlyList<MetricsLine> history)
-    {
-        if (!HasSameCode(trial, earlier.Trial))
-        {
-            return $"takes the training of {earlier.Id}, whose step only samples or measures differently, and measures its kept checkpoints again";
-        }
-
-        return history.All(line => line.Kind != LineKind.Losses)
+    private static string? DescribeHistory(TrainedTrial earlier, IReadOnlyList<MetricsLine> history) =>
+        history.All(line => line.Kind != LineKind.Losses)
             ? $"has only the losses of its checkpoints, because {earlier.Id} has no others in its metrics.jsonl"
             : null;
-    }
 
     /// <summary>Finds the first step whose values a rule needs, but which only training can supply. Null if there is none.</summary>
     private static Gap? FindGap(
@@ -389,7 +369,7 @@ internal static class ResultReuse
     {
         public static ValidValues Find(TrialSpec trial, TrainedTrial earlier, TrialData data)
         {
-            var isCurrent = earlier.MetricsVersion == MetricNames.Version && HasSameCode(trial, earlier.Trial);
+            var isCurrent = earlier.MetricsVersion == MetricNames.Version;
             var heldOut = earlier
                 .Checkpoints.Where(one => one.Samples is not null)
                 .Select(one => one.Samples!.TestSha256);
@@ -488,8 +468,4 @@ internal sealed record Reusable(
     IReadOnlyList<WrittenCheckpoint> Checkpoints,
     WrittenCheckpoint? Start,
     IReadOnlyList<MetricsLine> Reports
-)
-{
-    /// <summary>True if the new trial's step may make other samples.</summary>
-    public bool HasOtherPictures { get; init; }
-}
+);

@@ -3,7 +3,6 @@ using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
 
@@ -25,7 +24,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <param name="owner">See <see cref="TrialOrder.Owner"/>.</param>
     public void Add(TrialId id, TrialSpec trial, TimeSpan? took, string? sweepName = null, string? owner = null)
     {
-        var code = ReadCode(trial);
+        var code = ReadCode(id, trial);
         var folder = FolderOf(trial, code);
         try
         {
@@ -49,7 +48,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     /// <param name="except">Trials to skip.</param>
     public IReadOnlyList<TrainedTrial> Find(TrialId id, TrialSpec trial, IReadOnlyList<TrialId> except) =>
         [
-            .. from other in List(trial)
+            .. from other in List(id, trial)
             where other.Id != id && !except.Contains(other.Id)
             let found = Read(other.Id, other.File)
             where found is not null
@@ -57,8 +56,8 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         ];
 
     /// <summary>Returns a remark if a trial repeats an earlier one whose checkpoints a user has deleted. Otherwise null.</summary>
-    public string? FindDeleted(TrialSpec trial) =>
-        List(trial)
+    public string? FindDeleted(TrialId id, TrialSpec trial) =>
+        List(id, trial)
             .Where(other => options.GetSweepFolder(other.Id.Sweep).IsDeleted(other.Id.Index))
             .Select(other => $"trains again: {other.Id} had the same settings, but its checkpoints were deleted")
             .FirstOrDefault();
@@ -115,11 +114,7 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
 
             List<MetricsLine> reports = [.. found.Reports.Select(line => line with { Epoch = epoch })];
             var steps = taken.Select(entry => entry.Step).ToHashSet();
-            if (!found.HasOtherPictures)
-            {
-                claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
-            }
-
+            claim.Write(to.Samples, pinned => CopyPictures(order.Trial, from, pinned, found.Step));
             return new ReusedResults(
                 found,
                 [
@@ -174,15 +169,15 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
     }
 
     /// <summary>Lists the trials with the same key, and their files in the index.</summary>
-    private IEnumerable<(TrialId Id, string File)> List(TrialSpec trial)
+    private IEnumerable<(TrialId Id, string File)> List(TrialId id, TrialSpec trial)
     {
-        var folder = FolderOf(trial, ReadCode(trial));
+        var folder = FolderOf(trial, ReadCode(id, trial));
         foreach (var file in Directory.Exists(folder) ? Directory.EnumerateFiles(folder) : [])
         {
             var name = Path.GetFileName(file).Split('-', 2);
-            if (TrialId.TryParse($"{name[^1]}/{name[0]}", out var id))
+            if (TrialId.TryParse($"{name[^1]}/{name[0]}", out var other))
             {
-                yield return (id, file);
+                yield return (other, file);
             }
         }
     }
@@ -273,18 +268,20 @@ internal sealed class ReuseIndex(ServerOptions options, TimeProvider time, ILogg
         }
     }
 
-    /// <summary>Returns the <see cref="CodeBundle.Identity"/> of a trial's step. Null if there is none, so that only the same bundle matches.</summary>
-    private string? ReadCode(TrialSpec trial)
+    /// <summary>Returns the name of a trial's step with a digest of what was observed of it. Null if nothing was, so that only the same bundle matches.</summary>
+    private string? ReadCode(TrialId id, TrialSpec trial)
     {
         try
         {
-            return UploadFields.IsUpload(trial.Step)
-                ? CodeBundle.Read(options.LocateUpload(trial.Step)).Identity
+            return
+                SweepCall.Read(options.GetSweepFolder(id.Sweep)) is { Step: { } step } call
+                && call.Bundles.Contains(trial.Step)
+                ? $"{UploadName.Split(trial.Step).Name} {step.Digest}"
                 : null;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return null; // the workers report what's wrong with the bundle
+            return null; // the workers report what's wrong with the file
         }
     }
 

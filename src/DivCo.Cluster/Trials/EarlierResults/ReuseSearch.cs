@@ -130,7 +130,7 @@ internal sealed class ReuseSearch(
         var earlier = await Task.Run(() => ResultReuse.SelectTrusted(reuseIndex.Find(id, order.Trial, except)));
         if (earlier.Count == 0)
         {
-            Remark ??= device is null ? null : await Task.Run(() => reuseIndex.FindDeleted(order.Trial));
+            Remark ??= device is null ? null : await Task.Run(() => reuseIndex.FindDeleted(id, order.Trial));
             return null;
         }
 

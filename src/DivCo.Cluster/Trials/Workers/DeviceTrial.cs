@@ -153,6 +153,7 @@ internal abstract class DeviceTrial<TReplica>(
 
         // The members of a population start from checkpoints that were just compared.
         var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : MayBePretrained;
+        var isInexact = Replica!.IsInexact;
         var run = CreateRun(communicator) with
         {
             Report = report =>
@@ -171,7 +172,8 @@ internal abstract class DeviceTrial<TReplica>(
                 _skips = SkipList.Merge(_skips, [skip]);
                 reports.EnqueueSkips(_skips.Where(skip.Equals));
             },
-            CheckpointWritten = reports.EnqueueCheckpoint,
+            CheckpointWritten = checkpoint =>
+                reports.EnqueueCheckpoint(isInexact ? MarkIfKept(checkpoint) : checkpoint),
             StopRequested = stopRequested,
         };
         _roomMeasuredAt = null;
@@ -361,6 +363,15 @@ internal abstract class DeviceTrial<TReplica>(
         return true;
     }
 
+    /// <summary>Marks a kept checkpoint as inexact in its report. A trial without further steps saves none that could say so.</summary>
+    private static WrittenCheckpoint MarkIfKept(WrittenCheckpoint checkpoint) =>
+        checkpoint.Manifest.KeptFrom is null
+            ? checkpoint
+            : checkpoint with
+            {
+                Manifest = checkpoint.Manifest with { Inexact = true },
+            };
+
     private void MeasureRoom()
     {
         if (!Resources.Grow || (_roomMeasuredAt is { } last && Time.GetElapsedTime(last) < _roomPeriod))
@@ -424,7 +435,7 @@ internal abstract class DeviceTrial<TReplica>(
         try
         {
             var sha256 = source.Checkpoint is { } checkpoint
-                ? replica.Load(_checkpoints, checkpoint.Name, Ticket.TrialHash)
+                ? replica.Load(_checkpoints, checkpoint.Name, Ticket.TrialHash, Ticket.Inexact)
                 : replica.Sha256();
             Held = source.Commit with { Sha256 = sha256 };
         }
@@ -483,22 +494,20 @@ internal abstract class DeviceTrial<TReplica>(
         {
             if (Replica is null)
             {
-                if (options.CheckCode(new() { Trial = Ticket.Trial }) is [var refusal, ..])
+                var trial = SweepCall.Locate(options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep), Ticket.Trial);
+                if (options.CheckCode(new() { Trial = trial }) is [var refusal, ..])
                 {
                     throw ChildException.Missing($"{refusal}");
                 }
 
-                if (
-                    options.FindCopiedCode(TrialId.Parse(Ticket.TrialId).Sweep, new() { Trial = Ticket.Trial }) is
-                    { } copied
-                )
+                if (options.FindCopiedCode(TrialId.Parse(Ticket.TrialId).Sweep, new() { Trial = trial }) is { } copied)
                 {
                     throw ChildException.Missing(copied);
                 }
 
-                var config = TrainingConfig.Parse(Ticket.Trial, options.LocateUpload);
+                var config = TrainingConfig.Parse(trial, options.LocateUpload);
                 CheckMemory(config, workers: 1);
-                var dataset = _images.Open(config, cancel);
+                var dataset = _images.Open(trial, config, cancel);
                 var start = Time.GetTimestamp();
                 CheckModules(config, dataset, cancel);
                 Replica = CreateReplica(config, dataset, cancel);

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Settings;
@@ -27,19 +28,19 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     public string? NotEvaluated { get; private set; }
 
     /// <summary>Opens the training images and those of an evaluation, and returns the training images. Null if a step has its own Dataset.</summary>
-    public Dataset? Open(TrainingConfig config, CancellationToken cancel)
+    public Dataset? Open(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         try
         {
-            if (PythonStepFields.HasPythonData(ticket.Trial))
+            if (PythonStepFields.HasPythonData(trial))
             {
-                ReadEvaluation(() => null);
+                ReadEvaluation(trial, () => null);
                 return null;
             }
 
             using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
             var dataset = _data.Open(config, Split.Train);
-            ReadEvaluation(() => _data.Open(config, Split.Test));
+            ReadEvaluation(trial, () => _data.Open(config, Split.Test));
             _heldOut = new(() => Evaluation?.Test ?? _data.OpenHeldOut(config), LazyThreadSafetyMode.PublicationOnly);
             if (dataset.Warning is { } warning)
             {
@@ -72,11 +73,11 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     }
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
-    private void ReadEvaluation(Func<Dataset?> openTest)
+    private void ReadEvaluation(TrialSpec trial, Func<Dataset?> openTest)
     {
         try
         {
-            Evaluation = TrialEvaluation.Parse(ticket.Trial, openTest, options.FeatureNets, options.LocateUpload);
+            Evaluation = TrialEvaluation.Parse(trial, openTest, options.FeatureNets, options.LocateUpload);
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)
         {

@@ -87,6 +87,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
             UnmeasuredUntil = state.Retries.UnmeasuredUntil,
             HasRetried = state.Retries.Last is not null,
             Stop = state.Order.Stop,
+            Inexact = state.Order.Inexact,
             Trace = state.Trace,
             Identity = state.Order.Identity,
             PauseStep = state.Order.PauseStep,

@@ -34,6 +34,9 @@ public sealed record WorkerTicket(
     /// <summary>True if the trial has already retried a failure of its step in this run.</summary>
     public bool HasRetried { get; init; }
 
+    /// <inheritdoc cref="TrialOrder.Inexact"/>
+    public bool Inexact { get; init; }
+
     /// <inheritdoc cref="TrialOrder.Stop"/>
     public bool Stop { get; init; }
 

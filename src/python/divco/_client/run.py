@@ -56,6 +56,8 @@ def run(
     trials: int | None = None,
     goal: str | Sequence[str] | None = None,
     name: str | None = None,
+    resume: bool | None = None,
+    inexact: bool = False,
     results: AnyPath = "results",
     devices: str | None = None,
     server: str | None = None,
@@ -69,8 +71,8 @@ def run(
 
     If you interrupt the call, the trials save checkpoints; on a cluster, they train on.
     The same call then continues the sweep.
-    It's the same call if the settings are the same, your code, and the content of the modules, data and other files.
-    Otherwise, a new sweep trains.
+    It finds the sweep by its name and settings. If your code or data differ, it names the difference, and either trains
+    a new sweep or asks for `resume`. See docs/reuse.md.
 
     Args:
         source: A folder of images or a pack, which gets the task and the settings of `divco init`.
@@ -91,6 +93,9 @@ def run(
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
+        resume: Only counts if the code or the data differ from those of the earlier sweep, so it can stay in a script.
+            True goes on from its checkpoints if their proofs hold. False trains anew. Neither deletes anything.
+        inexact: True to go on from a checkpoint even if its proof fails, or on other hardware.
         results: The folder in which the sweep gets its folder.
         devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
             By default, all GPUs, or else CPU threads.
@@ -103,7 +108,7 @@ def run(
             1e-4}`. None removes a field.
 
     Raises:
-        InputError: The settings, the data or the step can't be trained.
+        InputError: The settings, the data or the step can't be trained, or a difference needs `resume`.
             This ValueError lists all errors, also in its attribute `errors`.
         FileNotFoundError: `source` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.
@@ -115,6 +120,8 @@ def run(
         )
     if source is None and step is None:
         raise TypeError("divco.run needs a source, such as a folder of images, or step= with a method load_data")
+    if not isinstance(resume, (bool, type(None))):
+        raise TypeError(f"resume: expected True, False or None, found {resume!r}; for a checkpoint, use start_from=")
     if server is None and not wait:
         raise ValueError("wait=False needs server=; to train in the background, start one with 'divco serve'")
     if server is not None and devices is not None:
@@ -133,10 +140,11 @@ def run(
         sweep += to_changes([("step", pack_step(step, data))])
 
     sweep += to_options(trust_code=trust_code, approximate=approximate)
+    sweep += to_options(resume=resume, no_resume=resume is False, inexact=inexact)
     if server is None:
-        id = follow(None, progress, "run", *sweep, "--id-from-content", *to_options(results=results))
+        id = follow(None, progress, "run", *sweep, "--id-from-settings", *to_options(results=results))
         return Sweep._of_started(results / id, None, devices, progress, data)
-    submitted = Sweep._of_started(call("submit", *sweep, "--id-from-content")["id"], server, None, progress, data)
+    submitted = Sweep._of_started(call("submit", *sweep, "--id-from-settings")["id"], server, None, progress, data)
     return submitted.wait() if wait else submitted
 
 

@@ -97,6 +97,7 @@ class Sweep:
         are tied. A mean of `measure` has its standard error in metrics.stderr/NAME.
         Values of different steps can't be compared, and a collapsed trial may have a good one.
         The weights of an inexact trial can't be reproduced bit for bit.
+        changed_at lists the steps after which `resume=True` gave a trial other code or data.
         """
         import pandas
 
@@ -115,6 +116,7 @@ class Sweep:
                 "reason": trial.reason,
                 "remark": trial.remark,
                 "inexact": trial.inexact,
+                "changed_at": trial.changed_at,
             }
             for trial in trials
         ]
@@ -214,6 +216,7 @@ class Trial:
         self.reason: str = status["reason"]
         self.remark: str = status.get("remark", "")
         self.inexact: bool = status.get("inexact", False)
+        self.changed_at: list[int] = [change["step"] for change in status.get("changes", [])]
         self.diverged: bool = status.get("diverged", False)
         self.skipped_updates: int = int(status["metrics"].get("skipped_updates") or 0)
         self.step: int = status["step"]

@@ -1,0 +1,253 @@
+using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The search for the sweep that <c>divco run</c> or <c>divco submit</c> trains. It collects the facts, and <see cref="SameCall"/> decides.</summary>
+/// <param name="sweeps">The cluster or the results folder that will have the sweep.</param>
+internal sealed class SweepFinder(
+    SweepSource source,
+    ClusterConnection sweeps,
+    Terminal terminal,
+    CancellationToken cancel
+)
+{
+    private const int Digits = 12;
+
+    /// <summary>The longest start of an id that leaves room for a number.</summary>
+    private const int MaxStem = SweepId.MaxLength - 5;
+
+    /// <summary>The id from <c>--id</c>, or that of a Slurm job's sweep. Null to find the sweep by its name and settings.</summary>
+    public string? Named { get; init; }
+
+    /// <summary>The recomputed step that <c>start_from</c> names. Null if there is none.</summary>
+    public WrittenCheckpoint? Start { get; init; }
+
+    /// <summary>Returns a sweep's name with a hash of its settings, such as <c>photos-3fa9c1d27b04</c>.</summary>
+    public static string CreateId(string name, SweepCall call) =>
+        $"{name[..Math.Min(name.Length, MaxStem - 1 - Digits)]}-{call.Settings[..Digits]}";
+
+    /// <summary>Chooses the sweep, and prints how the call relates to earlier ones.</summary>
+    /// <param name="file">A sweep without errors, after the check of its step.</param>
+    /// <exception cref="CommandException">The user has to decide about a difference, or a file can't be read.</exception>
+    public async Task<ChosenSweep> ChooseAsync(SweepFile file)
+    {
+        // A sweep with a known id keeps its origin, even if the source has trained on or is gone.
+        var findsBySettings = Named is null && source.FindsBySettings;
+        var origin = findsBySettings
+            ? await CallObserver.FindOriginAsync(file.Spec.Trial, sweeps, Start?.Manifest)
+            : null;
+        var call = await Task.Run(() => CallObserver.Observe(file, origin), cancel).WaitAsync(cancel);
+        var first = Named ?? (findsBySettings ? CreateId(file.Spec.Name, call) : SweepId.Create(file.Spec.Name));
+        var wantsNew = Named is null && !findsBySettings;
+        var all = wantsNew && source.CommandLine.GetValue(Arguments.Fresh) ? [] : await sweeps.ListSweeps();
+        var found = await FindRelatedAsync(all, file.Spec, call);
+        if (found.Count == 0 && await FindUncomparedAsync(all, first) is { } uncompared)
+        {
+            return new(first, source.Continue(file, uncompared), call);
+        }
+
+        var earlier = found.ConvertAll(one => Compare(file, call, one, found));
+        var decision = SameCall.Decide(earlier, source.Resume, source.CommandLine.GetValue(Arguments.Id) is not null);
+        if (decision.Action == CallAction.Ask)
+        {
+            throw new CommandException(ExitCode.Usage, decision.Reason!.Split('\n'));
+        }
+
+        // Without an id, a command gets a new sweep, which reuses the equal trials.
+        if (wantsNew && decision is { Action: CallAction.Continue, Sweep.IsReusable: true })
+        {
+            decision = new(CallAction.Begin, Sweep: null, Reason: null);
+        }
+
+        var old = found.Find(one => one.Sweep.Id == decision.Sweep?.Id);
+        var id = decision.Action == CallAction.Continue ? old!.Sweep.Id : FindFreeId(first, all);
+        Explain(id, decision, call, old);
+        var spec = decision is { Action: not CallAction.Begin, Sweep.HasSameSettings: true }
+            ? source.Continue(file, old!.Sweep.Spec)
+            : await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
+        return new(id, spec, Record(call, decision))
+        {
+            IsExplained = decision.Reason is not null,
+            TrainsAnew =
+                decision is { Action: CallAction.Begin, Sweep: not null }
+                && (source.Resume == false || HidesDifference(call, old!.Call)),
+        };
+    }
+
+    /// <summary>Returns true if the step differs, although the key of its trials doesn't.</summary>
+    private static bool HidesDifference(SweepCall call, SweepCall old) =>
+        call.Step is { } step && step.Digest == old.Step?.Digest && step.ListDifferences(old.Step).Count > 0;
+
+    private static string GetStem(string id) => $"{id[..Math.Min(id.Length, MaxStem)]}-";
+
+    private static string FindFreeId(string first, IReadOnlyList<Sweep> all) =>
+        Enumerable
+            .Range(2, all.Count)
+            .Select(number => $"{GetStem(first)}{number}")
+            .Prepend(first)
+            .Except(all.Select(sweep => sweep.Id))
+            .First();
+
+    /// <summary>Adds the time of the sweep from which trials have reused steps, and so on.</summary>
+    private static TimeSpan CountTraining(Sweep sweep, List<RecordedSweep> found)
+    {
+        var lenders = sweep.Status.Trials.Select(trial => trial.Reused?.TrialId.Split('/')[0]).ToHashSet();
+        var lender = found.Find(one =>
+            lenders.Contains(one.Sweep.Id) && one.Sweep.Status.SubmittedAt < sweep.Status.SubmittedAt
+        );
+        var own = TimeSpan.FromSeconds(sweep.Status.TimeSpent?.Training ?? 0);
+        return lender is null ? own : own + CountTraining(lender.Sweep, found);
+    }
+
+    /// <summary>Returns the caller's sweeps with the same <see cref="SweepCall.Training"/> and at most as many steps, the newest first.</summary>
+    private async Task<List<RecordedSweep>> FindRelatedAsync(IReadOnlyList<Sweep> all, SweepSpec spec, SweepCall call)
+    {
+        var steps = SweepDefaults.Apply(spec).Trial.Steps;
+        List<RecordedSweep> found = [];
+        foreach (
+            var sweep in all.Where(one => one.Spec?.Name == spec.Name && HasWantedId(one.Id))
+                .OrderByDescending(one => one.Status.SubmittedAt)
+        )
+        {
+            if (await ReadCallAsync(sweep.Id) is not { } recorded || recorded.Training != call.Training)
+            {
+                continue;
+            }
+
+            var isRelated = Named is null
+                ? (recorded.Settings == call.Settings || sweep.Spec.Trial.Steps <= steps) && await IsOwnAsync(sweep)
+                : sweep.Id == Named || (recorded.Continues ?? recorded.Replaces) is not null;
+            if (isRelated)
+            {
+                found.Add(new(await sweeps.GetSweep(sweep.Id, withTrials: true), recorded));
+            }
+        }
+
+        return found;
+    }
+
+    private bool HasWantedId(string id) =>
+        Named is null
+        || id == Named
+        || (
+            id.StartsWith(GetStem(Named), StringComparison.Ordinal)
+            && id[GetStem(Named).Length..].All(char.IsAsciiDigit)
+        );
+
+    private async Task<bool> IsOwnAsync(Sweep sweep) =>
+        sweeps.Folder is not null
+        || !sweep.Status.HasSubmittedBy
+        || sweep.Status.SubmittedBy == (await sweeps.Cluster.GetAccessAsync(new(), sweeps.Deadline)).Name;
+
+    private async Task<SweepCall?> ReadCallAsync(string id)
+    {
+        var sweep = await sweeps.Sweeps.GetAsync(
+            new()
+            {
+                Id = id,
+                WithoutTrials = true,
+                WithCall = true,
+            },
+            sweeps.Deadline
+        );
+        return sweep.HasCall ? SweepCall.Parse(sweep.Call.Span) : null;
+    }
+
+    /// <summary>
+    /// Returns the spec of the sweep with this id, if only the server can judge it: its settings differ from those of its first call, or one of its
+    /// files is missing. Otherwise null.
+    /// </summary>
+    private async Task<SweepSpec?> FindUncomparedAsync(IReadOnlyList<Sweep> all, string id)
+    {
+        if (sweeps.Folder is { } results)
+        {
+            var stored = new ResultsLayout(results).GetSweep(id).SpecPath;
+            return File.Exists(stored) ? SweepFile.Read(stored).Spec : null;
+        }
+
+        var sweep = all.FirstOrDefault(one => one.Id == id);
+        return sweep is not null && (Named is not null || await IsOwnAsync(sweep)) ? sweep.Spec : null;
+    }
+
+    private EarlierSweep Compare(SweepFile file, SweepCall call, RecordedSweep old, List<RecordedSweep> found)
+    {
+        var (sweep, recorded) = old;
+        var trials = sweep.Status.Trials;
+        var hasFailures = sweep.Status.Counts?.Failed > sweep.Status.Counts?.Diverged;
+        return new(sweep.Id, call.ListDifferences(recorded))
+        {
+            HasSameSettings = Named is not null || recorded.Settings == call.Settings,
+            HoldsProof = call.HasProofOf(recorded),
+            IsFinished = sweep.Status.State == State.Succeeded && !hasFailures,
+            Steps = sweep.Spec.Trial.Steps,
+            TrainingTime = CountTraining(sweep, found),
+            SavedAt = trials.Max(trial => trial.Checkpoint?.WrittenAt?.ToDateTimeOffset()),
+            Continues = recorded.Continues,
+            Replaces = recorded.Replaces,
+            IsUnchecked = sweep.Status.ChecksKeptTrials,
+            IsReusable = trials.All(trial => trial.Changes.Count == 0) && !call.ListChangedInputs(recorded).Any(),
+        };
+    }
+
+    private SweepCall Record(SweepCall call, CallDecision decision) =>
+        decision.Action switch
+        {
+            CallAction.Begin => call with { Replaces = decision.Sweep?.Id },
+            CallAction.KeepTrials => call with
+            {
+                Continues = decision.Sweep!.Id,
+                HasChanged = decision.Sweep.Differences.Count > 0,
+                AcceptsInexact = source.CommandLine.GetValue(Arguments.Inexact),
+            },
+            _ => call,
+        };
+
+    private void Explain(string id, CallDecision decision, SweepCall call, RecordedSweep? old)
+    {
+        if (decision.Reason is { } reason)
+        {
+            terminal.WriteRemark($"{id} {reason}");
+        }
+        else if (old is not null)
+        {
+            var moves = call.ListChangedInputs(old.Call)
+                .Select(input => $"; it takes {input.Value} for the new place of {input.Name}");
+            terminal.WriteInfo(
+                $"found no difference from the code and data of {id}; {DescribeComparison(call, old.Sweep.Spec)}{string.Concat(moves)}"
+            );
+        }
+    }
+
+    private static string DescribeComparison(SweepCall call, SweepSpec spec)
+    {
+        if (call.Step?.DescribeData() is { } sample)
+        {
+            return $"compared {sample}";
+        }
+
+        return PythonStepFields.HasPythonData(spec.Trial)
+            ? "this machine has compared none of the data"
+            : "all of the data are compared";
+    }
+
+    private sealed record RecordedSweep(Sweep Sweep, SweepCall Call);
+}
+
+/// <summary>The sweep that a command submits.</summary>
+/// <param name="Call">Null if the command compares nothing, because it only resumes or extends the sweep.</param>
+internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
+{
+    /// <summary>True to reuse no trials of earlier sweeps.</summary>
+    public bool TrainsAnew { get; init; }
+
+    /// <summary>True if the user has been told how the sweep differs from an earlier one.</summary>
+    public bool IsExplained { get; init; }
+}

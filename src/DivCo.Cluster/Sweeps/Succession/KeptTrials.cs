@@ -1,0 +1,184 @@
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Cluster.Sweeps;
+
+/// <summary>
+/// Pure functions by which a sweep goes on with the trials of another one, whose code or data differ. Each trial first has a run without steps, in
+/// which its workers check the proof and measure the checkpoints again. The search only goes on when all trials have passed this check.
+/// </summary>
+internal static class KeptTrials
+{
+    private const string Checking = "checks the kept trials, and measures them again";
+
+    /// <summary>Returns the first state of the successor. It's stopped, like any sweep that a cluster finds in a folder.</summary>
+    /// <param name="trials">The results of <see cref="Keep"/>.</param>
+    public static CoordinatorState Begin(
+        CoordinatorState old,
+        SweepSpec spec,
+        IReadOnlyList<TrialRecord> trials,
+        DateTimeOffset now
+    ) =>
+        SweepPlan.Create(spec, now) with
+        {
+            Phase = SweepPhase.Stopped,
+            RunningSince = null,
+            RunTime = old.RunTime,
+            Trials = trials,
+            RequestedTrials =
+            [
+                .. old.RequestedTrials.Select(one =>
+                    one with
+                    {
+                        Parameters = Translate(one.Parameters, old.Spec!, spec),
+                    }
+                ),
+            ],
+            ChecksKeptTrials = true,
+        };
+
+    /// <summary>Returns a trial's parameters with the searched code and images of the new spec.</summary>
+    public static Struct Translate(Struct parameters, SweepSpec old, SweepSpec spec)
+    {
+        var translated = parameters.Clone();
+        foreach (
+            var (path, value) in parameters.Fields.Where(one =>
+                UploadName.Split(one.Value.StringValue).Sha256 is not null
+            )
+        )
+        {
+            var position = old.Parameters.GetValueOrDefault(path)?.Values.IndexOf(value) ?? -1;
+            translated.Fields[path] = spec.Parameters.GetValueOrDefault(path)?.Values.ElementAtOrDefault(position)
+                ?? value;
+        }
+
+        return translated;
+    }
+
+    /// <summary>Returns the record of a trial that waits for its check. None of its old values counts.</summary>
+    /// <param name="checkpoints">Its checkpoints in the successor, oldest first.</param>
+    /// <param name="changedFrom">Its id in the old sweep. Null if the code and the data are the same.</param>
+    public static TrialRecord Keep(TrialRecord old, IReadOnlyList<CheckpointEntry> checkpoints, string? changedFrom)
+    {
+        var trial = old with { Run = 1, Values = [], Report = TrialReport.None with { Times = old.Report.Times } };
+        if (old.IsDeleted)
+        {
+            return trial with { Phase = TrialPhase.Stopped, Halt = TrialHalt.Stop };
+        }
+
+        var step = checkpoints.Count == 0 ? 0 : checkpoints[^1].Step;
+        var staysHalted = step > 0 && old.Phase == TrialPhase.Stopped;
+        var changes = old.Changes.Select(change => change with { Step = Math.Min(change.Step, step) });
+        changes = changedFrom is null ? changes : changes.Append(new(step, changedFrom));
+        return trial with
+        {
+            Phase = TrialPhase.Stopped,
+            Halt = TrialHalt.Pause,
+            Stop = false,
+            Reason = "waits until the kept trials are checked",
+            Step = step,
+            Checkpoints = checkpoints,
+            Collapse = old.HasDiverged ? new() : old.Collapse,
+            Changes = [.. changes.Where(change => change.Step > 0).DistinctBy(change => change.Step)],
+            Former = old.Former
+                ?? new(staysHalted ? old.Halt : TrialHalt.None, old.StoppingReason, old.PauseStep, old.Values),
+        };
+    }
+
+    /// <summary>Starts the next checks. After the last one, gives each trial its old place in the search, and retries those that had failed.</summary>
+    public static CoordinatorState Check(CoordinatorState state)
+    {
+        var due = state.Trials.Where(IsDue).ToList();
+        if (due.Count == 0 && state.StopReason is null)
+        {
+            var kept = state.Trials.Where(trial => trial is { Former: not null, IsDeleted: false });
+            return SweepControl.Resume(state.With(kept.Select(Restore)), index: null) with { ChecksKeptTrials = false };
+        }
+
+        var failed = due.Find(trial => trial.Phase == TrialPhase.Failed);
+        if (state.StopReason is null)
+        {
+            var next = due.Where(IsWaiting).Take(state.Spec!.Limits.MaxConcurrent - state.Live().Count());
+            state = failed is null
+                ? state.With(next.Select(trial => Queue(state.Spec, trial))) with
+                {
+                    Reason = Checking,
+                }
+                : SweepControl.Stop(state, $"trial {failed.Index} can't be kept: {States.Headline(failed.Reason)}");
+        }
+
+        if (state.Live().Any())
+        {
+            return state;
+        }
+
+        return SweepPlan.End(state) with
+        {
+            Phase = failed is null ? SweepPhase.Stopped : SweepPhase.Failed,
+        };
+    }
+
+    private static bool IsWaiting(TrialRecord trial) => trial.Run == 1;
+
+    /// <summary>Returns true until the trial has passed its check. It then pauses like a member of a population, unless it has no steps left.</summary>
+    private static bool IsDue(TrialRecord trial)
+    {
+        var hasPassed = !IsWaiting(trial) && trial is { Phase: TrialPhase.Succeeded } or { Halt: TrialHalt.Pause };
+        return trial.Phase.IsLive() || (trial.Checkpoints.Count > 0 && !hasPassed);
+    }
+
+    private static TrialRecord Queue(SweepSpec spec, TrialRecord trial) =>
+        SweepControl.Queue(trial, "checks its proof") with
+        {
+            PauseStep = trial.Step < SweepPlan.GetLastStep(spec, trial) ? trial.Step : null,
+        };
+
+    private static TrialRecord Restore(TrialRecord trial)
+    {
+        var former = trial.Former!;
+        trial = RestoreValues(trial, former.Values) with { Former = null, StoppingReason = former.StoppingReason };
+        if (trial.Phase == TrialPhase.Succeeded)
+        {
+            return trial;
+        }
+
+        return trial with
+        {
+            Phase = TrialPhase.Stopped,
+            Halt = former.Halt,
+            Reason = former.StoppingReason,
+            PauseStep = former.PauseStep,
+        };
+    }
+
+    /// <summary>Takes the values of checkpoints that are gone, if the kept ones have got their old values again.</summary>
+    private static TrialRecord RestoreValues(TrialRecord trial, IReadOnlyList<StepValues> former)
+    {
+        var matches =
+            from now in trial.Values
+            join old in former on now.Step equals old.Step
+            select now.Values.SequenceEqual(old.Values);
+        if (matches.DefaultIfEmpty(false).Contains(false))
+        {
+            return trial with { ValuesFrom = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step };
+        }
+
+        var earlier = former.Where(old => old.Step < trial.Values[^1].Step);
+        return trial with { Values = [.. trial.Values.UnionBy(earlier, one => one.Step).OrderBy(one => one.Step)] };
+    }
+}
+
+/// <summary>The place that a kept trial had in the search of its old sweep. <see cref="TrialRecord"/> explains the members.</summary>
+public sealed record FormerStanding(
+    TrialHalt Halt,
+    string StoppingReason,
+    int? PauseStep,
+    IReadOnlyList<StepValues> Values
+);
+
+/// <summary>A change of a trial's code or data.</summary>
+/// <param name="Step">The last step before the change.</param>
+/// <param name="TrialId">The trial that has trained this step.</param>
+public sealed record InputChange(int Step, string TrialId);

@@ -1,0 +1,189 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cluster.Trials;
+
+/// <summary>The record of what the call that started a sweep has observed, stored as <c>call.json</c>. Only its <see cref="Places"/> ever change.</summary>
+/// <param name="Settings">A digest of the sweep's name and settings, without the places and the content of its files.</param>
+/// <param name="Training">Like <paramref name="Settings"/>, but without the steps and all else that leaves the weights of a step as they are.</param>
+internal sealed record SweepCall(string Settings, string Training)
+{
+    private const int MaxBytes = 3 << 20;
+
+    private static readonly JsonSerializerOptions _json = new(UntrustedJson.Strict)
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
+        WriteIndented = true,
+    };
+
+    /// <summary>Null for a built-in task, and for code that the caller couldn't open.</summary>
+    public StepObservations? Step { get; init; }
+
+    /// <summary>The values of <c>trial.step</c> that <see cref="Step"/> describes. Users may add trials with others later.</summary>
+    public IReadOnlyList<string> Bundles { get; init; } = [];
+
+    /// <summary>The inputs that the settings name. Those that the caller couldn't see are missing.</summary>
+    public IReadOnlyList<NamedInput> Inputs { get; init; } = [];
+
+    /// <summary>Id of the sweep whose trials this one has kept. Null if it began without trials.</summary>
+    public string? Continues { get; init; }
+
+    /// <summary>True if the code or the data differ from those of <see cref="Continues"/>.</summary>
+    public bool HasChanged { get; init; }
+
+    /// <summary>True if the kept trials go on even if their proofs fail.</summary>
+    public bool AcceptsInexact { get; init; }
+
+    /// <summary>Id of the sweep that this one trains anew, because the code or the data differ. Null if there is none.</summary>
+    public string? Replaces { get; init; }
+
+    /// <summary>
+    /// The bundles and paths of the latest call, by those in the sweep's spec. A bundle holds the places of the project and its data, so a move gives
+    /// another one. The spec keeps the first ones as names, so a move changes no trial.
+    /// </summary>
+    public IReadOnlyDictionary<string, string> Places { get; init; } = new Dictionary<string, string>();
+
+    /// <exception cref="InvalidDataException">The text isn't a result of <see cref="Encode"/>.</exception>
+    public static SweepCall Parse(ReadOnlySpan<byte> json)
+    {
+        if (json.Length > MaxBytes)
+        {
+            throw new InvalidDataException($"it has more than {MaxBytes} bytes");
+        }
+
+        var call = UntrustedJson.Parse<SweepCall>(json, _json);
+        if (!new[] { call.Continues, call.Replaces }.OfType<string>().All(SweepId.IsValid))
+        {
+            throw new InvalidDataException($"it names a sweep whose id isn't {SweepId.Allowed}");
+        }
+
+        return call.Places.All(place => IsSameKind(place.Key, place.Value))
+            ? call
+            : throw new InvalidDataException("one of its places is of another kind than the value that it stands for");
+    }
+
+    /// <summary>Reads the record of a sweep. Null if it has none.</summary>
+    /// <exception cref="IOException">The file is damaged, or can't be read.</exception>
+    public static SweepCall? Read(SweepFolder sweep)
+    {
+        try
+        {
+            return new FileInfo(sweep.Resolve(sweep.Call)) switch
+            {
+                { Exists: false } => null,
+                { Length: 0 or > MaxBytes } file => throw new InvalidDataException($"it has {file.Length} bytes"),
+                var file => Parse(File.ReadAllBytes(file.FullName)),
+            };
+        }
+        catch (InvalidDataException e)
+        {
+            throw new IOException(
+                $"{sweep.Call} is damaged: {e.Message}; delete it if you know that the sweep's code and data are unchanged",
+                e
+            );
+        }
+    }
+
+    /// <summary>Returns a trial of a sweep with the bundles and paths of the sweep's latest call.</summary>
+    /// <inheritdoc cref="Read" path="/exception"/>
+    public static TrialSpec Locate(SweepFolder sweep, TrialSpec trial) =>
+        Read(sweep)?.Locate(new SweepSpec { Trial = trial }).Trial ?? trial;
+
+    /// <summary>Lists the fixed arguments of a Python step that are absolute paths.</summary>
+    public static IEnumerable<(string Name, string Path)> ListPathArguments(SweepSpec spec) =>
+        from argument in spec.Trial?.Arguments ?? []
+        where Path.IsPathRooted(argument.Value.StringValue)
+        orderby argument.Key
+        select (argument.Key, argument.Value.StringValue);
+
+    public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, _json);
+
+    public void Write(SweepFolder sweep, SweepClaim? claim) =>
+        claim.Write(sweep.Resolve(sweep.Call), pinned => AtomicFile.Write(pinned, file => file.Write(Encode())));
+
+    /// <summary>Returns the names of all that differs from an earlier call.</summary>
+    public IReadOnlyList<string> ListDifferences(SweepCall earlier)
+    {
+        // Only a proof shows that another path leads to the same content.
+        var hasProof = HasProofOf(earlier) == true;
+        var inputs = ListChangedInputs(earlier).Where(input => input.Use != InputUse.Place || !hasProof);
+        var observed = earlier.Step is { } before ? Step?.ListDifferences(before) : null;
+        return [.. inputs.Select(input => input.Name), .. (observed ?? []).Select(one => one.Name)];
+    }
+
+    public IEnumerable<NamedInput> ListChangedInputs(SweepCall earlier)
+    {
+        var before = earlier.Inputs.ToLookup(input => input.Name, input => input.Value);
+        return Inputs.Where(input => before[input.Name].Any(value => value != input.Value));
+    }
+
+    /// <summary>Returns true if the training begins as that of an earlier call did. Null if nobody can tell, for example on other hardware.</summary>
+    public bool? HasProofOf(SweepCall earlier)
+    {
+        if (Bundles.Count == 0)
+        {
+            return ListChangedInputs(earlier).All(input => input.Use != InputUse.Training);
+        }
+
+        return earlier.Step is { } before ? Step?.HasProofOf(before) : null;
+    }
+
+    /// <summary>Returns this record with the places of a call that has no differences.</summary>
+    /// <param name="stored">The sweep's spec.</param>
+    /// <param name="given">The spec of that call.</param>
+    public SweepCall Move(SweepSpec stored, SweepSpec given)
+    {
+        var moves =
+            from old in ListPlaces(stored)
+            join now in ListPlaces(given) on old.Field equals now.Field
+            where old.Value != now.Value && IsSameKind(old.Value, now.Value)
+            select KeyValuePair.Create(old.Value, now.Value);
+        return this with { Places = moves.DistinctBy(move => move.Key).ToDictionary() };
+    }
+
+    /// <summary>Returns a copy of the sweep's spec with the present places.</summary>
+    public SweepSpec Locate(SweepSpec stored) => ReplacePlaces(stored, name => Places.GetValueOrDefault(name, name));
+
+    /// <summary>Reverses <see cref="Locate(SweepSpec)"/>.</summary>
+    public SweepSpec WithKnownNames(SweepSpec given) =>
+        ReplacePlaces(given, place => Places.FirstOrDefault(one => one.Value == place).Key ?? place);
+
+    private static IEnumerable<(string Field, string Value)> ListPlaces(SweepSpec spec) =>
+        UploadFields.ListCode(spec).Concat(ListPathArguments(spec));
+
+    private static bool IsSameKind(string name, string place) =>
+        UploadFields.IsUpload(name)
+            ? UploadFields.IsUpload(place) && UploadName.Split(name).Name == UploadName.Split(place).Name
+            : Path.IsPathRooted(name) && Path.IsPathRooted(place);
+
+    private static SweepSpec ReplacePlaces(SweepSpec spec, Func<string, string> other)
+    {
+        var copy = UploadFields.ReplaceValues(spec, other);
+        foreach (var (name, path) in ListPathArguments(spec))
+        {
+            copy.Trial.Arguments[name].StringValue = other(path);
+        }
+
+        return copy;
+    }
+}
+
+/// <summary>A folder, a file or a checkpoint that a setting names.</summary>
+/// <param name="Name">Its name in a message, such as "the test images of dataset.path".</param>
+/// <param name="Value">A string that changes with it, usually a hash of its content.</param>
+internal sealed record NamedInput(InputUse Use, string Name, string Value);
+
+internal enum InputUse
+{
+    Training,
+
+    Measuring,
+
+    /// <summary>A path that a Python step gets as an argument. Its value is the path itself.</summary>
+    Place,
+}

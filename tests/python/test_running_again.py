@@ -1,0 +1,170 @@
+"""Tests what a call does if it finds an earlier sweep, with the real program. SameCallTests has all rules."""
+
+import contextlib
+import io
+import json
+import pathlib
+import shutil
+
+import divco
+import numpy as np
+import PIL.Image
+import pytest
+from assertions import assert_mentions
+from divco import _program
+
+pytestmark = pytest.mark.long
+
+STEP = """
+import pathlib
+
+import divco
+import torch
+from torch import nn
+
+
+class Step(nn.Module):
+    goal = {"error": "minimize"}
+
+    def __init__(self, root=None):
+        super().__init__()
+        self.G = nn.Linear(2, 2)
+        self.root = root
+
+    def load_data(self):
+        count = int(pathlib.Path(self.root, "count.txt").read_text()) if self.root else 16
+        rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(count)]
+        return divco.Data(rows, held_out=rows[:4])
+
+    @divco.update("G")
+    def g(self, batch):
+        assert batch["step"] != -1
+        return (self.G(batch["x"]) - batch["x"]).square()
+
+    def sample(self, batch):
+        return {"x": self.G(batch["x"])}
+
+    def measure(self, batch, sample):
+        return {"error": 1 * (sample["x"] - batch["x"]).abs()}
+"""
+DOUBLE_ERROR = ("1 * (", "2 * (")
+OTHER_LOSS = ("square()", "abs()")
+FAILURE = ("!= -1", "!= 6")
+
+
+def write_step(*changes):
+    text = STEP
+    for old, new in changes:
+        assert old in text
+        text = text.replace(old, new)
+    pathlib.Path("model.py").write_text(text)
+
+
+def run(source=None, **settings):
+    """Returns the sweep, and all that the call has shown."""
+    usual = {"step": "model.py:Step", "steps": 8, "batch_size": 4, "shards": {"data": 1}, "report_every": 1}
+    usual |= {"checkpoint": {"every": 4}, "devices": None if "server" in settings else "cpu:1"}
+    with contextlib.redirect_stderr(io.StringIO()) as shown:
+        sweep = divco.run(source, **usual | settings)
+    print(shown.getvalue())
+    return sweep, shown.getvalue()
+
+
+def pretend_hours_of_training(sweep):
+    file = pathlib.Path("results", sweep.id, "sweep.json")
+    summary = json.loads(file.read_text())
+    summary["status"]["time_spent"]["training"] = 7200
+    file.write_text(json.dumps(summary))
+
+
+class TestHere:
+    def test_a_changed_measure_asks_and_then_measures_again(self):
+        write_step()
+        first, _ = run()
+        pretend_hours_of_training(first)
+        write_step(DOUBLE_ERROR)
+        with pytest.raises(divco.InputError) as question:
+            run()
+        assert_mentions(str(question.value), first.id, "model.py", "resume=True", "resume=False")
+
+        second, _ = run(resume=True)
+        old, kept = first.best, second.best
+        assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (old.weights_sha256, [8], False)
+        assert kept.value == pytest.approx(2 * old.value)
+        assert old.changed_at == []
+        with pytest.raises(LookupError, match=old.id):
+            kept.export("before", step=6)
+
+        again, shown = run(resume=False)
+        assert again.id == second.id
+        assert_mentions(shown, second.id, "compared", "rows")
+
+    def test_data_are_read_from_their_new_place(self, folder):
+        write_step()
+        pathlib.Path("job1").mkdir()
+        pathlib.Path("job1/count.txt").write_text("16")
+        search = {"parameters": {"optimizer.lr": divco.uniform(0.01, 0.1)}, "trials": 1}
+        first, _ = run(arguments={"root": str(folder / "job1")}, **search)
+        shutil.move("job1", "job2")
+        second, shown = run(arguments={"root": str(folder / "job2")}, **search)
+        assert second.id == first.id
+        assert_mentions(shown, "job2", "arguments.root")
+        added = second.extend(1)[1]
+        assert (added.state, added.changed_at) == ("succeeded", [])
+        assert added.evaluate()["error"] == pytest.approx(added.value)
+
+
+class TestOnServer:
+    def test_a_search_goes_on_after_a_fix_and_with_more_steps(self, server):
+        search = {"server": server, "name": "fixed", "parameters": {"optimizer.lr": [0.1, 0.01]}, "method": "grid"}
+        search["limits"] = {"max_concurrent": 1, "max_failed": 0}
+        write_step(FAILURE)
+        with pytest.raises(RuntimeError, match="AssertionError"):
+            run(**search)
+
+        write_step()
+        fixed, _ = run(**search, resume=True)
+        [change] = fixed[0].changed_at
+        assert 4 <= change <= 6
+        assert fixed[1].changed_at == []
+        longer = run(**search, resume=True, steps=12)[0][0]
+        assert longer.changed_at == [change]
+
+        # This sweep has an equal trial, but must not take the kept one.
+        equal = run(server=server, name="fixed", optimizer={"lr": 0.1}, steps=12)[0][0]
+        assert "reused" not in _program.call("get", equal.id, "--server", server)
+        assert equal.weights_sha256 == longer.weights_sha256
+
+    def test_a_failed_proof_offers_to_go_on_as_inexact(self, server):
+        call = {"server": server, "name": "other"}
+        write_step()
+        first, _ = run(**call)
+        write_step(OTHER_LOSS)
+        with pytest.raises(RuntimeError, match="update g.*inexact=True.*resume=False"):
+            run(**call, steps=12, resume=True)
+        kept = run(**call, steps=12, resume=True, inexact=True)[0].best
+        assert (kept.step, kept.changed_at, kept.inexact) == (12, [8], True)
+
+        anew, shown = run(**call)
+        assert_mentions(shown, anew.id, first.id, "model.py", "resume=True")
+        assert anew.best.weights_sha256 != first.best.weights_sha256
+        write_step()
+        assert run(**call, resume=True)[0].id == first.id
+
+    def test_a_built_in_task_follows_its_folder_and_notices_one_image(self, server):
+        def draw(path, shade):
+            pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
+            PIL.Image.fromarray(np.full((32, 32), shade, np.uint8)).save(path)
+
+        for number, name in enumerate(["cats", "dogs", "owls"] * 4):
+            draw(f"here/photos/{name}/{number}.png", 20 * number)
+        call = {"server": server, "step": None, "model": {"width": 2}, "negatives": 2, "steps": 2}
+        first, _ = run("here/photos", **call)
+        shutil.move("here", "there")
+        assert run("there/photos", **call)[0].id == first.id
+
+        draw("there/photos/cats/0.png", 9)
+        with pytest.raises(RuntimeError, match="training images.*inexact=True"):
+            run("there/photos", **call, resume=True)
+        kept = run("there/photos", **call, resume=True, inexact=True)[0].best
+        assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (first.best.weights_sha256, [2], True)
