@@ -239,9 +239,9 @@ public sealed class CommandTests : IAsyncLifetime
     {
         Assert.Equal(0, (await CallAsync(["submit", Valid])).Code);
         Assert.Matches(@"\Asubmit fashion-tau-[a-z0-9]{6}\z", Assert.Single(_cluster.Calls));
-        var away = await CallAsync(["submit", Valid, "--server", "http://127.0.0.1:9"]);
+        var away = await CallAsync(["submit", Valid, "--set", "name=lost"]);
         Assert.Equal(5, away.Code);
-        Assert.Matches(@"submit it again with --id fashion-tau-[a-z0-9]{6},", away.Error);
+        Assert.Matches(@"submit it again with --id lost-[a-z0-9]{6},", away.Error);
     }
 
     [Fact]

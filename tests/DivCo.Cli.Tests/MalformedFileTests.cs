@@ -377,7 +377,7 @@ public sealed class MalformedFileTests : IDisposable
     {
         var call = new SweepCall("settings", "training")
         {
-            Step = new([new(Training.Children.ObservationKind.Source, "train.py", "1")]),
+            Step = new([new(ObservationKind.Source, "train.py", "1")]),
             Bundles = ["train.py:Step"],
             Inputs = [new(InputUse.Place, "arguments.root", "/a")],
             Continues = "old",

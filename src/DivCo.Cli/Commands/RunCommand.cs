@@ -57,7 +57,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var file = await CheckAsync(written);
         if ((isOwnSpec || arguments.GetValue(Extend)) && File.Exists(own?.SpecPath))
         {
-            return new(own.Id, source.Continue(file, SweepFile.Read(own.SpecPath).Spec), Call: null);
+            return new(own.Id, source.Continue(file, SweepFile.Read(own.SpecPath).Spec, isNamed: true), Call: null);
         }
 
         using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);

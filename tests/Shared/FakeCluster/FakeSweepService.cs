@@ -17,6 +17,11 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
             throw new RpcException(new(StatusCode.AlreadyExists, "taken is another sweep; choose another id"));
         }
 
+        if (request.Spec?.Name == "lost")
+        {
+            throw new RpcException(new(StatusCode.Unavailable, "the answer was lost"));
+        }
+
         if (request.Id == "refused")
         {
             throw new Google.Rpc.Status

@@ -176,7 +176,8 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     /// <summary>Returns the spec with which an earlier sweep continues. The server refuses it if that sweep has other settings or inputs.</summary>
     /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
     /// <param name="earlier">The complete spec of the sweep that has the id.</param>
-    public SweepSpec Continue(SweepFile file, SweepSpec earlier)
+    /// <param name="isNamed">True if the sweep was found by its id, and not by its settings.</param>
+    public SweepSpec Continue(SweepFile file, SweepSpec earlier, bool isNamed = false)
     {
         // Another measurement would give another number of steps.
         if (Proposal is not null && file.Suggestions.ContainsKey("steps") && earlier.Trial is { Steps: > 0 } trial)
@@ -186,7 +187,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         // The id covers the limits with which the sweep began. Since then, divco extend may have changed them.
         var spec = file.Spec.Clone();
-        if (FindsBySettings)
+        if (!isNamed)
         {
             spec.Limits = earlier.Limits;
             if (earlier.Resources is { HasPriority: true } resources)

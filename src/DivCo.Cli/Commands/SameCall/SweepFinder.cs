@@ -51,7 +51,7 @@ internal sealed class SweepFinder(
         var found = await FindRelatedAsync(all, file.Spec, call);
         if (found.Count == 0 && await FindUncomparedAsync(all, first) is { } uncompared)
         {
-            return new(first, source.Continue(file, uncompared), call);
+            return new(first, source.Continue(file, uncompared, isNamed: Named is not null), call);
         }
 
         var earlier = found.ConvertAll(one => Compare(file, call, one, found));
@@ -71,7 +71,7 @@ internal sealed class SweepFinder(
         var id = decision.Action == CallAction.Continue ? old!.Sweep.Id : FindFreeId(first, all);
         Explain(id, decision, call, old);
         var spec = decision is { Action: not CallAction.Begin, Sweep.HasSameSettings: true }
-            ? source.Continue(file, old!.Sweep.Spec)
+            ? source.Continue(file, old!.Sweep.Spec, isNamed: Named is not null)
             : await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
         return new(id, spec, Record(call, decision))
         {
@@ -182,7 +182,15 @@ internal sealed class SweepFinder(
         var (sweep, recorded) = old;
         var trials = sweep.Status.Trials;
         var hasFailures = sweep.Status.Counts?.Failed > sweep.Status.Counts?.Diverged;
-        return new(sweep.Id, call.ListDifferences(recorded))
+        var differences = call.ListDifferences(recorded);
+        if (differences.Count == 0 && Directory.Exists(sweep.Status.Results))
+        {
+            // The call has only constructed the first trial, and others may read other files.
+            var reads = PythonStepCheck.ListChangedReads(file, new(sweep.Status.Results), cancel);
+            differences = [.. reads.Select(read => read.Name)];
+        }
+
+        return new(sweep.Id, differences)
         {
             HasSameSettings = Named is not null || recorded.Settings == call.Settings,
             HoldsProof = call.HasProofOf(recorded),
