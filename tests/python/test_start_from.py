@@ -1,6 +1,7 @@
 """Tests which constants and rates a trial takes from another one's checkpoint."""
 
 import copy
+import types
 
 import divco
 import numpy
@@ -10,6 +11,7 @@ from assertions import assert_mentions
 from divco._child.training import state
 from divco._core import messages
 from stand_in import Trial, create_files, send, write_file
+from test_stages import read_curve
 from torch import nn
 from torch.optim import lr_scheduler
 
@@ -121,6 +123,42 @@ class TestConstants:
         assert answer["kept"] == ["encoder.0.bias", "encoder.1.weight", "encoder.1.bias"]
 
 
+class Declaring(Base):
+    replicated = ("ema",)
+    per_shard = ("pool",)
+
+    def __init__(self, decay=0.5):
+        super().__init__()
+        self.decay = decay
+        self.pool = types.SimpleNamespace(odds=torch.full([2], decay))
+        self.projection = torch.randn(9)
+
+    def create_optimizers(self):
+        self.ema = types.SimpleNamespace(decay=self.decay, rest=torch.tensor(1 - self.decay), mean=torch.randn(2))
+
+    def get_extra_state(self):
+        return self.projection
+
+    def set_extra_state(self, projection):
+        self.projection = projection
+
+    @divco.after("g")
+    def follow(self, step):
+        self.ema.mean.mul_(self.ema.decay).add_(self.ema.rest * self.G.bias)
+
+
+@pytest.mark.parametrize("seed", [0, 7])
+def test_declared_and_extra_state_have_constants_too(seed):
+    source = Trial(Declaring).train(2)
+    fork, answer = start(source, Declaring, arguments={"decay": 0.75}, seed=seed)
+    old, new = (trial.worker.state.live.step.module for trial in (source, fork))
+    assert sorted(answer["kept"]) == ["ema.decay", "ema.rest", "pool.odds"]
+    assert (new.ema.decay, new.ema.rest, new.pool.odds[0]) == (0.75, 0.25, 0.75)
+    assert fork.save()[1]["shard1.declared.pool.odds"].equal(new.pool.odds)
+    assert new.ema.mean.equal(old.ema.mean)
+    assert new.projection.equal(old.projection)
+
+
 class Scheduled(Base):
     def __init__(self, kind, rate=0.125, unused=0):
         super().__init__()
@@ -201,6 +239,6 @@ def test_a_copy_of_a_population_trains_with_the_argument_that_it_reports():
     )
     copied = sweep[5]
     assert repr(copied.parameters["arguments.noise"]) == repr(copied.metrics["loss_noise"])
-    assert copied.metrics["lr/G"] < 0.125 / 2**5
+    assert read_curve(copied, "lr/G")[20] < 0.125 / 2**5
     assert_mentions(copied.remark, "at step 10", "keep", "noise")
     assert copied.replay(11).difference is None

@@ -221,10 +221,10 @@ public abstract class SourceCheckpoint
         AddTensors("frozen", all.Where(one => one.IsFrozen));
         AddTensors("no longer frozen", taken.Where(one => one.Network is not null && !one.WasTrained));
         Add("unused", TensorNames.Shorten(stored.Except(names), stored.Union(names)));
-        Add("constants that keep this trial's values", TensorNames.Shorten(kept, names.Union(kept)));
+        Add("constants that keep this trial's values", NameConstants(kept));
         Add(
             "constants that get the source's values instead, because they are random or no argument has changed them",
-            TensorNames.Shorten(replaced, names)
+            NameConstants(replaced)
         );
         AddTensors(
             "warning: the source had other values, which only its code has, so load them as that did",
@@ -243,6 +243,10 @@ public abstract class SourceCheckpoint
 
         void AddTensors(string what, IEnumerable<TensorShape> tensors) =>
             Add(what, TensorNames.Shorten(tensors.Select(one => one.Name), names));
+
+        // Those of a step's declared state aren't among the tensors.
+        IEnumerable<string> NameConstants(IReadOnlyList<string> constants) =>
+            TensorNames.Shorten(constants.Intersect(names), names).Concat(constants.Except(names));
 
         static IEnumerable<string> NetworksOf(List<TensorShape> tensors) =>
             tensors.Where(one => one.Shape.Length > 1).Select(one => one.Name.Split('.')[0]);

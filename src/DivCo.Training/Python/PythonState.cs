@@ -293,7 +293,7 @@ internal sealed class PythonState : IDisposable
             [.. Definition.OwnOptimizers.Intersect(started.Restarted)],
             [.. started.NewState.Select(ChildFinding.Clean)],
             [.. started.Kept.Select(ChildFinding.Clean)],
-            [.. taken.Rows.Keys.Intersect(started.Replaced)]
+            [.. started.Replaced.Select(ChildFinding.Clean)]
         );
     }
 

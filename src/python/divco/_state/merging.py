@@ -66,25 +66,41 @@ def repeat_change(initial: Mapping[str, Any], old: Captured, new: Captured, othe
 def continue_from(initial: Mapping[str, Any], source: Captured, own: Captured) -> tuple[Captured, list[str]]:
     """Returns a new trial's state with what another trial has learned, and the paths that it can't take.
 
-    All arguments are fingerprints, and `initial` is the source's. Whatever the source's training has never changed
-    may come from an argument, such as an EMA's decay, and so keeps the new trial's value.
+    All arguments are fingerprints, and `initial` is the source's. A number or a string that the source's training has
+    never changed may come from an argument, such as an EMA's decay, and so keeps the new trial's value.
     """
     tree = dict(own.tree)
     misfits = []
     for path in own.tree:
         if path not in source.tree:
             misfits.append(path)
+        elif _list_shapes(initial[path]) == _list_shapes(own.tree[path]):
+            tree[path] = _keep_constants(initial[path], source.tree[path], own.tree[path])
         elif not is_same_tree(initial[path], source.tree[path]):
-            if _list_shapes(initial[path]) == _list_shapes(own.tree[path]):
-                tree[path] = _keep_constants(initial[path], source.tree[path], own.tree[path])
-            else:
-                misfits.append(path)
+            misfits.append(path)
     return _restore_names(tree, own.tensors | source.tensors), misfits
 
 
+def list_checksums(initial: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
+    """Returns the checksum of each tensor in the fingerprints of some rules, by its name."""
+    names = list_tensors([list(nodes.values()) for nodes in initial.values()])
+    return {name.partition(" ")[0]: name.rpartition(" ")[2] for name in names}
+
+
+def list_differences(path: str, one: Any, other: Any) -> Iterator[str]:
+    """Yields the paths of the attributes in which two nodes differ, apart from their tensors."""
+    if is_same_tree(one, other) or (type(one) is dict and "tensor" in one):
+        return
+    keys = _list_shared_keys(one, other)
+    if keys is None:
+        yield path
+    for key in keys or ():
+        yield from list_differences(path + key if str(key).startswith(".") else path, one[key], other[key])
+
+
 def _keep_constants(first: Any, last: Any, own: Any) -> Any:
-    """The larger tensors of an object belong together, even if some are random constants."""
-    if is_same_tree(first, last) and all(shape.endswith("[]") for shape in _list_shapes(last)):
+    """Takes all tensors from `last`, because they may be random."""
+    if is_same_tree(first, last) and not _list_shapes(last):
         return own
     if type(last) is list and _list_shared_keys(first, last, own) is not None:
         return list(map(_keep_constants, first, last, own))

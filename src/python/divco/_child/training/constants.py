@@ -1,10 +1,11 @@
 """Finds the constants that a changed argument has set, so that a start from another trial doesn't overwrite them.
 
-A constant is a buffer or a frozen weight that the source's training has never changed.
+A constant is a buffer, a frozen weight or a tensor of the declared state that the source's training has never changed.
 """
 
+import contextlib
 import dataclasses
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import torch
@@ -12,9 +13,13 @@ from torch import Tensor
 
 from divco._child.training.construction import Constructor
 from divco._child.training.gradient_sums import as_real
+from divco._child.training.optimizers import Optimizers
+from divco._child.training.seeds import Generators
 from divco._child.training.state import StoredFile
 from divco._child.training.step import Step, find_attribute
 from divco._core import tensors
+from divco._core.errors import StepError
+from divco._state import merging
 
 _FEWEST_ORDERED = 8
 """Fewer random values are too often in the same order by chance."""
@@ -26,39 +31,47 @@ class Constants:
 
     Attributes:
         created: The checksum of each one's value from the constructor.
+        stored: The checksum of each one's value in the source.
         own: The values of those that don't come from the source.
     """
 
     created: dict[str, str]
+    stored: dict[str, str]
     own: dict[str, Tensor]
 
 
-def choose(
-    taken: Iterable[str], step: Step, constructor: Constructor, weights: StoredFile, tree: Mapping[str, Any]
-) -> Constants:
-    """Finds the constants among the tensors that fit, and decides whose values they get. `tree` is the source's."""
-    source = tree["creation"]
-    created = dict(tree["frozen"])
-    stored = dict(tree["frozen"])
-    for name, (first, inherited) in source["inherited"].items():
-        if name in weights and tensors.checksum(weights.read(name)) == inherited:
-            created[name] = first
-            stored[name] = inherited
+def list_tensors(step: Step) -> dict[str, Tensor]:
+    """Returns the tensors of the module and of its declared state, by their names in a checkpoint."""
+    return step.tensors | step.declared.capture().tensors
 
-    live = step.tensors
+
+def choose(step: Step, constructor: Constructor, files: Sequence[StoredFile], tree: Mapping[str, Any]) -> Constants:
+    """Finds the constants, and decides whose values they get. The files and the tree are the source's."""
+    source = tree["creation"]
+    created = tree["frozen"] | merging.list_checksums(tree.get("initial", {}))
+    created |= {name: first for name, (first, _) in source["inherited"].items()}
+    stored = created | {name: inherited for name, (_, inherited) in source["inherited"].items()}
+    holders = {name: file for file in files for name in file.entries}
+
+    def read(name: str) -> Tensor:
+        return holders[name].read(name)
+
+    live = list_tensors(step)
     now = tensors.checksum_each({name: tensor for name, tensor in live.items() if name in stored})
-    different = {name: now[name] for name in taken if name in now and now[name] != stored[name]}
+    different = [name for name in now if now[name] != stored[name]]
+    fitting = [
+        name for name in different if name in holders and holders[name].entries[name]["shape"] == [*live[name].shape]
+    ]
+    names = [name for name in fitting if tensors.checksum(read(name)) == stored[name]]
 
     # A checkpoint has only the small tensors of a large frozen model. They would spoil another model.
-    left_out = [name for name in now if name in step.parameters and name not in weights]
-    other_models = {find_attribute(name) for name in left_out if now[name] != stored[name]}
-    own = {name: live[name] for name in different if find_attribute(name) in other_models}
+    other_models = {find_attribute(name) for name in different if name in step.parameters and name not in holders}
+    own = {name: live[name] for name in names if find_attribute(name) in other_models}
 
-    changed = [name for name in different if name not in own and now[name] != created[name]]
+    changed = [name for name in names if name not in own and now[name] != created[name]]
     if changed and source["settings"] != constructor.describe_settings():
-        found = _find_set_by_arguments(changed, step, constructor, source["seed"], weights.read)
-        own |= {name: value for name, value in found.items() if tensors.checksum(value) != stored[name]}
-    return Constants(different, own)
+        own |= _find_set_by_arguments(changed, step, constructor, source["seed"], read)
+    return Constants({name: now[name] for name in names}, {name: stored[name] for name in names}, own)
 
 
 def _find_set_by_arguments(
@@ -74,10 +87,9 @@ def _find_set_by_arguments(
         read: Returns a tensor of the source.
     """
     has_same_seed = constructor.seed == source_seed
-    module = constructor.create(source_seed ^ 1 if has_same_seed else source_seed)
-    twin: dict[str, Tensor] = dict(module.named_parameters(remove_duplicate=False))
-    twin |= module.named_buffers(remove_duplicate=False)
-    live = step.tensors
+    needs_state = not step.tensors.keys() >= set(names)
+    twin = _construct_tensors(constructor, source_seed ^ 1 if has_same_seed else source_seed, needs_state)
+    live = list_tensors(step)
     names = [name for name in names if name in twin and twin[name].shape == live[name].shape]
 
     def is_random(name: str) -> bool:
@@ -95,6 +107,24 @@ def _find_set_by_arguments(
     return {
         name: values[name] for name in names if name not in others and _find_frozen_network(name, step) not in blank
     }
+
+
+def _construct_tensors(constructor: Constructor, seed: int, needs_state: bool) -> dict[str, Tensor]:
+    """Like `list_tensors`, for a new module."""
+    module = constructor.create(seed)
+    found: dict[str, Tensor] = dict(module.named_parameters(remove_duplicate=False))
+    found |= module.named_buffers(remove_duplicate=False)
+    if not needs_state:
+        return found
+
+    # create_optimizers may need what load_data assigns. The state's constants then come from the source, and are named.
+    with contextlib.suppress(ArithmeticError, AttributeError, LookupError, StepError, TypeError, ValueError):
+        step = Step(module, constructor.device, 1, constructor.precision)
+        Generators(device=step.device).seed(seed, "optimizers")
+        entries = Optimizers(step).entries
+        step.declare_state([one for entry in entries for one in (entry.optimizer, *entry.schedulers)])
+        found |= step.declared.capture().tensors
+    return found
 
 
 def _find_frozen_network(name: str, step: Step) -> str:

@@ -1,6 +1,8 @@
 """Takes parts of another trial's checkpoint into a new state."""
 
 import dataclasses
+import functools
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -13,6 +15,8 @@ from divco._child.training.optimizers import AVERAGE, Entry
 from divco._child.training.state import TREE, State, StoredFile, is_equal, list_kinds, load_optimizer, read_tree
 from divco._child.training.step import Step, find_attribute
 from divco._core import messages, tensors
+from divco._state import merging
+from divco._state.encoding import PREFIX
 
 
 @dataclasses.dataclass
@@ -59,26 +63,42 @@ def compare(state: State, optimizer: StoredFile) -> list[messages.TensorShape]:
 def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source: Source) -> messages.StartedState:
     """Takes parts of another trial's checkpoint into a new state. Its settings stay this trial's."""
     tree = _read_source_tree(state, optimizer)
-    whole = [name for name, rows in source.taken.items() if rows is None]
-    chosen = constants.choose(whole, state.step, state.constructor, weights, tree)
+    chosen = constants.choose(state.step, state.constructor, [optimizer, weights], tree)
     taken = {name: rows for name, rows in source.taken.items() if name not in chosen.own}
-    live = state.step.tensors
     with torch.no_grad():
-        for name, value in chosen.own.items():
-            state.overwrite(name, live[name], value)
+        for name in chosen.own.keys() & state.step.tensors.keys():
+            state.overwrite(name, state.step.tensors[name], chosen.own[name])
         _take_tensors(state, weights, taken)
         restarted = _take_optimizers(state, optimizer, tree, source)
-        new_state = state.shards.start_from(tree, optimizer.read, set(whole) - chosen.own.keys())
+        whole = {name for name, rows in taken.items() if rows is None}
+        new_state = state.shards.start_from(tree, functools.partial(_read_declared, optimizer, chosen), whole)
 
-    now = tensors.checksum_each({name: live[name] for name in chosen.created})
-    state.creation["inherited"] = {name: [old, now[name]] for name, old in chosen.created.items() if old != now[name]}
+    live = constants.list_tensors(state.step)
+    now = tensors.checksum_each({name: live[name] for name in chosen.created if name in live})
+    inherited = [name for name in now if now[name] != chosen.created[name]]
+    state.creation["inherited"] = {name: [chosen.created[name], now[name]] for name in inherited}
     state.creation["seed"] = tree["creation"]["seed"]
-    return {
-        "restarted": restarted,
-        "new_state": new_state,
-        "kept": list(chosen.own),
-        "replaced": [name for name in now if name in taken],
-    }
+
+    kept = [name.removeprefix(PREFIX) for name in now if now[name] != chosen.stored[name]]
+    kept += _list_kept_values(state.step, tree.get("declared", {}), new_state)
+    replaced = [name.removeprefix(PREFIX) for name in now if now[name] == chosen.stored[name]]
+    return {"restarted": restarted, "new_state": new_state, "kept": kept, "replaced": replaced}
+
+
+def _read_declared(optimizer: StoredFile, chosen: constants.Constants, name: str) -> Tensor:
+    """Returns a tensor of any shard's declared state: the source's, unless it's one of this trial's constants."""
+    own = chosen.own.get(re.sub(r"^shard\d+\.", "", name))
+    return optimizer.read(name) if own is None else own.detach().to("cpu", copy=True)
+
+
+def _list_kept_values(step: Step, stored: Mapping[str, Any], new_state: list[str]) -> list[str]:
+    """Returns the paths of the declared numbers and strings that differ from the source's, such as an EMA's decay."""
+    found: list[str] = []
+    for rule, nodes in step.declared.select(stored).items():
+        for path, own in step.declared.capture_rule(rule).tree.items():
+            if path in nodes and path not in new_state:
+                found += merging.list_differences(path, nodes[path], own)
+    return list(dict.fromkeys(found))
 
 
 def _take_tensors(state: State, weights: StoredFile, taken: Mapping[str, messages.ClassRows | None]) -> None:
