@@ -1,4 +1,7 @@
-"""Ordinary PyTorch code in tiny steps. Each must train as in a plain loop, and raise no alarm."""
+"""Ordinary PyTorch code in tiny steps. Each must train as in a plain loop, and raise no alarm.
+
+Those with a `line` carry state, and get a remark with that line.
+"""
 
 import copy
 import functools
@@ -354,6 +357,7 @@ def mask_with_lowest(step, out, batch):
 
 
 class ManyTypes(Base):
+    line = 'per_shard = ("hidden",)'
     optimizers = {}
 
     def setup(self):
@@ -462,6 +466,8 @@ class LateStart(Base):
 
 
 class Logs(Base):
+    line = 'per_shard = ("calls", "history")'
+
     def setup(self):
         self.history = []
         self.calls = 0

@@ -17,6 +17,7 @@ import torch
 from divco._bundle.reads import Reads
 from divco._child.worker import Worker
 from divco._core import messages, tensors
+from divco._core.errors import StepError
 from torch import Tensor, nn
 
 ROWS = 4
@@ -124,6 +125,7 @@ class Trial:
         worker: The first worker.
         probed: The first worker's answer to `probe`.
         records: The last worker's numbers of each update so far.
+        remark: The last worker's remark on undeclared state.
         changed_bytes: The length of the changes to the shards' state, for each update so far.
     """
 
@@ -140,6 +142,7 @@ class Trial:
     ):
         self.shards = shards
         self.step = 0
+        self.remark: str | None = None
         self.records: list[messages.ChildRecord] = []
         self.changed_bytes: list[int] = []
         self.children = [Child(create, shards, precision, is_exact, device, arguments, seed) for _ in range(workers)]
@@ -156,18 +159,45 @@ class Trial:
         """Trains up to a step. Audits the state before each step in `audits`."""
         while self.step < until:
             if self.step in audits:
-                self.prove(audits=True)
+                self.audit()
             due = self.list_due()
             for update in due:
                 self.run(update, self.list_decays() if update is due[-1] else None)
             self.step += 1
         return self
 
-    def prove(self, audits: bool = False) -> messages.StateProof:
+    def prove(self) -> messages.StateProof:
         """Returns the last worker's proof."""
-        updates = [self.plan(update, self.step) for update in self.list_due()]
-        checks = self.children[-1].worker.checks
-        return send(checks.prove, updates=updates, decays=self.list_decays(), batch=self.find_batch(0), audits=audits)
+        return self.rehearse(self.children[-1].worker.checks.prove)
+
+    def audit(self) -> messages.StateProof | None:
+        """Like `prove`, but raises StepError if the audit fails."""
+        result = self.rehearse(self.children[-1].worker.checks.audit)
+        self.remark = result["carried"]["remark"] if result["carried"] else None
+        if result["failure"]:
+            raise StepError(result["failure"])
+        return result["proof"]
+
+    def rehearse(self, method: Callable[..., Answer]) -> Answer:
+        updates = [self.plan(update, self.step) for update in self.updates if update["start"] <= self.step]
+        return send(method, updates=updates, decays=self.list_decays(), batch=self.find_batch(0))
+
+    def measure(self, checkpoint: list[dict[str, Tensor]] | None = None) -> dict[str, str | float]:
+        """Returns the first row's metrics and the checksums of its samples, for a checkpoint or the present state."""
+        worker = self.children[-1].worker
+        stored, rest = checkpoint or self.save()
+        batch: messages.SampledRows = {"indexes": [0], "is_held_out": False, "later": [], "parts": []}
+        with create_files(3) as (weights, optimizer, results):
+            entries = write_file(weights, stored)
+            if send(worker.begin_sampling, weights_file=weights, weights=entries, frozen={}, step=0)["has_extra_state"]:
+                send(worker.sampling.load_extra_state, optimizer_file=optimizer, entries=write_file(optimizer, rest))
+            send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
+            fields: dict[str, Any] = {"count": 1, "seed": 0, "series": 0, "first": 0, "measured": 1, "names": None}
+            [row] = send(worker.sampling.sample, rows_file=-1, results_file=results, batch=batch, **fields)
+            samples = read_file(results, row["tensors"])
+        carried = send(worker.end_sampling)["carried"]
+        self.remark = carried["remark"] if carried else None
+        return {**tensors.checksum_each(samples), **row["measures"]["numbers"]}
 
     def save(self) -> list[dict[str, Tensor]]:
         """Returns the tensors of a checkpoint's two files."""

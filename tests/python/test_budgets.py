@@ -203,7 +203,7 @@ class TestOnGpu:
     def test_an_audit_copies_no_frozen_weights(self):
         trial = self.start(WithAfter)
         with counting() as counts:
-            trial.prove(audits=True)
+            trial.audit()
 
         # Two matrices have two moments and an average each, and both rehearsals are undone.
         assert counts["up"] / MATRIX_BYTES < 2 * 8 + 2

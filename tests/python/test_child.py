@@ -7,6 +7,7 @@ import plain_loop
 import pytest
 import torch
 from assertions import assert_mentions
+from composed_steps import find_line, paste
 from divco._core.errors import StepError, suggest_fix
 from ordinary_steps import Base
 from stand_in import Trial, run_loop
@@ -34,7 +35,7 @@ def assert_one_hash(create, steps=4, **settings):
     """Compares one worker with two new ones that continue its checkpoint. Returns the first trial."""
     alone = Trial(create, **settings).train(steps // 2)
     continued = Trial(create, workers=2, **settings).load(alone.step, alone.save())
-    assert alone.prove(audits=True) == continued.prove()
+    assert alone.audit() == continued.prove()
     assert alone.train(steps).hash() == continued.train(steps).hash()
     return alone
 
@@ -51,9 +52,13 @@ class TestOrdinaryCode:
     def test_one_shard_trains_as_a_plain_loop(self, case, precision):
         trial = Trial(case, shards=1, precision=precision).train(6, audits=[2])
         assert_as_in_pytorch(trial, case, precision=precision)
+        assert bool(trial.remark) == hasattr(case, "line"), trial.remark
+        if trial.remark:
+            assert find_line(trial.remark) == case.line
+            assert assert_one_hash(paste(case, trial.remark), precision=precision).remark is None
 
     def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
-        assert_one_hash(case, precision=precision)
+        assert bool(assert_one_hash(case, precision=precision).remark) == hasattr(case, "line")
 
 
 class TestHiddenState:

@@ -147,7 +147,7 @@ class TestEpochs:
 
     def test_a_negative_rate_fails_before_it_is_used(self):
         trial = Trial(with_scheduler(lambda sgd: lr_scheduler.LambdaLR(sgd, lambda epoch: 1 - epoch / 5))).train(6)
-        trial.prove(audits=True)
+        trial.audit()
         before = trial.hash()
         with pytest.raises(StepError) as raised:
             trial.train(7)

@@ -82,8 +82,9 @@ def test_every_step_can_be_measured_and_continued(case):
     create = functools.partial(law_steps.create, case)
     last = 4
     whole = stand_in.Trial(create, workers=2)
-    checkpoints = {step: whole.train(step).save() for step in range(1, last + 1)}
+    checkpoints = {step: whole.train(step, audits=[2]).save() for step in range(1, last + 1)}
     expected = whole.hash(), measure(whole, checkpoints[last])
+    assert whole.remark is None
 
     for stop in range(1, last):
         continued = stand_in.Trial(create).load(stop, checkpoints[stop]).train(last)

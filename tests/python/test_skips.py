@@ -168,7 +168,7 @@ class TestOnCpu:
     def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
         alone = self.start(case, precision=precision).train(2)
         continued = self.start(case, workers=2, precision=precision).load(2, alone.save())
-        assert alone.prove(audits=True) == continued.prove()
+        assert alone.audit() == continued.prove()
         assert alone.train(9).hash() == continued.train(9).hash()
 
     def test_infinities_that_a_buffer_starts_with_are_harmless(self):

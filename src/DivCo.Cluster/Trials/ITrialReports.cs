@@ -26,6 +26,9 @@ public interface ITrialReports : ILeaseHolder
     /// <summary>Records a remark for users, such as the tensors that a worker has taken from the trial's source. A call can be repeated.</summary>
     Task ReportRemark(string remark);
 
+    /// <summary>Records the remark on the state that a Python step hasn't declared, in place of an earlier one.</summary>
+    Task ReportCarriedState(string remark);
+
     /// <summary>Records a fault of the direct route, so that later quorums use gRPC.</summary>
     Task ReportRouteFault(string cause);
 

@@ -171,6 +171,8 @@ internal sealed class TrialGrain(
 
     public Task ReportRemark(string remark) => Write(State.AddRemark(remark));
 
+    public Task ReportCarriedState(string remark) => Write(State.ReplaceCarriedRemark(remark));
+
     public Task ReportRouteFault(string cause) => Write(RouteFallback.Record(State, cause));
 
     public async Task ReportShortage(uint epoch, string cause)

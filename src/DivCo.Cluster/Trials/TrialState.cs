@@ -58,6 +58,9 @@ public sealed record TrialState
     /// <summary>Why the trial repeats the training of an earlier one, or that its result differs from it. Null if there is nothing to say.</summary>
     public string? Remark { get; init; }
 
+    /// <summary>The part of <see cref="Remark"/> about a step's undeclared state. Null if there is none.</summary>
+    public string? CarriedRemark { get; init; }
+
     /// <summary>Time that the trial had spent in each state when this record was written. Null until the record is first written.</summary>
     public TrialTimes? Times { get; init; }
 
@@ -117,6 +120,23 @@ public sealed record TrialState
         {
             Remark = Remark is null ? remark : $"{Remark}; {remark}",
         };
+    }
+
+    /// <summary>Returns the state with one remark on undeclared state. The longest one stays, because a new worker has seen less.</summary>
+    internal TrialState ReplaceCarriedRemark(string remark)
+    {
+        if (CarriedRemark is not { } old || Remark?.Contains(old, StringComparison.Ordinal) != true)
+        {
+            return AddRemark(remark) with { CarriedRemark = remark };
+        }
+
+        return remark.Length <= old.Length
+            ? this
+            : this with
+            {
+                Remark = Remark.Replace(old, remark, StringComparison.Ordinal),
+                CarriedRemark = remark,
+            };
     }
 
     /// <summary>Returns true if the checkpoints of an epoch belong to a training that a user has replaced.</summary>

@@ -12,6 +12,9 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
     public bool IsMissing { get; init; }
 
+    /// <summary>True if an audit has refused the step. Its state can still be saved, as an inexact one.</summary>
+    public bool IsFailedAudit { get; init; }
+
     /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is fixed.</summary>
     public bool IsBadRow { get; init; }
 

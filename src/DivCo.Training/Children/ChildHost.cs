@@ -28,6 +28,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 
+    /// <summary>Called on any thread with the remark on undeclared state. A later one replaces an earlier one.</summary>
+    public Action<string> FoundCarriedState { get; init; } = _ => { };
+
     /// <summary>Gets each message before the child does. Null to keep none.</summary>
     public StepRecording? Recording { get; init; }
 

@@ -54,12 +54,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     public IReadOnlyList<StepReport> RecentReports { get; private set; } = [];
 
     /// <summary>
-    /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, or has resumed from a checkpoint of a
+    /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, has failed an audit, or has resumed from a checkpoint of a
     /// release or hardware class whose results differ in the last bits.
     /// </summary>
     public bool IsInexact
     {
-        get => field || !PromisesEqualBits;
+        get => field || !PromisesEqualBits || HasFailedAudit;
         private set;
     }
 
@@ -88,6 +88,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
     internal Explainer Explainer { get; } = new();
+
+    /// <summary>True if an audit has shown that the state depends on more than checkpoints hold.</summary>
+    private protected virtual bool HasFailedAudit => false;
 
     private protected abstract int UpdatesPerStep { get; }
 

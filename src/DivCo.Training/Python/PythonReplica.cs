@@ -81,6 +81,8 @@ public sealed class PythonReplica : Replica
     internal override int ResultsBacklog =>
         _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits ? 0 : base.ResultsBacklog;
 
+    private protected override bool HasFailedAudit => _state.HasFailedAudit;
+
     private protected override int UpdatesPerStep => PythonStepFields.MaxUpdates;
 
     private protected override long TensorBytes => _state.Files.Bytes;
@@ -124,6 +126,7 @@ public sealed class PythonReplica : Replica
             using var parked = _state;
             _state = next;
             next.Load(parked.Files.Share(), parked.Updates, parked.History);
+            next.Python.Note(parked.Python.Carried);
         }
     }
 
@@ -259,6 +262,9 @@ public sealed class PythonReplica : Replica
         {
             throw CreateRefusal(manifest, outline, e.Message, fits: false);
         }
+
+        // Changed code may declare that state now.
+        Python.Note(manifest.KeptFrom is null ? outline.Carried : null);
     }
 
     private protected override Exception? FindChange(string folder, CheckpointManifest manifest)

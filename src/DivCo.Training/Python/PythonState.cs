@@ -90,6 +90,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if the child has ended, and only <see cref="Files"/> have the state.</summary>
     public bool IsParked { get; private set; }
 
+    /// <inheritdoc cref="Replica.HasFailedAudit"/>
+    public bool HasFailedAudit { get; private set; }
+
     /// <summary>Position in the trial. Each step counts as <see cref="PythonStepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
     public long Updates { get; private set; }
 
@@ -181,21 +184,40 @@ internal sealed class PythonState : IDisposable
     /// <exception cref="ChildException">It wouldn't. The message names the cause.</exception>
     public void Audit(CancellationToken abort)
     {
-        if (Config.Step!.IsExact)
+        if (!Config.Step!.IsExact || _proof is not null)
         {
-            _proof ??= Rehearse(audits: true, IsLast, abort);
+            return;
         }
+
+        var plan = Schedule.PlanRehearsal(Step, IsLast);
+        var request = new ChecksRole.Audit(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0));
+        using var loan = Python.Borrow(abort);
+        var result = Python.Child.Call(request);
+        Python.Note(result.Carried);
+        if (result.Failure is { } failure)
+        {
+            HasFailedAudit = true;
+            throw new ChildException(ChildFault.Refused, ChildException.Shorten(failure)) { IsFailedAudit = true };
+        }
+
+        _proof = result.Proof ?? throw Python.Child.Reject("its audit has neither a proof nor a failure");
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
     /// <param name="isLast">See <see cref="PythonStepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
-    public StateProof Prove(bool isLast) => Rehearse(audits: false, isLast, CancellationToken.None);
+    public StateProof Prove(bool isLast)
+    {
+        var plan = Schedule.PlanRehearsal(Step, isLast);
+        var request = new ChecksRole.Prove(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0));
+        using var loan = Python.Borrow(CancellationToken.None);
+        return Python.Child.Call(request);
+    }
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
     /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
     public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
     {
-        var proof = proves && Config.Step!.IsExact && !IsParked ? _proof ?? Prove(IsLast) : _proof;
+        var proof = proves && Config.Step!.IsExact && !IsParked && !HasFailedAudit ? _proof ?? Prove(IsLast) : _proof;
         var files = _listed is null ? Save() : Files;
         var outline = new PythonStepOutline(
             _listed!.Frozen,
@@ -207,6 +229,7 @@ internal sealed class PythonState : IDisposable
         {
             IsLast = IsLast,
             FirstProof = proof is null && Config.Step!.IsExact ? PythonStepOutline.ListParts(Probe.Proof) : null,
+            Carried = Python.Carried,
             Row = Probe.Row,
             Attributes = _listed.Attributes,
             Numbers = Definition.ListNumbers(),
@@ -337,14 +360,6 @@ internal sealed class PythonState : IDisposable
                 Batches.StepsPerEpoch
             )
         );
-    }
-
-    private StateProof Rehearse(bool audits, bool isLast, CancellationToken abort)
-    {
-        var plan = Schedule.PlanRehearsal(Step, isLast);
-        var request = new ChecksRole.Prove(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0), audits);
-        using var loan = Python.Borrow(abort);
-        return Python.Child.Call(request);
     }
 
     private InspectedState Inspect()

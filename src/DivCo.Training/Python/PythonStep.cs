@@ -12,10 +12,12 @@ internal sealed class PythonStep : IDisposable
 {
     private readonly SemaphoreSlim _next = new(1);
     private readonly SemaphoreSlim _user = new(1);
+    private readonly ChildHost _host;
     private volatile Thread? _borrower;
 
-    private PythonStep(PythonChild child, PythonStepDefinition definition, PythonStepSettings settings)
+    private PythonStep(PythonChild child, ChildHost host, PythonStepDefinition definition, PythonStepSettings settings)
     {
+        _host = host;
         Child = child;
         Definition = definition;
         Settings = settings;
@@ -27,6 +29,9 @@ internal sealed class PythonStep : IDisposable
     public PythonStepDefinition Definition { get; }
 
     public PythonStepSettings Settings { get; }
+
+    /// <summary>Null unless the step is known to carry undeclared state.</summary>
+    public CarriedState? Carried { get; private set; }
 
     /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
     /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
@@ -50,7 +55,7 @@ internal sealed class PythonStep : IDisposable
                 throw ChildException.Missing(refusal);
             }
 
-            return new(child, definition, new PythonStepFit(definition).ReadSettings(config));
+            return new(child, host, definition, new PythonStepFit(definition).ReadSettings(config));
         }
         catch
         {
@@ -86,6 +91,16 @@ internal sealed class PythonStep : IDisposable
             device,
             loaders
         );
+    }
+
+    /// <summary>Keeps what the child or a checkpoint says about undeclared state, and reports it if it's new.</summary>
+    public void Note(CarriedState? carried)
+    {
+        if (carried?.Clean() is { } found && found.Remark != Carried?.Remark)
+        {
+            Carried = found;
+            _host.FoundCarriedState(found.Remark);
+        }
     }
 
     /// <summary>Waits until no other thread uses the child, and reserves it until the result is disposed. Waiting threads take turns.</summary>

@@ -40,6 +40,9 @@ internal sealed record PythonStepOutline(
     /// <summary>The proof of the trial's first step, if an error has prevented <see cref="Proof"/>. It's only compared after a change of the code or the data.</summary>
     public IReadOnlyDictionary<string, string>? FirstProof { get; init; }
 
+    /// <summary>The state that the checkpoint lacks, so that loading can warn of it. Null if none is known.</summary>
+    public CarriedState? Carried { get; init; }
+
     /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
     public IReadOnlyList<TensorForm> Row { get; init; } = [];
 

@@ -55,7 +55,7 @@ internal sealed class PythonStepRunner : IStepRunner
     {
         Begin(abort);
         var step = _state.Step;
-        if (_state.Next == 0 && _state.Schedule.IsAudited(step))
+        if (_state.Next == 0 && _state.Schedule.IsAudited(step, _state.Batches.StepsPerEpoch))
         {
             _state.Audit(abort);
         }

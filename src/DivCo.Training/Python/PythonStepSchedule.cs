@@ -52,8 +52,11 @@ internal sealed class PythonStepSchedule(
         ).ToDictionary();
 
     /// <summary>Returns true if an audit comes before a step: 0, 1, 2, 4, 8 and so on steps after the start of any update.</summary>
-    public bool IsAudited(int step) =>
-        definition.Updates.Any(update => step == update.Start || int.IsPow2(step - update.Start));
+    /// <remarks>Much code only runs when an epoch ends or begins, so the two steps around the first such moment have one too.</remarks>
+    public bool IsAudited(int step, int? stepsPerEpoch) =>
+        step == stepsPerEpoch - 1
+        || step == stepsPerEpoch
+        || definition.Updates.Any(update => step == update.Start || int.IsPow2(step - update.Start));
 
     /// <summary>Returns the rehearsal that finds the step's terms: all updates, each as in its first step.</summary>
     public IReadOnlyList<RehearsedUpdate> PlanProbe() =>

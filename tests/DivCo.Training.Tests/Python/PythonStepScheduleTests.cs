@@ -49,10 +49,10 @@ public sealed class PythonStepScheduleTests
     }
 
     [Fact]
-    public void Audits_begin_again_when_an_update_starts() =>
+    public void Audits_begin_again_when_an_update_starts_and_surround_the_end_of_the_first_epoch() =>
         Assert.Equal(
-            [0, 1, 2, 4, 8, 10, 11, 12, 14, 16, 18, 26],
-            Enumerable.Range(0, Steps).Where(Create(new()).IsAudited)
+            [0, 1, 2, 4, 8, 10, 11, 12, 14, 16, 18, 20, 21, 26],
+            Enumerable.Range(0, Steps).Where(step => Create(new()).IsAudited(step, stepsPerEpoch: 21))
         );
 
     [Fact]

@@ -114,7 +114,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         return trial.Checkpoints is [.., { IsInexact: true }]
-            ? "it continued on another hardware class or arithmetic, or although its proof had failed"
+            ? "it failed an audit or a proof, or continued on another hardware class or arithmetic"
             : null;
     }
 

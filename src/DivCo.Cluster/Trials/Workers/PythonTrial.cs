@@ -100,6 +100,7 @@ internal sealed class PythonTrial(
             Gpu = Owner.Gpu?.Id,
             Loaders = ChildHost.CountLoaders(Resources, isGpu: Owner.Gpu is not null, Options.Devices.Count),
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
+            FoundCarriedState = remark => Deliver(Grain.ReportCarriedState(remark)),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
             Monitor = Children,
@@ -148,6 +149,13 @@ internal sealed class PythonTrial(
         try
         {
             return base.Train(communicator, reports, stopRequested, abort);
+        }
+        catch (ChildException e) when (e.IsFailedAudit)
+        {
+            GetLastCommit();
+            Save();
+            reports.Flush(abort);
+            throw;
         }
         catch (ChildException e) when (e.Fault == ChildFault.Shortage)
         {

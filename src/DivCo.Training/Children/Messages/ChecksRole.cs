@@ -10,13 +10,18 @@ internal static class ChecksRole
 
     /// <summary>Rehearses a step on one shard.</summary>
     /// <param name="Decays">Null to leave out the schedulers and the averages.</param>
-    /// <param name="Audits">True to fail if a new child would compute other bits from this state.</param>
     public sealed record Prove(
         IReadOnlyList<RehearsedUpdate> Updates,
         IReadOnlyDictionary<string, double>? Decays,
-        TrainingBatch Batch,
-        bool Audits
+        TrainingBatch Batch
     ) : ChildRequest<StateProof>, IKeepsStateOnFailure;
+
+    /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
+    public sealed record Audit(
+        IReadOnlyList<RehearsedUpdate> Updates,
+        IReadOnlyDictionary<string, double>? Decays,
+        TrainingBatch Batch
+    ) : ChildRequest<AuditResult>, IKeepsStateOnFailure;
 
     /// <summary>Computes one shard of an update, and looks for values that aren't finite.</summary>
     /// <param name="Step">Number of completed steps.</param>
@@ -40,6 +45,11 @@ internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string,
 /// <param name="Updates">That of each update's gradients and buffers, by its name.</param>
 /// <param name="State">That of the state after the step.</param>
 internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, string> Updates, string State);
+
+/// <param name="Proof">Null if the audit has failed. The state is intact even then.</param>
+/// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
+/// <param name="Carried">Null if the child has found none so far.</param>
+internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried);
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
 /// <param name="Terms">The terms with a gradient, by update.</param>

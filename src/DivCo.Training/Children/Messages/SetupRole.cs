@@ -70,8 +70,8 @@ internal static class SetupRole
         int Step
     ) : ChildRequest<BegunSampling>;
 
-    /// <summary>Gives the step its own state back.</summary>
-    public sealed record EndSampling : ChildRequest;
+    /// <summary>Gives the step its own state back. Fails if its checksum has changed.</summary>
+    public sealed record EndSampling : ChildRequest<EndedSampling>;
 
     /// <summary>Gives a new child the <see cref="FeaturesRole"/>.</summary>
     /// <param name="File">The network's bundle or weights. Null for a built-in network.</param>
@@ -125,3 +125,6 @@ internal sealed record OptimizerSettings(
 
 /// <param name="HasExtraState">True if the step needs <see cref="SamplingRole.LoadExtraState"/>.</param>
 internal sealed record BegunSampling(bool HasExtraState);
+
+/// <param name="Carried">Null if the child has found none so far.</param>
+internal sealed record EndedSampling(CarriedState? Carried);

@@ -71,7 +71,7 @@ public sealed class PythonStepSampler : Sampler
             // The training may go on after a cancellation.
             if (!step.Child.HasFailed)
             {
-                messages.End();
+                step.Note(messages.End().Carried);
             }
         }
     }

@@ -42,7 +42,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     /// <param name="isThorough">True to repeat more than two rows.</param>
     public void CheckMeasures(bool isThorough) => child.Call(new SamplingRole.CheckMeasures(isThorough));
 
-    public void End() => child.Call(new SetupRole.EndSampling());
+    public EndedSampling End() => child.Call(new SetupRole.EndSampling());
 
     /// <param name="rows">The most rows in a batch, unless the child finds that it must be 1.</param>
     /// <param name="measures">True to call <c>measure</c> too.</param>

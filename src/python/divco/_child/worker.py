@@ -11,7 +11,7 @@ from torch import Tensor
 
 from divco._bundle import bundle
 from divco._child.checks import process_group
-from divco._child.checks.audit import Auditor
+from divco._child.checks.rehearsals import Rehearsals
 from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
@@ -25,6 +25,7 @@ from divco._child.process.device import Device
 from divco._child.process.interruption import Interruption
 from divco._child.training import construction
 from divco._child.training.buffers import BufferChanges
+from divco._child.training.carried import Carried
 from divco._child.training.direct_route import Route
 from divco._child.training.gradient_sums import Slots
 from divco._child.training.losses import Losses
@@ -78,6 +79,7 @@ class Worker(messages.Child):
         self._bad_row: RowError | None = None
         self._dataset: OwnDataset | None = None
         self._training: Trainer | None = None
+        self._carried: Carried | None = None
         self._checks: Checks | None = None
         self._state: StateFiles | None = None
         self._sampling: Session | None = None
@@ -241,11 +243,12 @@ class Worker(messages.Child):
             opened.switches,
         )
         state = State(step, opened.optimizers, training.states, opened.constructor)
-        auditor = Auditor(training, state)
+        self._carried = carried = Carried(training, state)
+        rehearsals = Rehearsals(training, carried)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
-        self._training = Trainer(training, batches, os.dup(changes_file), self.device)
-        self._checks = Checks(self._training, state, auditor, opened.source, self.device, self._group_users)
-        self._state = StateFiles(self._training, state, auditor)
+        self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device)
+        self._checks = Checks(self._training, state, rehearsals, opened.source, self.device, self._group_users)
+        self._state = StateFiles(self._training, state, carried)
 
     def begin_sampling(
         self, *, weights_file: int | None, weights: list[messages.TensorEntry], frozen: dict[str, str], step: int
@@ -256,13 +259,14 @@ class Worker(messages.Child):
         if weights_file is not None:
             checkpoint = Checkpoint(StoredFile(weights_file, weights), frozen, opened.first_buffers)
         rows = self._dataset.rows if self._dataset else None
-        self._sampling = Session(opened.step, rows, self.device, opened.switches, checkpoint, step)
+        self._sampling = Session(opened.step, rows, self.device, opened.switches, checkpoint, step, self._carried)
         return {"has_extra_state": self._sampling.has_extra_state}
 
-    def end_sampling(self) -> None:
+    def end_sampling(self) -> messages.EndedSampling:
         session = self.sampling
         self._sampling = None
         session.close()
+        return {"carried": self._carried.describe() if self._carried else None}
 
     def open_features(
         self,

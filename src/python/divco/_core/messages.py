@@ -11,6 +11,7 @@ SumOrder = int | list["SumOrder"]
 
 
 Name = Literal[
+    "audit",
     "examine",
     "probe",
     "prove",
@@ -88,6 +89,12 @@ class RecordedMessage(TypedDict):
     files: dict[str, str]
 
 
+class RehearsedUpdate(TypedDict):
+    name: str
+    step: int
+    rates: dict[str, float]
+
+
 class TensorEntry(TypedDict):
     offset: int
     name: str
@@ -108,6 +115,23 @@ class DatasetBatch(TypedDict):
 
 
 TrainingBatch = ServedBatch | DatasetBatch
+
+
+class StateProof(TypedDict):
+    rows: str
+    updates: dict[str, str]
+    state: str
+
+
+class CarriedState(TypedDict):
+    names: list[str]
+    remark: str
+
+
+class AuditResult(TypedDict):
+    proof: StateProof | None
+    failure: str | None
+    carried: CarriedState | None
 
 
 FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state", "initial"]
@@ -132,18 +156,6 @@ class ExaminedShard(TypedDict):
     obstacle: str | None
 
 
-class RehearsedUpdate(TypedDict):
-    name: str
-    step: int
-    rates: dict[str, float]
-
-
-class StateProof(TypedDict):
-    rows: str
-    updates: dict[str, str]
-    state: str
-
-
 class TensorForm(TypedDict):
     name: str
     dtype: str
@@ -166,6 +178,14 @@ class WatchedState(TypedDict):
 
 
 class ChecksRole(Protocol):
+    def audit(
+        self,
+        *,
+        updates: list[RehearsedUpdate],
+        decays: dict[str, float] | None,
+        batch: TrainingBatch,
+    ) -> AuditResult: ...
+
     def examine(
         self,
         *,
@@ -185,7 +205,6 @@ class ChecksRole(Protocol):
         updates: list[RehearsedUpdate],
         decays: dict[str, float] | None,
         batch: TrainingBatch,
-        audits: bool,
     ) -> StateProof: ...
 
     def read_watched_state(self) -> WatchedState: ...
@@ -390,6 +409,10 @@ class OptimizerSettings(TypedDict):
     has_average: bool
 
 
+class EndedSampling(TypedDict):
+    carried: CarriedState | None
+
+
 ReadKind = Literal["file", "data_file", "variable"]
 
 
@@ -479,7 +502,7 @@ class SetupRole(Protocol):
         steps_per_epoch: int | None,
     ) -> None: ...
 
-    def end_sampling(self) -> None: ...
+    def end_sampling(self) -> EndedSampling: ...
 
     def expect(self, *, reads: list[StepRead], results: str | None) -> None: ...
 
@@ -695,6 +718,7 @@ class Child(SetupRole, Protocol):
 
 
 HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
+    "audit": lambda child: child.checks.audit,
     "examine": lambda child: child.checks.examine,
     "probe": lambda child: child.checks.probe,
     "prove": lambda child: child.checks.prove,

@@ -1,316 +1,279 @@
-"""Checks the promise of equal bits. Differing bits raise the alarm, and the walk over Python's objects names the cause.
+"""An audit rehearses a step twice: as this child is, and as a new child would be that has loaded the state.
 
-A rehearsal trains one step on one shard, and then undoes it. An audit rehearses twice: as this child is, and as a new
-child would be that has loaded the state. A checkpoint's proof is the result of a rehearsal too. It leaves out
-tensors that never change, so a step can add a frozen network to its metrics, and still reproduce it.
+Different bits fail the audit. Otherwise it compares the Python objects: scratch attributes and caches become equal in
+both rehearsals, and whatever stays different is carried from step to step.
 """
 
-import collections
 import contextlib
 import dataclasses
-import functools
-import io
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping
 
-import torch
 from torch import Tensor
 
-from divco._child.data.rows import checksum_batch
+from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
+from divco._child.process.device import Device
 from divco._child.training import object_graph
+from divco._child.training.attributes import Attribute, Content
+from divco._child.training.carried import find_needed
 from divco._child.training.losses import Outcome
-from divco._child.training.state import State
-from divco._child.training.updates import Training, refuse_write
 from divco._core import messages, tensors
-from divco._core.errors import LostStateError, StepError, format_names
+from divco._core.errors import StepError, format_names, format_traceback, summarize
 
-_ADVICE = (
-    'Keep what changes in a buffer, compute it from batch["step"], or return it from get_extra_state and change it in '
-    "a method with @divco.after. To train on without the promise of equal bits, set exact: false"
-)
+_WAY_OUT = "To train on without the promise of equal bits, set exact: false"
 
 
-@dataclasses.dataclass(frozen=True)
-class Plan:
-    """The updates of a rehearsal.
+@dataclasses.dataclass
+class _Result:
+    """The observations of one rehearsal. It has either a proof or an error.
 
     Attributes:
-        decays: Those of `Optimizers.end_step`. None to leave out the end of the step.
-        read_rows: Returns new tensors for the shard.
-        repeats: True to compute each update twice, as a worker with several shards does.
+        curves: The checksum of each term, by its update and its name.
+        contents: Those of each watched attribute, at the start and after each call.
+        rewound: The changes that it has undone to be a new child.
     """
 
-    updates: list[messages.RehearsedUpdate]
-    decays: Mapping[str, float] | None
-    read_rows: Callable[[], Mapping[str, Any]]
-    repeats: bool = False
+    proof: messages.StateProof | None = None
+    error: Exception | None = None
+    last_call: Call | None = None
+    curves: dict[tuple[str, str], str] = dataclasses.field(default_factory=dict)
+    contents: dict[Attribute, list[Content]] = dataclasses.field(default_factory=dict)
+    rewound: list[object_graph.Change] = dataclasses.field(default_factory=list)
 
 
-class Auditor:
-    """Create it before the first call of the step's methods: it remembers the Python objects of a new child."""
+class Audit:
+    """One audit of the present state."""
 
-    def __init__(self, training: Training, state: State):
-        self._training = training
-        self._state = state
-        self._first = self._take_snapshot([])
-        self._rewound: dict[str, object] = {}
-        self._originals: dict[str, Tensor] = {}
-        """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
+    def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device):
+        self._rehearsals = rehearsals
+        self._carried = rehearsals.carried
+        self._device = device
+        self._plan = dataclasses.replace(plan, checks_writes=False)
+        self._repeating = dataclasses.replace(self._plan, repeats=rehearsals.training.step.shards > 1)
+        self._savepoint = rehearsals.save()
 
-    def rewind(self) -> None:
-        """Makes Python's objects those of a new child. Only a complete state may follow."""
-        self._first.restore()
+    def run(self) -> messages.StateProof:
+        """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits."""
+        carried = self._carried
+        with muting():
+            suspects = carried.list_suspects()
+            old = self._rehearse(dataclasses.replace(self._repeating, checks_writes=True), watched=suspects)
+            if old.error:
+                raise old.error
+            new = self._rehearse(self._plan, kept=[], watched=suspects)
+            carried.name(carried.list_irreversible())
+            if old.proof is None or (new.proof != old.proof and not self._name_log(old, new)):
+                raise self._explain(old, new)
+            unequal = [one for one in suspects if not _become_equal(old.contents[one], new.contents[one])]
+            carried.name(self._find_carried(unequal, kept=[]))
+            if new.proof and new.curves != old.curves:
+                carried.name(self._find_logged(old, new))
 
-    @contextlib.contextmanager
-    def preserve_objects(self) -> Iterator[None]:
-        """Undoes afterwards what the block does to Python's objects and to loose tensors."""
-        now = self._take_snapshot(list(self._state.capture().tensors.values()))
-        try:
-            yield
-        finally:
-            now.restore()
-            self._training.step.prepare(None)
-
-    @contextlib.contextmanager
-    def experiment(self) -> Iterator[None]:
-        """Undoes and mutes a block that computes updates, but applies none. Only an inexact step needs a copy."""
-        if self._training.is_exact:
-            weights = self._training.step.trained.values()
-            versions = [weight._version for weight in weights]
-            try:
-                with self.preserve_objects(), contextlib.redirect_stdout(_Muted()):
-                    yield
-            finally:
-                if versions != [weight._version for weight in weights]:
-                    raise LostStateError("an update wrote to a weight while a skip was examined")
-            return
-        with self._undoing() as undo:
-            try:
-                yield
-            finally:
-                undo()
-
-    def rehearse(self, plan: Plan, observe: Callable[[str, Outcome], None] = lambda *_: None) -> messages.StateProof:
-        """Returns checksums of the rows, of each update's gradients, and of the state after the step."""
-        with self._undoing() as undo:
-            return self._run(plan, undo, observe=observe)
-
-    def audit(self, plan: Plan) -> messages.StateProof:
-        """Returns the result of `rehearse`. Raises StepError if a new child would compute other bits."""
-        repeating = dataclasses.replace(plan, repeats=self._training.step.shards > 1)
-        with self._undoing() as undo:
-            proof = self._run(repeating, undo)
-            self._rewound = {}
-            new = self._try(plan, undo, is_rewound=lambda _: True)
-            if new != proof:
-                raise self._explain(repeating, undo, proof, new)
-        if changed := self._state.list_changed_constants():
+        if changed := carried.state.list_changed_constants():
             raise StepError(
                 f"an update writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
                 "@divco.after, list a buffer in summed or per_shard, or set exact: false"
             )
-        return proof
+        return old.proof
 
-    def _take_snapshot(self, ignored: list[Tensor]) -> object_graph.Snapshot:
-        training = self._training
-        roots: dict[str, object] = {"step": training.step.module}
-        for entry in training.optimizers.entries:
-            roots[f"the optimizer of {entry.name}"] = entry.optimizer
-            roots[f"the schedulers of {entry.name}"] = entry.schedulers
-        return object_graph.Snapshot(
-            roots, [*training.step.tensors.values(), *ignored], training.generators.by_path.values()
-        )
-
-    def _keep_originals(self) -> None:
-        """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""
-        step = self._training.step
-        mutable = self._state.mutable
-        untrained = [name for name in mutable if name in step.parameters and name not in step.trained]
-        unchanged = self._state.list_unchanged([name for name in untrained if _is_writable(mutable[name])])
-        self._originals = {name: self._originals[name] for name in unchanged if name in self._originals}
-        for name in unchanged:
-            if name not in self._originals:
-                self._originals[name] = mutable[name].detach().to("cpu", copy=True)
-
-    @contextlib.contextmanager
-    def _undoing(self) -> Iterator[Callable[[], None]]:
-        """Yields a function that returns to the present state. Mutes prints, which would show a step twice."""
-        state = self._state
-        self._keep_originals()
-        changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
-        groups = [changing, state.capture().tensors, self._training.optimizers.averages]
-        live = [tensor for group in groups for tensor in group.values() if _is_writable(tensor)]
-        copies = [tensor.detach().to("cpu", copy=True) for tensor in live]
-        now = self._take_snapshot(live)
-        declared = self._training.step.declared.capture().copy_on_write()
-
-        def undo() -> None:
-            self._training.step.prepare(None)
-            try:
-                now.restore()
-                with torch.no_grad():
-                    for tensor, copy in zip(live, copies):
-                        _restore(tensor, copy)
-                    for name in self._originals.keys() - state.list_unchanged(self._originals):
-                        _restore(state.mutable[name], self._originals[name])
-                self._training.step.declared.install(declared.tree, declared.tensors.__getitem__)
-            except (torch.OutOfMemoryError, MemoryError) as error:
-                raise LostStateError("the step ran out of memory while it undid a rehearsal") from error
-
-        muted = _Muted()
-        try:
-            with contextlib.redirect_stdout(muted):
-                yield undo
-        except Exception as error:
-            if not isinstance(error, StepError):  # no real step will follow, and the user may be debugging
-                print("".join(muted.last), end="")
-            raise
-
-    def _run(
+    def _rehearse(
         self,
         plan: Plan,
-        undo: Callable[[], None],
-        is_rewound: Callable[[str], bool] | None = None,
-        observe: Callable[[str, Outcome], None] = lambda *_: None,
-    ) -> messages.StateProof:
-        """Rehearses and undoes a step. With `is_rewound`, it's a new child for each call of the user's code."""
-        training = self._training
-        try:
-            rows = checksum_batch(plan.read_rows())
-            updates = {}
-            for update in plan.updates:
-                name = update["name"]
-                places = training.places[name]
-                with self._refusing_writes(name, is_checked=is_rewound is None):
-                    for _ in range(2 if plan.repeats else 1):
-                        self._renew(is_rewound)
-                        computed = training.compute(
-                            update["step"], name, [0], lambda _: plan.read_rows(), functools.partial(observe, name)
-                        )
-                gradients = tensors.checksum(training.slots[0][places.start : places.end])
-                buffers = training.buffers.checksum_changes(places.layout.split(training.slots[0]), places.buffers)
-                updates[name] = tensors.combine([gradients, buffers])
-                self._renew(is_rewound)
-                training.apply(computed, 1, computed.unreached, update["rates"])
-            if plan.decays is not None:
-                training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
-            now = tensors.checksum_each(self._state.mutable)
-            weights = [checksum for name, checksum in now.items() if checksum != self._state.initial.get(name)]
-            state = tensors.combine([*weights, self._state.capture().checksum()])
-            return {"rows": rows, "updates": updates, "state": state}
-        finally:
-            undo()
+        kept: Collection[Attribute] | None = None,
+        watched: Collection[Attribute] = (),
+        is_renewed_once: bool = False,
+        stale: Collection[Attribute] = (),
+    ) -> _Result:
+        """Rehearses a step.
 
-    def _try(
-        self, plan: Plan, undo: Callable[[], None], is_rewound: Callable[[str], bool] | None
-    ) -> messages.StateProof | str:
-        """Like `_run`, but returns the error for a missing attribute and the like, which counts as other bits."""
-        try:
-            return self._run(plan, undo, is_rewound)
-        except (
-            ArithmeticError,
-            AssertionError,
-            AttributeError,
-            LookupError,
-            NameError,
-            TypeError,
-            ValueError,
-        ) as error:
-            return repr(error)
+        Args:
+            kept: None to be this child. Otherwise each call gets a new child, which only takes over these attributes.
+            is_renewed_once: True if the first call's new child also makes the other calls.
+            stale: The attributes that each call gets as the last real step has left them.
+        """
+        result = _Result(contents={attribute: [] for attribute in watched})
 
-    def _renew(self, is_rewound: Callable[[str], bool] | None) -> None:
+        def look() -> None:
+            for attribute, content in self._carried.read(watched).items():
+                result.contents[attribute].append(content)
+
+        def observe(update: str, outcome: Outcome) -> None:
+            result.curves |= tensors.checksum_each({(update, term): mean for term, mean in outcome.means.items()})
+
+        @contextlib.contextmanager
+        def surround(call: Call) -> Iterator[None]:
+            is_first = result.last_call is None
+            result.last_call = call
+            if kept is not None and (is_first or not is_renewed_once):
+                changes = self._renew(kept)
+                result.rewound += changes
+                if call.is_applying:
+                    self._carried.written.update(change.name for change in changes)
+            for change in self._savepoint.objects.list_changes() if stale else []:
+                if any(attribute.covers(change.name) for attribute in stale):
+                    change.undo()
+            if is_first:
+                look()
+            with contextlib.nullcontext() if call.is_applying else self._carried.watching_update():
+                yield
+            if not call.is_repeated:
+                look()
+
+        try:
+            result.proof = self._rehearsals.run(plan, self._savepoint, observe, surround)
+        except Exception as error:
+            if isinstance(error, (StepError, OSError)) or self._device.explain(error):
+                raise
+            result.error = error
+        return result
+
+    def _renew(self, kept: Collection[Attribute]) -> list[object_graph.Change]:
         """Rewinds Python's objects to those of a new child, and loads the present state into them."""
-        if is_rewound is None:
-            return
-        captured = self._state.capture()
-        kept = object_graph.list_storages(captured.tensors.values())
-        for change in self._first.list_changes():
-            is_state = isinstance(change.holder, Tensor) and object_graph.list_storages([change.holder]) <= kept
-            if not is_state and is_rewound(change.name):
-                self._rewound[change.name] = change.holder
-                change.undo()
-        self._state.install(captured.tree, captured.tensors.get)
+        state = self._carried.state
+        captured = state.capture()
+        changes = self._carried.list_changes(kept)
+        for change in changes:
+            change.undo()
+        state.install(captured.tree, captured.tensors.get)
+        return changes
 
-    @contextlib.contextmanager
-    def _refusing_writes(self, update: str, is_checked: bool) -> Iterator[None]:
-        """Raises StepError if an update changes a weight, which only `apply` may do."""
-        if not is_checked or not self._training.is_exact:
-            yield
-            return
-        before = tensors.checksum_each(self._state.mutable)
-        yield
-        self._training.step.check_parameters(update)
-        for name, checksum in tensors.checksum_each(self._state.mutable).items():
-            if checksum != before[name]:
-                raise refuse_write(update, name)
+    def _find_carried(self, suspects: list[Attribute], kept: list[Attribute]) -> list[Attribute]:
+        """Returns the suspects that a new child still lacks after a whole step, unless they are caches or clocks."""
+        if not suspects:
+            return []
+        old = self._rehearse(self._plan, watched=suspects).contents
+        new = self._rehearse(self._plan, kept, suspects, is_renewed_once=True).contents
+        unequal = [one for one in suspects if not _become_equal(old[one], new[one]) and old[one][-1] != new[one][-1]]
+        tables = _list_grown_tables({one: old[one] for one in unequal}, new)
+        unequal = [one for one in unequal if one not in tables]
+        if not unequal:
+            return []
 
-    def _explain(
-        self, plan: Plan, undo: Callable[[], None], proof: messages.StateProof, new: messages.StateProof | str
-    ) -> StepError:
-        suspects = dict(self._rewound)
-        again = self._try(plan, undo, None)
-        is_repeatable = again == proof or again == self._try(plan, undo, None)
-        if again == proof:
-            names = self._find_guilty(plan, undo, proof, list(suspects))
-        else:
-            # An emptied functools.cache is the only rewinding that can't be undone.
-            names = [name for name, holder in suspects.items() if is_repeatable and object_graph.is_memo(holder)]
+        two_steps = dataclasses.replace(self._plan, updates=self._plan.updates * 2, decays=None)
+        twice = self._rehearse(two_steps, kept, unequal, is_renewed_once=True)
+        if twice.error:
+            return unequal
+        return [one for one in unequal if not _is_harmless(old[one], new[one], twice.contents[one])]
 
-        if names:
-            cause = f"{format_names(names)}, which a checkpoint doesn't hold"
-        elif again == proof:
+    def _find_logged(self, old: _Result, new: _Result) -> list[Attribute]:
+        """Returns the attributes on which only curves depend. A curve that never repeats, such as a time, has none."""
+        named = self._carried.named
+        suspects = self._carried.drop_named(self._carried.find_attributes(new.rewound))
+        repeatable = old.curves.items() & self._rehearse(self._repeating, named + suspects).curves.items()
+        if repeatable <= new.curves.items():
+            return []
+
+        def is_enough(kept: list[Attribute]) -> bool:
+            return repeatable <= self._rehearse(self._repeating, named + kept).curves.items()
+
+        return find_needed(suspects, is_enough)
+
+    def _name_log(self, old: _Result, new: _Result) -> bool:
+        """Names what a method with @divco.after needs from its updates, if only for a log. Otherwise returns False.
+
+        A worker that applies an update has also computed it, so such a list is never empty in a real step.
+        """
+        if not (new.error and new.last_call and new.last_call.is_applying):
+            return False
+        if self._rehearse(self._plan, kept=[], is_renewed_once=True).proof != old.proof:
+            return False
+        needed = self._find_guilty(old, new)
+        if self._rehearse(self._plan, stale=needed).proof not in (None, old.proof):
+            return False
+        self._carried.name(needed)
+        return True
+
+    def _explain(self, old: _Result, new: _Result) -> Exception:
+        carried = self._carried
+        again = self._rehearse(self._repeating)
+        if again.proof == old.proof:
+            if new.error and not self._rehearse(self._plan, kept=[]).error:
+                return new.error  # it has passed, so it says nothing about the state
+            guilty = self._find_guilty(old, new)
+            carried.name([*guilty, *self._find_carried([one for one in old.contents if one not in guilty], guilty)])
             cause = "something that state_dict or get_extra_state doesn't restore"
         else:
+            # A functools.cache that the new child has emptied stays so.
+            memos = [change for change in new.rewound if object_graph.is_memo(change.holder)]
+            is_repeatable = again.proof == self._rehearse(self._repeating).proof
+            guilty = carried.find_attributes(memos if is_repeatable else []) or carried.list_irreversible()
             cause = "something without a name, such as the time, an iterator, or a generator without a seed"
+
+        advice = 'Keep what changes in a declared attribute, or compute it from batch["step"]'
+        if guilty:
+            cause = f"{format_names(carried.name(guilty))}, which a checkpoint doesn't hold"
+            advice = carried.advise()
+        start = f"step {self._plan.updates[0]['step']}: {_name_difference(old, new)}"
+        if new.error:
+            return StepError(
+                f"{start} needs {cause}. A new worker would fail there with {summarize(new.error)}. {advice}. "
+                f"{_WAY_OUT}\n{format_traceback(new.error)}"
+            )
         return StepError(
-            f"step {plan.updates[0]['step']}: {_name_difference(proof, new)} depends on {cause}. "
-            f"So the weights would depend on the number of workers, and on failures. {_ADVICE}"
+            f"{start} depends on {cause}. So the training would depend on the number of workers, and on failures. "
+            f"{advice}. {_WAY_OUT}"
         )
 
-    def _find_guilty(
-        self, plan: Plan, undo: Callable[[], None], proof: messages.StateProof, names: list[str]
-    ) -> list[str]:
-        """Halves the suspects for as long as rewinding one half alone changes the bits."""
+    def _find_guilty(self, old: _Result, new: _Result) -> list[Attribute]:
+        """Returns the attributes that a new child needs for the same bits. Empty if even all of them don't help."""
+        suspects: list[Attribute] = []
+        result = new
 
-        def changes_bits(rewound: list[str]) -> bool:
-            return self._try(plan, undo, set(rewound).__contains__) != proof
-
-        if changes_bits([]):
-            return []
-        while len(names) > 1:
-            halves = [names[: len(names) // 2], names[len(names) // 2 :]]
-            guilty = next(filter(changes_bits, halves), None)
-            if guilty is None:
-                break
-            names = guilty
-        return names
+        # With more attributes, a new child gets further, and may change others.
+        while result.proof != old.proof:
+            more = [one for one in self._carried.find_attributes(result.rewound) if one not in suspects]
+            if not more:
+                return []
+            suspects += more
+            result = self._rehearse(self._repeating, suspects)
+        return find_needed(suspects, lambda kept: self._rehearse(self._repeating, kept).proof == old.proof)
 
 
-class _Muted(io.TextIOBase):
-    def __init__(self) -> None:
-        self.last: collections.deque[str] = collections.deque(maxlen=200)
-
-    def write(self, text: str) -> int:
-        self.last.append(text)
-        return len(text)
+def _become_equal(old: list[Content], new: list[Content]) -> bool:
+    """Returns True if loading the state restores an attribute, or if a call overwrites it."""
+    return old[0] == new[0] or any(own == other != new[0] for own, other in zip(old, new))
 
 
-def _name_difference(proof: messages.StateProof, new: messages.StateProof | str) -> str:
-    """Returns the first part of a step that has given other bits."""
-    if isinstance(new, str) or new["rows"] != proof["rows"]:
-        return "the step"
-    for name, checksum in proof["updates"].items():
-        if new["updates"][name] != checksum:
-            return f"the update {name}"
-    return "an optimizer or a method with @divco.after"
+def _is_harmless(old: list[Content], new: list[Content], twice: list[Content]) -> bool:
+    """Returns True for a clock, and for a cache by keys. `twice` comes from a new child that repeats its step."""
+    first = twice[len(twice) // 2]
+    second = twice[-1]
+    if first != new[-1]:
+        return len(first) == len(old[-1])
+
+    added = [keys for keys in first if keys not in twice[0]]
+    if not added or first != second or not first.items() <= old[-1].items():
+        return False
+    is_hit = old[0] == old[-1]
+    arrays = [keys for keys in added if isinstance(first[keys].value, object_graph.ARRAYS)]
+    return is_hit or (bool(arrays) and all(first[keys].value is second[keys].value for keys in arrays))
 
 
-def _is_writable(tensor: Tensor) -> bool:
-    return tensor.layout == torch.strided and not object_graph.is_expanded(tensor) and not tensor.is_inference()
+def _list_grown_tables(
+    old: Mapping[Attribute, list[Content]], new: Mapping[Attribute, list[Content]]
+) -> list[Attribute]:
+    """Returns the tables that were long enough, and of which a new child has made a shorter one, with their lengths."""
+    refilled = [one for one in old if old[one][0] == old[one][-1] and new[one][0] != new[one][-1]]
+    values = {one: (old[one][-1][()].value, new[one][-1][()].value) for one in refilled}
+    tables = [one for one in refilled if _starts_with(*values[one])]
+    sides = {pair for one in tables for pair in zip(values[one][0].shape, values[one][1].shape)}
+    return tables + [one for one, pair in values.items() if set(map(type, pair)) == {int} and pair in sides]
 
 
-def _restore(tensor: Tensor, copy: Tensor) -> None:
-    if tensor.shape == copy.shape:
-        tensor.copy_(copy)
-    else:
-        tensor.data = copy.to(tensor.device, copy=True)
+def _starts_with(long: object, short: object) -> bool:
+    if not isinstance(long, Tensor) or not isinstance(short, Tensor) or long.dim() != short.dim():
+        return False
+    start = long[tuple(map(slice, short.shape))]
+    return long.shape != short.shape == start.shape and start.allclose(short.to(start))
+
+
+def _name_difference(old: _Result, new: _Result) -> str:
+    """Returns the first part of a step that has failed, or has given other bits."""
+    if old.proof and new.proof:
+        if new.proof["rows"] != old.proof["rows"]:
+            return "the step"
+        for name, checksum in old.proof["updates"].items():
+            if new.proof["updates"][name] != checksum:
+                return f"the update {name}"
+    elif new.last_call and not new.last_call.is_applying:
+        return f"the update {new.last_call.update}"
+    return "an optimizer, the declared state or a method with @divco.after"

@@ -7,8 +7,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.checks.audit import Auditor
 from divco._child.checks.nan_tracing import HUGE, Origin, Tracer
+from divco._child.checks.rehearsals import Rehearsals
 from divco._child.training import finite
 from divco._child.training.gradient_sums import as_real
 from divco._child.training.losses import Outcome
@@ -23,7 +23,7 @@ from divco._state.encoding import PREFIX
 def examine_shard(
     training: Training,
     state: State,
-    auditor: Auditor,
+    rehearsals: Rehearsals,
     step: int,
     update: str,
     shard: int,
@@ -62,7 +62,7 @@ def examine_shard(
         )
         origins.extend(tracer.find_origin(tensor) for tensor in spoiled.values() if tracer)
 
-    with auditor.experiment(), _without_loss_scale(training, update), tracer or contextlib.nullcontext():
+    with rehearsals.experiment(), _without_loss_scale(training, update), tracer or contextlib.nullcontext():
         training.compute(step, update, [shard], lambda _: rows, observe)
     if not spoiled:
         return None

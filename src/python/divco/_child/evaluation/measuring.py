@@ -86,7 +86,8 @@ class Measurer:
     def watch(self) -> object_graph.Snapshot:
         """Returns the step's state before the first row. The first call remembers it."""
         if self._before is None:
-            large = [tensor for tensor in self._step.tensors.values() if tensor.numel() > _LARGEST_WATCHED]
+            buffers = [buffer.tensor for buffer in self._step.buffers.values()]
+            large = [*self._step.parameters.values(), *(one for one in buffers if one.numel() > _LARGEST_WATCHED)]
             self._before = object_graph.Snapshot({"step": self._step.module}, large, self._generators.by_path.values())
         return self._before
 

@@ -4,9 +4,10 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+import io
 import numbers
 import pathlib
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -18,11 +19,14 @@ from divco._child.data.rows import Request, Rows
 from divco._child.evaluation import image_features
 from divco._child.evaluation.call_counts import counting_calls
 from divco._child.evaluation.measuring import PROBE, REDUCE, Measurer, Measures
+from divco._child.evaluation.pause import Pause
 from divco._child.evaluation.tiling import read_tiling
 from divco._child.process import interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training import object_graph
+from divco._child.training.attributes import Attribute
+from divco._child.training.carried import Carried
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.seeds import Generators
 from divco._child.training.state import StoredFile, read_tree
@@ -106,6 +110,7 @@ class Session(messages.SamplingRole):
     Args:
         checkpoint: None for a check before the training, whose values nobody sees.
         number: The step of these weights.
+        carried: None if this child doesn't train.
 
     Raises ChangedError if the checkpoint belongs to other tensors than the step has.
     """
@@ -118,40 +123,55 @@ class Session(messages.SamplingRole):
         switches: Switches,
         checkpoint: Checkpoint | None,
         number: int,
+        carried: Carried | None,
     ):
         self._step = step
         self._rows = rows
         self._device = device
         self._number = number
         self._last_cut: tuple[Request, dict[str, Any]] | None = None
-        self._generators = Generators({"step": step.module}, device.name)
         self._call = functools.partial(_call_method, step, switches)
-        self._measurer = Measurer(step, device, self._generators, self._call)
+        self._optimizer: StoredFile | None = None
         with contextlib.ExitStack() as undo:
-            if checkpoint is None:
-                undo.enter_context(_preserving(step, step.trained, frozen={}))
-                self._generators.seed("probe")
-                _replace_zeros(step)
-            else:
+            if checkpoint:
                 checkpoint.check(step)
-                undo.enter_context(_preserving(step, checkpoint.weights.entries, checkpoint.frozen))
-                checkpoint.load(step)
+                checkpoint = dataclasses.replace(checkpoint, weights=checkpoint.weights.keep_open(undo))
+            self._checkpoint = checkpoint
+            self._pause = Pause(step, carried, checkpoint.weights.entries if checkpoint else step.trained)
+            undo.callback(self._pause.end)
 
             # Other shapes and modes would make torch.compile start again, and change its choices for the training.
             undo.enter_context(torch.compiler.set_stance("force_eager"))
-            step.module.eval()
+            self._load_checkpoint()
             self._undo = undo.pop_all()
+
+    def _load_checkpoint(self, kept: Collection[Attribute] = ()) -> None:
+        """Makes the step that of a new child with the checkpoint, except for the `kept` attributes."""
+        step = self._step
+        self._pause.rewind(kept)
+        self._generators = Generators({"step": step.module}, self._device.name)
+        self._measurer = Measurer(step, self._device, self._generators, self._call)
+        if self._checkpoint:
+            self._checkpoint.load(step)
+        else:
+            self._generators.seed("probe")
+            _replace_zeros(step)
+        step.module.eval()
+        self._load_declared_state()
+
+    def _load_declared_state(self) -> None:
+        if self._optimizer:
+            declared = self._step.declared
+            declared.install(declared.select(read_tree(self._optimizer)["declared"]), self._optimizer.read)
+            self._step.module.eval()  # a layer's mode may be declared
 
     @property
     def has_extra_state(self) -> bool:
         return bool(self._step.declared)
 
     def load_extra_state(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> None:
-        optimizer = StoredFile(optimizer_file, entries)
-        declared = self._step.declared
-        own = declared.capture().copy()
-        self._undo.callback(declared.install, own.tree, own.tensors.__getitem__)
-        declared.install(declared.select(read_tree(optimizer)["declared"]), optimizer.read)
+        self._optimizer = StoredFile(optimizer_file, entries).keep_open(self._undo)
+        self._load_declared_state()
 
     def close(self) -> None:
         """Gives the step its own state back. Raises StepError if that's impossible."""
@@ -163,6 +183,8 @@ class Session(messages.SamplingRole):
         with self._device.checking():
             single = self._read(rows_file, batch)
             data = split_rows(single, 1)[0]
+            if self._pause.name_missed(functools.partial(self._attempt, single, measures)):
+                self._load_checkpoint()
             if self._is_larger_than_training(batch, data):
                 count = 1
             copies = min(count, _PROBED_ROWS)
@@ -315,6 +337,25 @@ class Session(messages.SamplingRole):
     def _call_measure(self, row: Mapping[str, Any], sample: Row, position: int | str) -> Measures:
         return self._measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
 
+    def _attempt(
+        self, row: Mapping[str, Any], measures: bool, kept: Collection[Attribute]
+    ) -> dict[str, str] | Exception:
+        """Implements `pause.Attempt`."""
+        self._load_checkpoint(kept)
+        self._generators.seed("probe")
+        try:
+            with contextlib.redirect_stdout(io.StringIO()):
+                batch, _ = _copy_arguments(row, Row({}), self._number)
+                sample = self._split_samples(self._call_sample(batch), 1)[0]
+                metrics = self._call_measure(row, sample, PROBE).condense() if measures else {}
+        except Exception as error:
+            if self._device.explain(error):
+                raise
+            return error
+        return tensors.checksum_each(sample.tensors) | {
+            f"measure {name}": repr(value) for name, value in metrics.items()
+        }
+
     def _probe_measure(self, row: Mapping[str, Any], sample: Row) -> messages.MeasureProbe | None:
         if not self._measurer.exists:
             return None
@@ -446,36 +487,6 @@ def _watch(tensor: Tensor, notify: Callable[[bool], None]) -> Tensor:
     watched = tensor.as_subclass(_WatchedTensor)
     watched.notify = notify
     return watched
-
-
-@contextlib.contextmanager
-def _preserving(step: Step, written: Iterable[str], frozen: Mapping[str, str]) -> Iterator[None]:
-    """Restores the step's modes, Python objects, buffers and `written` tensors afterwards.
-
-    The other tensors can be huge, so it only compares them with their checksums in `frozen`.
-    """
-    live = step.tensors
-    changing = {*written, *(name for name, buffer in step.buffers.items() if buffer.rule != CONSTANT)}
-    memories = {name: tensor.data for name, tensor in live.items() if name in changing}
-    copies = {name: memory.to("cpu", copy=True) for name, memory in memories.items()}
-    modes = [(layer, layer.training) for layer in step.module.modules()]
-    snapshot = object_graph.Snapshot({"step": step.module}, ignored=live.values())
-    try:
-        yield
-    finally:
-        snapshot.restore()
-        for layer, mode in modes:
-            layer.training = mode
-        for name, memory in memories.items():
-            live[name].data = memory  # Module.to() replaces it
-            _overwrite(memory, copies[name])
-        step.prepare(None)
-
-    if changed := _list_changed(live, {name: frozen[name] for name in live if name in frozen and name not in memories}):
-        raise StepError(
-            f"sample, measure or eval() changes the frozen tensors {format_names(changed)}, so the training would "
-            "depend on its checkpoints; don't merge adapters into them or convert them there"
-        )
 
 
 @torch.no_grad()

@@ -9,15 +9,16 @@ from torch import Tensor
 
 from divco._bundle.bundle import Bundle
 from divco._child.checks import process_group
-from divco._child.checks.audit import Auditor, Plan
+from divco._child.checks.audit import Audit
 from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
+from divco._child.checks.rehearsals import Plan, Rehearsals
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
 from divco._child.training.state import State
 from divco._core import messages, tensors
-from divco._core.errors import LostStateError, require, summarize
+from divco._core.errors import LostStateError, StepError, require, summarize
 
 
 @dataclasses.dataclass
@@ -30,7 +31,7 @@ class Checks(messages.ChecksRole):
 
     trainer: Trainer
     state: State
-    auditor: Auditor
+    rehearsals: Rehearsals
     bundle: Bundle
     device: Device
     group_users: list[str]
@@ -49,7 +50,7 @@ class Checks(messages.ChecksRole):
 
         with process_group.watch() as group_users, self.bundle.reads.watch_variables():
             plan = Plan(updates, None, read)
-            proof = self.auditor.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
+            proof = self.rehearsals.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
         self.device.check()
         training.losses.learn_names(summary.outcomes)
         warnings = summary.list_warnings(training, steps, self.group_users + group_users)
@@ -69,13 +70,23 @@ class Checks(messages.ChecksRole):
         updates: list[messages.RehearsedUpdate],
         decays: dict[str, float] | None,
         batch: messages.TrainingBatch,
-        audits: bool,
     ) -> messages.StateProof:
-        if audits:
-            self.trainer.batches.audit(batch)
-        plan = Plan(updates, decays, lambda: self.trainer.batches.read(batch))
         with self.device.checking():
-            return self.auditor.audit(plan) if audits else self.auditor.rehearse(plan)
+            return self.rehearsals.rehearse(Plan(updates, decays, lambda: self.trainer.batches.read(batch)))
+
+    def audit(
+        self, *, updates: list[messages.RehearsedUpdate], decays: dict[str, float] | None, batch: messages.TrainingBatch
+    ) -> messages.AuditResult:
+        plan = Plan(updates, decays, lambda: self.trainer.batches.read(batch))
+        try:
+            self.trainer.batches.audit(batch)
+            with self.device.checking():
+                proof = Audit(self.rehearsals, plan, self.device).run()
+        except StepError as error:
+            if type(error) is not StepError:  # a fault of a row or of this machine
+                raise
+            return {"proof": None, "failure": str(error), "carried": self.rehearsals.carried.describe()}
+        return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe()}
 
     def examine(
         self, *, step: int, update: str, shard: int, batch: messages.TrainingBatch, redraw: int, seconds: float | None
@@ -86,7 +97,7 @@ class Checks(messages.ChecksRole):
                 rows = trainer.batches.read(batch)
                 with redrawing(trainer.training, redraw):
                     fault = examine_shard(
-                        trainer.training, self.state, self.auditor, step, update, shard, rows, seconds
+                        trainer.training, self.state, self.rehearsals, step, update, shard, rows, seconds
                     )
             except TimeLimitError:
                 return {"fault": None, "obstacle": "it has reached its time limit"}

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 from torch import Tensor
 
-from divco._child.checks.audit import Auditor
 from divco._child.handlers.training import Trainer
+from divco._child.training.carried import Carried
 from divco._child.training.start_from import Source, compare, start_from
 from divco._child.training.state import State, StoredFile
 from divco._core import messages, tensors
@@ -15,10 +15,10 @@ from divco._core.errors import require
 class StateFiles(messages.StateRole):
     """Moves the `live` state to and from the two files of a checkpoint."""
 
-    def __init__(self, trainer: Trainer, live: State, auditor: Auditor):
+    def __init__(self, trainer: Trainer, live: State, carried: Carried):
         self.live = live
         self._trainer = trainer
-        self._auditor = auditor
+        self._carried = carried
         self._listed: tuple[dict[str, Tensor], dict[str, Tensor]] | None = None
 
     def inspect_state(self) -> messages.InspectedState:
@@ -53,7 +53,7 @@ class StateFiles(messages.StateRole):
     ) -> None:
         self._trainer.training.optimizers.set_starts(starts)
         self._trainer.unread.clear()
-        self._auditor.rewind()
+        self._carried.reset()
         self.live.load(StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"]))
 
     def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:

@@ -8,6 +8,7 @@ from typing import Any
 from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.device import Device
+from divco._child.training.carried import Carried
 from divco._child.training.direct_route import Route
 from divco._child.training.updates import Computed, Record, Training, download_records
 from divco._core import messages, tensors
@@ -72,13 +73,14 @@ class Trainer(messages.TrainingRole):
         watch: None unless the server looks for the update that spoils the state.
     """
 
-    def __init__(self, training: Training, batches: Batches, changes_file: int, device: Device):
+    def __init__(self, training: Training, carried: Carried, batches: Batches, changes_file: int, device: Device):
         self.training = training
         self.batches = batches
         self.changes_file = changes_file
         self.unread: list[Record] = []
         self.route: Route | None = None
         self.watch: StateWatch | None = None
+        self._carried = carried
         self._device = device
         self._latest: LatestUpdate | None = None
 
@@ -100,7 +102,8 @@ class Trainer(messages.TrainingRole):
         seconds_before = self.batches.seconds
         if later is not None:
             self.batches.plan([*batches.values(), *later])
-        computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
+        with self._carried.watching_update():
+            computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
         self._latest = LatestUpdate(computed, batches)
         self._device.check()
         if shares and not self.route:

@@ -4,11 +4,12 @@ import collections
 import dataclasses
 import functools
 import itertools
+import operator
 import random
 import sys
 import types
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import torch
 from torch import Tensor, nn
@@ -26,15 +27,15 @@ else:
         numpy = None
 
 GENERATORS: tuple[type, ...] = (random.Random, torch.Generator)
-_ARRAYS: tuple[type, ...] = (Tensor,)
+ARRAYS: tuple[type, ...] = (Tensor,)
 if numpy is not None:
     GENERATORS += (numpy.random.Generator, numpy.random.RandomState)
-    _ARRAYS += (numpy.ndarray,)
+    ARRAYS += (numpy.ndarray,)
 
 _ATOMS = frozenset({bool, int, float, complex, str, bytes, type(None)})
 _SEQUENCES = (list, collections.deque, set, bytearray)
 _MEMO = type(functools.cache(len))
-_ABSENT = object()
+ABSENT = object()
 
 _OPAQUE_PACKAGES = sys.stdlib_module_names - {"argparse", "collections", "types"} | {"IPython", "tqdm", "wandb"}
 _OPAQUE_MODULES = (
@@ -54,6 +55,13 @@ _MOST_ITEMS = 10_000
 _MOST_COPIED_BYTES = 256 << 20
 """A snapshot copies loose tensors and arrays up to this size in all, the smallest first."""
 
+_MOST_READ_BYTES = 1 << 30
+"""A larger array may be a file with all the data, so `stamp_each` only reads `_SAMPLED` values of it."""
+
+_SAMPLED = 1024
+_ITERATORS = (itertools.count, type(iter([])), type(iter(())), type(iter(range(0))))
+_Key = TypeVar("_Key")
+
 
 def walk(roots: Mapping[str, object]) -> Iterator[tuple[str, Any]]:
     """Yields each reachable object once, with its shortest path, such as step.G.cache.
@@ -72,7 +80,7 @@ def walk(roots: Mapping[str, object]) -> Iterator[tuple[str, Any]]:
 
 def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
     kind = type(value)
-    if issubclass(kind, (*GENERATORS, *_ARRAYS)):
+    if issubclass(kind, (*GENERATORS, *ARRAYS)):
         return []
     if issubclass(kind, dict):
         return _name_parts(path, dict.items(value))
@@ -126,13 +134,13 @@ def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
 
 def _name_parts(path: str, parts: Iterable[tuple[object, object]]) -> list[tuple[str, object]]:
     return [
-        (f"{path}.{_name_key(key)}", part)
+        (f"{path}.{name_key(key)}", part)
         for key, part in list(itertools.islice(parts, _MOST_ITEMS))
         if type(part) not in _ATOMS and not _is_special(key)
     ]
 
 
-def _name_key(key: object) -> str:
+def name_key(key: object) -> str:
     """Returns a name that's the same in all processes, so it never has an address."""
     return str(key) if type(key) in _ATOMS else type(key).__name__
 
@@ -155,6 +163,17 @@ def _is_own_file(file: object) -> bool:
 def _is_own_class(kind: type) -> bool:
     files = [part.__code__.co_filename for part in vars(kind).values() if type(part) is types.FunctionType]
     return kind.__module__ == "__main__" or any(map(_is_own_file, files))
+
+
+def read_attributes(value: object) -> dict[str, object]:
+    """Returns an instance's attributes, with a module's layers and tensors. Empty if `walk` doesn't enter it."""
+    own = _get_attributes(value)
+    found = dict(own) if type(own) is dict else {}
+    if issubclass(type(value), nn.Module):
+        for table in ("_modules", "_parameters", "_buffers"):
+            found.update(found.pop(table, {}).items())
+        return found
+    return {} if _is_opaque(type(value)) else _read_slots(value) | found
 
 
 def _get_attributes(value: object) -> object:
@@ -195,10 +214,11 @@ def _read_cell(cell: types.CellType) -> dict[str, object]:
 
 @dataclasses.dataclass(frozen=True)
 class Change:
-    """A value that differs from a snapshot. `undo` writes the old one back."""
+    """A value that differs from a snapshot. `read` returns the present one, and `undo` writes the old one back."""
 
     name: str
     holder: object
+    read: Callable[[], object]
     undo: Callable[[], None]
 
 
@@ -208,32 +228,104 @@ class Snapshot:
     Args:
         ignored: Tensors whose memory the snapshot leaves alone, even through a view such as spectral_norm keeps.
         seeded: Generators that get a new seed before each use, so that their state doesn't matter.
+        earlier: A snapshot that may be restored in the meantime. Its tensors get a copy, whatever their size.
+
+    Attributes:
+        uncopied: The iterators, and the tensors and arrays for which there was no room, by their paths.
     """
 
-    def __init__(self, roots: Mapping[str, object], ignored: Iterable[Tensor] = (), seeded: Collection[object] = ()):
+    def __init__(
+        self,
+        roots: Mapping[str, object],
+        ignored: Iterable[Tensor] = (),
+        seeded: Collection[object] = (),
+        earlier: "Snapshot | None" = None,
+    ):
         taken = list_storages(ignored)
         skipped = set(map(id, seeded))
+        self.uncopied: dict[str, Any] = {}
         self._copies: list[_Copy] = []
         arrays = []
         for path, value in walk(roots):
-            if issubclass(type(value), _ARRAYS):
+            if issubclass(type(value), ARRAYS):
                 arrays += [(path, value)] if _can_rewind(value, taken) else []
+            elif type(value) in _ITERATORS:
+                self.uncopied[path] = value
             elif id(value) not in skipped and (copy := _find_copy(value)):
                 self._copies.append(copy(path, value))
 
+        needed = {id(change.holder) for change in earlier._arrays} if earlier else set()
         room = _MOST_COPIED_BYTES
+        self._arrays: list[Change] = []
         for path, array in sorted(arrays, key=lambda named: named[1].nbytes):
             room -= array.nbytes
-            if room >= 0:
-                self._copies.append(_ArrayCopy(path, array))
+            if room >= 0 or id(array) in needed:
+                self._arrays.append(_copy_array(path, array))
+            else:
+                self.uncopied[path] = array
+        self._stamps = self._stamp_arrays()
 
     def list_changes(self) -> list[Change]:
-        return [change for copy in self._copies for change in copy.compare()]
+        arrays = [change for change, old, new in zip(self._arrays, self._stamps, self._stamp_arrays()) if old != new]
+        return [change for copy in self._copies for change in copy.compare()] + arrays
 
     def restore(self) -> None:
         """Undoes all changes. It writes to nothing else, so frozen dictionaries and the like stay unharmed."""
         for change in self.list_changes():
             change.undo()
+        for copy in self._copies:
+            if isinstance(copy, _DictionaryCopy):
+                copy.restore_order()
+
+    def _stamp_arrays(self) -> list[str]:
+        return list(stamp_each(dict(enumerate(change.holder for change in self._arrays))).values())
+
+
+class TensorCopy:
+    """A tensor's values on the host. It also keeps the tensor's memory, which `Module.to` and `.data =` replace."""
+
+    def __init__(self, tensor: Tensor):
+        self.tensor = tensor
+        self._memory = tensor.data
+        self._values = tensor.detach().to("cpu", copy=True)
+
+    def restore(self) -> None:
+        if _is_plain(self.tensor):
+            self.tensor.data = self._memory
+        self.tensor.detach().copy_(self._values)
+
+
+def _copy_array(path: str, array: Any) -> Change:
+    """Returns the change that a tensor or an array may get later."""
+    if isinstance(array, Tensor):
+        return Change(path, array, lambda: array, TensorCopy(array).restore)
+    return Change(path, array, lambda: array, functools.partial(numpy.copyto, array, array.copy()))
+
+
+def stamp_each(values: Mapping[_Key, Any]) -> dict[_Key, str]:
+    """Returns a text for each tensor, array or iterator, which changes with its content. A GPU waits only once."""
+    contents = {key: _choose_content(value) for key, value in values.items()}
+    checksums = tensors.checksum_each({key: one for key, one in contents.items() if isinstance(one, Tensor)})
+    return {key: one if isinstance(one, str) else checksums[key] for key, one in contents.items()}
+
+
+def _choose_content(value: Any) -> Tensor | str:
+    if type(value) in _ITERATORS:
+        return f"{value!r} {operator.length_hint(value)}"
+    if isinstance(value, Tensor):
+        if not _is_plain(value):
+            return "a special tensor"
+        if value.nbytes <= _MOST_READ_BYTES or value.untyped_storage().resizable():
+            return value.as_subclass(Tensor)
+        return value.take(torch.arange(0, value.numel(), value.numel() // _SAMPLED, device=value.device))
+    if value.dtype.hasobject or value.nbytes == 0:
+        return f"an array {value.shape}"
+    chosen = value if value.nbytes <= _MOST_READ_BYTES else value.flat[:: max(1, value.size // _SAMPLED)]
+    return torch.from_numpy(numpy.require(chosen, requirements=["C", "W", "E"]).reshape(-1).view(numpy.uint8))
+
+
+def is_numpy_scalar(value: object) -> bool:
+    return numpy is not None and issubclass(type(value), numpy.generic)
 
 
 def list_storages(owners: Iterable[Tensor]) -> set[int]:
@@ -242,6 +334,8 @@ def list_storages(owners: Iterable[Tensor]) -> set[int]:
 
 
 def _is_plain(tensor: Tensor) -> bool:
+    if nn.parameter.is_lazy(tensor) or torch._C._functorch.is_functorch_wrapped_tensor(tensor):
+        return False
     is_dense = tensor.layout == torch.strided and not tensor.is_nested and not tensor.is_quantized
     return is_dense and not tensor.is_meta and not hasattr(tensor, "__tensor_flatten__")
 
@@ -249,9 +343,11 @@ def _is_plain(tensor: Tensor) -> bool:
 def _can_rewind(array: Any, taken: set[int]) -> bool:
     if not isinstance(array, Tensor):
         return type(array) is numpy.ndarray and array.flags.writeable and not array.dtype.hasobject
-    if isinstance(array, nn.Parameter) or not _is_plain(array) or array.is_inference():
-        return False
-    return array.grad_fn is None and not is_expanded(array) and array.untyped_storage().data_ptr() not in taken
+    return _is_plain(array) and is_writable(array) and array.untyped_storage().data_ptr() not in taken
+
+
+def is_writable(tensor: Tensor) -> bool:
+    return tensor.layout == torch.strided and not is_expanded(tensor) and not tensor.is_inference()
 
 
 def _find_copy(value: Any) -> "type[_Copy] | None":
@@ -296,25 +392,42 @@ class _Copy:
     def compare(self) -> Iterator[Change]:
         now = self.read()
         for key in {**self.old, **now}:
-            old = self.old.get(key, _ABSENT)
-            new = now.get(key, _ABSENT)
+            old = self.old.get(key, ABSENT)
+            new = now.get(key, ABSENT)
 
             # An import can't be undone, so a package must keep the submodules that it has got since.
             if not self.is_same(old, new) and not _is_special(key) and type(new) is not types.ModuleType:
-                name = f"{self.path}.{_name_key(key)}".rstrip(".")
-                yield Change(name, self.holder, functools.partial(self.write, key, old))
+                name = f"{self.path}.{name_key(key)}".rstrip(".")
+                read = functools.partial(self._read_one, key)
+                yield Change(name, self.holder, read, functools.partial(self.write, key, old))
+
+    def _read_one(self, key: object) -> object:
+        return self.read().get(key, ABSENT)
 
 
 class _DictionaryCopy(_Copy):
+    @property
+    def _base(self) -> type[dict[object, object]]:
+        return collections.OrderedDict if isinstance(self.holder, collections.OrderedDict) else dict
+
     def read(self) -> dict[object, object]:
+        if type(self.holder) is collections.OrderedDict:
+            return dict(self.holder)  # only this way shows move_to_end
         return dict(dict.items(self.holder))
 
     def write(self, key: object, value: object) -> None:
-        base = collections.OrderedDict if isinstance(self.holder, collections.OrderedDict) else dict
-        if value is _ABSENT:
-            base.__delitem__(self.holder, key)
+        if value is ABSENT:
+            self._base.__delitem__(self.holder, key)
         else:
-            base.__setitem__(self.holder, key, value)
+            self._base.__setitem__(self.holder, key, value)
+
+    def restore_order(self) -> None:
+        """A key that was removed has come back at the end, but a queue evicts by this order."""
+        now = self.read() if len(self.old) > 1 else {}
+        if len(now) == len(self.old) and not all(map(_is_same, now, self.old)):
+            for key in filter(now.__contains__, self.old):
+                self.write(key, ABSENT)
+                self.write(key, now[key])
 
 
 class _ClassCopy(_Copy):
@@ -325,7 +438,7 @@ class _ClassCopy(_Copy):
         return dict(vars(self.holder))
 
     def write(self, key: str, value: object) -> None:
-        if value is _ABSENT:
+        if value is ABSENT:
             delattr(self.holder, key)
         else:
             setattr(self.holder, key, value)
@@ -337,7 +450,7 @@ class _SlotsCopy(_Copy):
 
     def write(self, key: str, value: object) -> None:
         slot = _list_slots(self.holder)[key]
-        if value is _ABSENT:
+        if value is ABSENT:
             slot.__delete__(self.holder)
         else:
             slot.__set__(self.holder, value)
@@ -348,7 +461,7 @@ class _CellCopy(_Copy):
         return _read_cell(self.holder)
 
     def write(self, key: str, value: object) -> None:
-        if value is _ABSENT:
+        if value is ABSENT:
             del self.holder.cell_contents
         else:
             self.holder.cell_contents = value
@@ -383,39 +496,20 @@ def is_memo(holder: object) -> bool:
     return type(holder) is _MEMO
 
 
-class _ArrayCopy(_Copy):
-    def __init__(self, path: str, holder: "Tensor | numpy.ndarray"):
-        self.path = path
-        self.holder = holder
-        self.old = {"": holder.detach().clone() if isinstance(holder, Tensor) else holder.copy()}
-
-    def read(self) -> dict[str, object]:
-        return {"": self.holder}
-
-    def is_same(self, old: Any, new: Any) -> bool:
-        if isinstance(old, Tensor):
-            return tensors.checksum(old) == tensors.checksum(new)
-        return old.tobytes() == new.tobytes()
-
-    def write(self, key: str, value: Any) -> None:
-        if not isinstance(self.holder, Tensor):
-            self.holder[...] = value
-        elif self.holder.shape == value.shape:
-            self.holder.detach().copy_(value)
-        else:
-            self.holder.data = value.clone()
+def read_generator(generator: Any) -> object:
+    """Returns the state of one of the `GENERATORS`."""
+    if isinstance(generator, random.Random):
+        return None if isinstance(generator, random.SystemRandom) else generator.getstate()
+    if isinstance(generator, torch.Generator):
+        return generator.get_state().tolist()
+    if isinstance(generator, numpy.random.RandomState):
+        return generator.get_state()
+    return generator.bit_generator.state
 
 
 class _GeneratorCopy(_Copy):
     def read(self) -> dict[str, object]:
-        generator = self.holder
-        if isinstance(generator, random.Random):
-            return {"": generator.getstate()}
-        if isinstance(generator, torch.Generator):
-            return {"": generator.get_state().tolist()}
-        if isinstance(generator, numpy.random.RandomState):
-            return {"": generator.get_state()}
-        return {"": generator.bit_generator.state}
+        return {"": read_generator(self.holder)}
 
     def is_same(self, old: object, new: object) -> bool:
         return repr(old) == repr(new)

@@ -4,7 +4,9 @@ The weights' file has the module's tensors by their names, except for large froz
 the rest, and a JSON text that says what its tensors are.
 """
 
+import contextlib
 import json
+import os
 from collections.abc import Collection, Mapping
 from typing import Any, TypedDict
 
@@ -50,6 +52,12 @@ class StoredFile:
     def __init__(self, file: int, entries: list[messages.TensorEntry]):
         self._file = file
         self.entries = {entry["name"]: entry for entry in entries}
+
+    def keep_open(self, until: contextlib.ExitStack) -> "StoredFile":
+        """Returns a copy that outlasts the message that has brought the file."""
+        file = os.dup(self._file)
+        until.callback(os.close, file)
+        return StoredFile(file, list(self.entries.values()))
 
     def __contains__(self, name: str) -> bool:
         return name in self.entries

@@ -1,0 +1,16 @@
+namespace DivCo.Training.Children;
+
+/// <summary>The values that a step carries from one step to the next without declaring them, so that no checkpoint has them.</summary>
+/// <param name="Names">Their paths, such as step.ema.</param>
+/// <param name="Remark">The text for users, with the line that declares them. It follows the trial's name.</param>
+internal sealed record CarriedState(IReadOnlyList<string> Names, string Remark)
+{
+    private const int MaxNames = 256;
+
+    /// <summary>Returns a copy of bounded size, without control characters.</summary>
+    public CarriedState Clean() =>
+        new(
+            [.. Names.Take(MaxNames).Select(ChildFinding.Clean)],
+            string.Concat(ChildException.Shorten(Remark).Select(letter => char.IsControl(letter) ? ' ' : letter))
+        );
+}

@@ -1,0 +1,175 @@
+"""A rehearsal trains one step on one shard, and then undoes it.
+
+Its checksums are a checkpoint's proof. They leave out tensors that never change, so a step can add a frozen network
+to its metrics, and still reproduce the proof.
+"""
+
+import collections
+import contextlib
+import dataclasses
+import io
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from divco._child.data.rows import checksum_batch
+from divco._child.training.carried import Carried
+from divco._child.training.losses import Outcome
+from divco._child.training.object_graph import TensorCopy, is_writable
+from divco._child.training.savepoint import Savepoint
+from divco._child.training.updates import Computed, Training, refuse_write
+from divco._core import messages, tensors
+from divco._core.errors import LostStateError, StepError
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """The updates of a rehearsal.
+
+    Attributes:
+        decays: Those of `Optimizers.end_step`. None to leave out the end of the step.
+        read_rows: Returns new tensors for the shard.
+        repeats: True to compute each update twice, as a worker with several shards does.
+        checks_writes: False if an earlier rehearsal has shown that no update writes to a weight.
+    """
+
+    updates: list[messages.RehearsedUpdate]
+    decays: Mapping[str, float] | None
+    read_rows: Callable[[], Mapping[str, Any]]
+    repeats: bool = False
+    checks_writes: bool = True
+
+
+@dataclasses.dataclass(frozen=True)
+class Call:
+    """A part of a rehearsal that runs the user's code: it computes an update, or applies one."""
+
+    update: str
+    is_applying: bool = False
+    is_repeated: bool = False
+
+
+Observe = Callable[[str, Outcome], None]
+Surround = Callable[[Call], contextlib.AbstractContextManager[None]]
+
+
+class Rehearsals:
+    """Runs the step's code without a trace in the training."""
+
+    def __init__(self, training: Training, carried: Carried):
+        self.training = training
+        self.carried = carried
+        self._state = carried.state
+        self._originals: dict[str, TensorCopy] = {}
+        """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
+
+    @contextlib.contextmanager
+    def experiment(self) -> Iterator[None]:
+        """Undoes and mutes a block that computes updates, but applies none. Only an inexact step needs a copy."""
+        step = self.training.step
+        is_exact = self.training.is_exact
+        savepoint = Savepoint(step, self.carried.take_snapshot) if is_exact else self.save()
+        versions = [weight._version for weight in step.trained.values()]
+        try:
+            with contextlib.redirect_stdout(_Muted()):
+                yield
+        finally:
+            if is_exact and versions != [weight._version for weight in step.trained.values()]:
+                raise LostStateError("an update wrote to a weight while a skip was examined")
+            savepoint.restore()
+
+    def rehearse(self, plan: Plan, observe: Observe = lambda *_: None) -> messages.StateProof:
+        """Returns checksums of the rows, of each update's gradients, and of the state after the step."""
+        with muting():
+            return self.run(plan, self.save(), observe, lambda _: contextlib.nullcontext())
+
+    def save(self) -> Savepoint:
+        """Returns a savepoint with all that a step may change."""
+        state = self._state
+        self._keep_originals()
+        changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
+        groups = [changing, state.capture().tensors, self.training.optimizers.averages]
+        written = [tensor for group in groups for tensor in group.values()]
+        originals = [(copy, state.initial[name]) for name, copy in self._originals.items()]
+        return Savepoint(self.training.step, self.carried.take_snapshot, written, originals)
+
+    def run(self, plan: Plan, savepoint: Savepoint, observe: Observe, surround: Surround) -> messages.StateProof:
+        """Like `rehearse`, with a context around each call. Returns to the savepoint afterwards."""
+        training = self.training
+
+        def compute(step: int, call: Call) -> Computed:
+            with surround(call):
+                name = call.update
+                return training.compute(step, name, [0], lambda _: plan.read_rows(), lambda one: observe(name, one))
+
+        try:
+            rows = checksum_batch(plan.read_rows())
+            updates = {}
+            for update in plan.updates:
+                name = update["name"]
+                with self._refusing_writes(name, plan.checks_writes):
+                    computed = compute(update["step"], Call(name))
+                    if plan.repeats:
+                        computed = compute(update["step"], Call(name, is_repeated=True))
+                updates[name] = self._checksum_update(computed)
+                with surround(Call(name, is_applying=True)):
+                    training.apply(computed, 1, computed.unreached, update["rates"])
+            if plan.decays is not None:
+                training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
+            return {"rows": rows, "updates": updates, "state": self._checksum_state()}
+        finally:
+            savepoint.restore()
+
+    def _checksum_update(self, computed: Computed) -> str:
+        training = self.training
+        places = training.places[computed.update]
+        gradients = tensors.checksum(training.slots[0][places.start : places.end])
+        buffers = training.buffers.checksum_changes(places.layout.split(training.slots[0]), places.buffers)
+        return tensors.combine([gradients, buffers])
+
+    def _checksum_state(self) -> str:
+        now = tensors.checksum_each(self._state.mutable)
+        weights = [checksum for name, checksum in now.items() if checksum != self._state.initial.get(name)]
+        return tensors.combine([*weights, self._state.capture().checksum()])
+
+    def _keep_originals(self) -> None:
+        """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""
+        step = self.training.step
+        mutable = self._state.mutable
+        untrained = [name for name in mutable if name in step.parameters and name not in step.trained]
+        unchanged = self._state.list_unchanged([name for name in untrained if is_writable(mutable[name])])
+        self._originals = {name: self._originals.get(name) or TensorCopy(mutable[name]) for name in unchanged}
+
+    @contextlib.contextmanager
+    def _refusing_writes(self, update: str, is_checked: bool) -> Iterator[None]:
+        """Raises StepError if an update changes a weight, which only `apply` may do."""
+        if not is_checked or not self.training.is_exact:
+            yield
+            return
+        before = tensors.checksum_each(self._state.mutable)
+        yield
+        self.training.step.check_parameters(update)
+        for name, checksum in tensors.checksum_each(self._state.mutable).items():
+            if checksum != before[name]:
+                raise refuse_write(update, name)
+
+
+@contextlib.contextmanager
+def muting() -> Iterator[None]:
+    """Mutes prints, which would show a step twice."""
+    muted = _Muted()
+    try:
+        with contextlib.redirect_stdout(muted):
+            yield
+    except Exception as error:
+        if not isinstance(error, StepError):  # no real step will follow, and the user may be debugging
+            print("".join(muted.last), end="")
+        raise
+
+
+class _Muted(io.TextIOBase):
+    def __init__(self) -> None:
+        self.last: collections.deque[str] = collections.deque(maxlen=200)
+
+    def write(self, text: str) -> int:
+        self.last.append(text)
+        return len(text)

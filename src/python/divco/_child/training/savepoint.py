@@ -1,0 +1,60 @@
+"""The one way to undo the user's code, be it a rehearsal, an experiment or a measurement."""
+
+from collections.abc import Callable, Collection, Iterable
+
+import torch
+from torch import Tensor
+
+from divco._child.training.object_graph import Snapshot, TensorCopy, is_writable
+from divco._child.training.step import Step
+from divco._core import tensors
+from divco._core.errors import LostStateError
+
+
+class Savepoint:
+    """A step's Python objects, its modes, its declared state and some of its tensors, as they are now.
+
+    Args:
+        take_snapshot: Returns a snapshot of the Python objects, without the given tensors.
+        written: The tensors to copy to the host.
+        originals: Earlier copies of tensors that hardly ever change, with their checksums.
+    """
+
+    def __init__(
+        self,
+        step: Step,
+        take_snapshot: Callable[[list[Tensor]], Snapshot],
+        written: Iterable[Tensor] = (),
+        originals: Collection[tuple[TensorCopy, str]] = (),
+    ):
+        self._step = step
+        self._originals = dict(originals)
+        self._declared = step.declared.capture()
+        self._checksum = self._declared.checksum()
+        copied = dict.fromkeys([*written, *self._declared.tensors.values()])
+        self._copies = {tensor: TensorCopy(tensor) for tensor in copied if is_writable(tensor)}
+        self._modes = [(layer, layer.training) for layer in step.module.modules()]  # a snapshot skips scripted ones
+        self.objects = take_snapshot([*step.tensors.values(), *copied])
+
+    def restore(self) -> None:
+        """Returns to the savepoint, as often as needed."""
+        self._step.prepare(None)
+        try:
+            self.objects.restore()
+            self._restore_tensors()
+
+            # A state_dict may return copies, of tensors that the snapshot can't reach or has no room for.
+            if self._step.declared.capture().checksum() != self._checksum:
+                self._step.declared.install(self._declared.tree, self._declared.tensors.__getitem__)
+        except (torch.OutOfMemoryError, MemoryError) as error:
+            raise LostStateError("the step ran out of memory while it undid a rehearsal or a measurement") from error
+        for layer, mode in self._modes:
+            if layer.training != mode:
+                layer.training = mode
+
+    def _restore_tensors(self) -> None:
+        for copy in self._copies.values():
+            copy.restore()
+        for copy, checksum in tensors.checksum_each({copy: copy.tensor for copy in self._originals}).items():
+            if checksum != self._originals[copy]:
+                copy.restore()
