@@ -62,6 +62,22 @@ class WithAfter(Wide):
             self.base[1].weight.data.mul_(0.5)
 
 
+class WithState(Wide):
+    """Has a full pool for each shard, and reads a replicated matrix."""
+
+    per_shard = ("pool",)
+    replicated = ("teacher",)
+
+    def setup(self):
+        super().setup()
+        self.pool = collections.deque(maxlen=4)
+        self.teacher = [torch.ones(WIDTH, WIDTH)]
+
+    def loss(self, x, y, batch):
+        self.pool.extend((x @ self.teacher[0][:8])[: 1 if self.pool else 4])
+        return super().loss(x, y, batch)
+
+
 class InBf16(Wide):
     def setup(self):
         super().setup()
@@ -187,6 +203,14 @@ class TestOnGpu:
 
     def test_nor_does_an_own_fused_Adam(self):
         self.assert_ordinary_steps(OwnAdam, waits=0)
+
+    def test_nor_do_a_full_pool_and_replicated_tensors(self):
+        self.assert_ordinary_steps(WithState, waits=0)
+
+    def test_a_pool_that_two_workers_exchange_has_the_bits_of_one_worker(self):
+        pair = Trial(WithState, workers=2, device="cuda")
+        self.workers += [child.worker for child in pair.children]
+        assert pair.train(4).hash() == self.start(WithState).train(4).hash()
 
     def test_a_method_after_an_update_costs_one_wait(self):
         self.assert_ordinary_steps(WithAfter, waits=1)

@@ -11,6 +11,7 @@ import random
 import sys
 import threading
 import types
+from unittest import mock
 
 import divco
 import hidden_steps
@@ -185,17 +186,21 @@ class TestKinds:
             trial = Trial(create, shards=1).train(4)
         assert_as_in_loop(trial, create)
 
+    @pytest.mark.long
     def test_a_method_after_an_update_changes_it_for_the_whole_step(self, kind):
         create = create_step("replicated", KINDS[kind][0], in_after=KINDS[kind][1])
         assert_as_in_loop(assert_one_hash(create), create)
 
+    @pytest.mark.long
     def test_only_a_single_shard_may_change_replicated_state(self, kind):
         create = create_step("replicated", *KINDS[kind])
         assert_as_in_loop(Trial(create, shards=1).train(3), create)
         with pytest.raises(StepError, match=r"g changes kept.*after.*per_shard"):
             Trial(create)
 
-    @pytest.mark.parametrize(("rule", "shards"), [("per_shard", 2), ("replicated", 1)])
+    @pytest.mark.parametrize(
+        ("rule", "shards"), [pytest.param("per_shard", 2, marks=pytest.mark.long), ("replicated", 1)]
+    )
     def test_a_skip_drops_the_changes(self, kind, rule, shards):
         trial = Trial(create_step(rule, *KINDS[kind], bad_step=1), shards).train(1)
         assert trial.hash() == trial.train(2).hash()
@@ -241,14 +246,23 @@ class TestRules:
             trial.train(4)
         assert not trial.worker.step.module.mean.any()
 
-    def test_a_nan_in_the_state_skips_the_update_and_is_named(self):
-        create = create_step("per_shard", lambda s: [], lambda s, x: len(append(s, torch.tensor(-1.0).log())))
-        trial = Trial(create, workers=2).train(1)
+    @pytest.mark.parametrize(("rule", "shards"), [("per_shard", 2), ("replicated", 1)])
+    def test_a_nan_in_the_state_skips_the_update_and_is_named(self, rule, shards):
+        create = create_step(rule, lambda s: [torch.ones(())], lambda s, x: len(append(s, (-s.kept[0]).log())))
+        trial = Trial(create, shards, workers=shards).train(1)
         assert trial.records[0]["has_bad_buffers"]
-        assert trial.worker.step.module.kept == []
-        found = send(trial.worker.checks.examine, step=0, update="g", shard=1, batch=trial.find_batch(1), seconds=60)
+        assert trial.worker.step.module.kept == [1]
+        found = send(trial.worker.checks.examine, step=0, update="g", shard=0, batch=trial.find_batch(0), seconds=60)
         assert "kept" in found["fault"]["target"]
         assert "log" in found["fault"]["origin"]["event"]
+
+    def test_an_error_in_a_later_shard_drops_the_changes_of_all(self, monkeypatch):
+        trial = Trial(create_step("per_shard", *KINDS["parameter"])).train(1)
+        before = trial.hash()
+        monkeypatch.setattr(Base, "loss", mock.Mock(side_effect=[torch.ones((), requires_grad=True), EOFError]))
+        with pytest.raises(EOFError):
+            trial.train(2)
+        assert trial.hash() == before
 
     def test_a_longer_path_has_its_own_rule(self):
         class Nested(Base):
@@ -284,6 +298,7 @@ class TestRules:
         assert torch.equal(found["codes"], expected["codes"])
         assert torch.equal(found["zeros"].signbit(), expected["zeros"].signbit())
 
+    @pytest.mark.long
     @pytest.mark.parametrize(
         "case",
         [case for case in hidden_steps.CASES + hidden_steps.RARE_CASES if case.named.startswith("step.")],
@@ -291,6 +306,29 @@ class TestRules:
     def test_one_line_fixes_a_step_with_a_hidden_attribute(self, case):
         path = case.named.removeprefix("step.") or "scheduler"
         assert_one_hash(type("Declared", (case,), {"per_shard": (path,)}), steps=8)
+
+
+@pytest.mark.long
+@pytest.mark.needs("diffusers", "torchmetrics")
+class TestLibraries:
+    def test_the_average_of_diffusers(self):
+        from diffusers.training_utils import EMAModel
+
+        def follow(step, _):
+            step.kept.step(step.G.parameters())
+            return step.kept.shadow_params[0].sum()
+
+        create = create_step("replicated", lambda s: EMAModel(s.G.parameters()), in_after=follow)
+        assert_as_in_loop(assert_one_hash(create), create)
+
+    def test_a_metric_that_an_epochs_end_resets(self):
+        from torchmetrics import MeanMetric
+
+        def add(step, x):
+            step.kept.update(x)
+            return step.kept.compute()
+
+        assert_one_hash(create_step("per_shard", lambda s: MeanMetric(), add, lambda s, n: n == 3 and s.kept.reset()))
 
 
 class TestRefusals:
@@ -448,5 +486,4 @@ class TestBudgets:
                     states.end_shard(changes, shard)
                     moved += changes.write(file)
         gradients = sum(weight.nbytes for weight in cycle.parameters())
-        print(f"{moved} bytes for {gradients} bytes of gradients")
         assert gradients < moved <= 1.2 * gradients

@@ -13,7 +13,7 @@ public enum UpdateOutcome
     [JsonStringEnumMemberName("bad_gradient")]
     BadGradient,
 
-    /// <summary>Skipped, because a buffer would get a NaN or an infinity. The gradient is finite.</summary>
+    /// <summary>Skipped, because a buffer or a declared tensor would get a NaN or an infinity. The gradient is finite.</summary>
     [JsonStringEnumMemberName("bad_buffers")]
     BadBuffers,
 

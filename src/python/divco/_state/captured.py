@@ -3,13 +3,15 @@
 import contextlib
 import dataclasses
 import json
-import operator
+import marshal
 from typing import Any
 
 import torch
 from torch import Tensor
 
 from divco._core import tensors
+
+_PLAIN_FORMAT = 2  # later formats of marshal also show which objects are shared
 
 
 @dataclasses.dataclass
@@ -30,31 +32,34 @@ class Captured:
         return Captured(self.tree, {name: _copy_on_write(tensor) for name, tensor in self.tensors.items()})
 
     def is_same(self, other: "Captured") -> bool:
-        if not is_same_tree(self.tree, other.tree):
-            return False
-        return all(is_same_tensor(tensor, other.tensors[name]) for name, tensor in self.tensors.items())
+        return is_same_tree(self.tree, other.tree) and not list_changed(self.tensors, other.tensors)
 
 
 def is_same_tree(one: Any, other: Any) -> bool:
-    """Returns True if two trees have the same JSON. Unlike ==, it tells 1 from 1.0, and accepts NaN."""
-    if type(one) is not type(other):
+    """Returns True if two trees are equal. Unlike ==, it tells 1 from 1.0, and accepts NaN."""
+    if type(one) is list and type(other) is list and len(one) != len(other):
         return False
-    if type(one) is dict:
-        return list(one) == list(other) and is_same_tree(list(one.values()), list(other.values()))
-    if type(one) is list:
-        return len(one) == len(other) and (all(map(operator.is_, one, other)) or all(map(is_same_tree, one, other)))
-    return one is other or repr(one) == repr(other)
+    return one is other or marshal.dumps(one, _PLAIN_FORMAT) == marshal.dumps(other, _PLAIN_FORMAT)
 
 
 def is_same_form(one: Tensor, other: Tensor) -> bool:
     return one.shape == other.shape and one.dtype == other.dtype and one.device == other.device
 
 
-def is_same_tensor(one: Tensor, other: Tensor) -> bool:
-    """Compares all bits. A GPU waits, unless both tensors share their memory."""
-    if not is_same_form(one, other):
+def list_changed(old: dict[str, Tensor], new: dict[str, Tensor]) -> list[str]:
+    """Returns the tensors that are new, or have other bits. A GPU waits once, unless all pairs share their memory."""
+    differs = tensors.read_numbers({name: _differs(old.get(name), tensor) for name, tensor in new.items()})
+    return [name for name in new if differs[name]]
+
+
+def _differs(old: Tensor | None, new: Tensor) -> Tensor | bool:
+    if old is None or not is_same_form(old, new):
+        return True
+    if _locate(old) == _locate(new):
         return False
-    return _locate(one) == _locate(other) or torch.equal(tensors.flatten(one), tensors.flatten(other))
+    one = tensors.flatten(old)
+    other = tensors.flatten(new)
+    return (one != other).any() if new.is_cuda else not torch.equal(one, other)
 
 
 def _locate(tensor: Tensor) -> tuple[object, ...]:

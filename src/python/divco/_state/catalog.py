@@ -9,6 +9,8 @@ from typing import Any
 import numpy
 import torch
 from torch import Tensor, nn
+from torch.optim import Optimizer
+from torch.optim.lr_scheduler import LRScheduler
 
 from divco._core import tensors
 from divco._state import objects
@@ -56,7 +58,7 @@ class Catalog:
         self.is_complete = is_complete
         self.links = Names()
         self.hidden: dict[int, frozenset[str]] = {}
-        self._classes = {objects.name_class(kind): kind for kind in _STANDARD_CLASSES}
+        self._classes: dict[str, type] = {objects.name_class(kind): kind for kind in _STANDARD_CLASSES}
         self._memories: set[int] = set()
         for factory in (dict, float, int, list, set):
             self.links.add(f"class {factory.__name__}", factory)
@@ -102,7 +104,7 @@ class Catalog:
             elif isinstance(value, (Tensor, numpy.ndarray)):
                 if id(value) not in self.links.by_id and _is_writable(value):
                     originals.add(path, value)
-            elif id(value) not in self.links.by_id or roots.get(path) is value and not isinstance(value, nn.Module):
+            elif id(value) not in self.links.by_id or path in roots:  # a root may also be a holder
                 if not isinstance(value, (tuple, frozenset)):
                     originals.add(path, value)
                 waiting += self._enter(path, value)
@@ -136,7 +138,7 @@ class Catalog:
 
 def _may_create(kind: type) -> bool:
     """Other standard classes could stand for a file or a process."""
-    return not objects.is_standard(kind.__module__) or issubclass(kind, (nn.Module, torch.optim.Optimizer))
+    return not objects.is_standard(kind.__module__) or issubclass(kind, (nn.Module, Optimizer, LRScheduler))
 
 
 def _identify_memory(tensor: Tensor) -> int:

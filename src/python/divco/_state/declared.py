@@ -5,6 +5,7 @@ import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+import torch
 from torch import Tensor, nn
 
 from divco._core.errors import ChangedError, StepError, format_names, summarize
@@ -153,12 +154,6 @@ class DeclaredState:
         stored = tree.get(REPLICATED, {}) | tree.get(PER_SHARD, {})
         return {rule: {path: stored[path] for path in stored if path in self._sources[rule]} for rule in _RULES}
 
-    def check(self, tree: Mapping[str, Any]) -> None:
-        """Raises ChangedError if a tree has state that the module doesn't declare. Other state keeps its value."""
-        for rule in _RULES:
-            if gone := [path for path in tree.get(rule, {}) if path not in self._sources[rule]]:
-                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the step's {rule} state doesn't")
-
     def install(
         self,
         tree: Mapping[str, Any],
@@ -178,13 +173,15 @@ class DeclaredState:
             if inside:
                 tree = {key: _select(part, inside) for key, part in tree.items()}
                 state = DeclaredState(self._module, self._catalog.device, None, inside, tree.get("paths", {}))
-            state.check(tree)
+            state._check_paths(tree)
             if undo is not None:
                 before = state.capture().copy()
                 undo.callback(state.install, before.tree, before.tensors.__getitem__)
             for rule in _RULES:
                 state.install_rule(rule, tree.get(rule, {}), read)
-        except (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError) as error:
+        except (torch.OutOfMemoryError, torch.AcceleratorError):
+            raise
+        except (ArithmeticError, AttributeError, LookupError, RuntimeError, TypeError, ValueError) as error:
             raise ChangedError(f"the checkpoint's declared state doesn't fit the step: {summarize(error)}") from error
 
     def install_rule(self, rule: str, tree: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
@@ -192,6 +189,12 @@ class DeclaredState:
         decoder = Decoder(self._catalog, self._originals[rule], read)
         for path, node in tree.items():
             self._sources[rule][path].decode(decoder, node)
+
+    def _check_paths(self, tree: Mapping[str, Any]) -> None:
+        """Raises ChangedError if a tree has state that the module doesn't declare. Other state keeps its value."""
+        for rule in _RULES:
+            if gone := [path for path in tree.get(rule, {}) if path not in self._sources[rule]]:
+                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the step's {rule} state doesn't")
 
     def _create_encoder(self, rule: str, found: dict[str, Tensor]) -> Encoder:
         return Encoder(self._catalog, self._originals[rule], found, stacks=rule == PER_SHARD)

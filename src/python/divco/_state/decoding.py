@@ -121,8 +121,7 @@ class Decoder:
         if "value" in items:
             return list(map(NUMBERS[items["value"]], items["content"]))
         if "tensor" in items:
-            # Unlike a view, each of these has its own version for autograd.
-            return self._remember(items, [row.data for row in self._decode_tensor(items, None).unbind()])
+            return self._remember(items, _unstack(self._decode_tensor(items, None)))
         if items["records"] == "tuple":
             return list(zip(*map(self._decode_items, items["items"])))
 
@@ -159,6 +158,12 @@ class Decoder:
             raise ValueError(f"the tensor {name} is used twice")
         self._used.add(name)
         return self._read(name).detach()
+
+
+def _unstack(stacked: Tensor) -> list[Tensor]:
+    if stacked.numel() == 0:  # its shape could promise any number of items
+        raise ValueError("a stack of tensors is empty")
+    return [row.data for row in stacked.unbind()]  # unlike views, these have their own versions for autograd
 
 
 def _create_generator(name: str, state: Any) -> Any:

@@ -62,7 +62,8 @@ class UnstorableError(StepError):
     def __init__(self, path: str, found: str):
         super().__init__(
             f"{path} is {found}, which divco can't store. Use numbers, strings, tensors, arrays, containers and plain "
-            "objects, list only the attributes that change, or give its owner state_dict and load_state_dict"
+            "objects, list only the attributes that change, or let __init__ create an owner with state_dict and "
+            "load_state_dict"
         )
 
 
@@ -213,7 +214,8 @@ class Encoder:
         node: Node = {}
         if kind is not tuple:
             by_id = dict(zip(map(id, items), items))
-            named = [self._seen, self._originals.by_id, self._catalog.links.by_id, *(one for one, _ in self._packs)]
+            named = [one for one, _ in self._packs]
+            named += [self._seen, self._originals.by_id, self._catalog.links.by_id]
             if len(by_id) < len(items) or not all(by_id.keys().isdisjoint(one.keys()) for one in named):
                 return None
             self._packs.append((by_id, node))
@@ -229,7 +231,7 @@ class Encoder:
 
     def _can_stack(self, items: list[Tensor]) -> bool:
         first = items[0]
-        if first.layout != torch.strided or not (self._stacks or first.numel() == 1):
+        if first.layout != torch.strided or first.numel() == 0 or not (self._stacks or first.numel() == 1):
             return False
         if any(item.requires_grad and item.is_leaf for item in items):
             return False

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from divco._state.objects import is_standard
+from divco._state.places import PER_SHARD, REPLICATED
 
 _DEPTH = 3
 
@@ -14,7 +15,7 @@ class Mentions:
     """The content of the methods of some classes, and of the functions and classes that these mention in turn.
 
     Attributes:
-        names: The names of attributes and globals, and the strings that `setattr` may get.
+        names: The names of attributes and globals, and the strings of the functions that declare no state.
     """
 
     def __init__(self, classes: Iterable[type]):
@@ -62,5 +63,5 @@ def _list_names(code: types.CodeType) -> Iterator[str]:
     for constant in code.co_consts:
         if isinstance(constant, types.CodeType):
             yield from _list_names(constant)
-        elif isinstance(constant, str) and "setattr" in code.co_names:
+        elif isinstance(constant, str) and {PER_SHARD, REPLICATED}.isdisjoint(code.co_names):
             yield constant

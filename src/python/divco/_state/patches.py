@@ -11,23 +11,21 @@ import torch
 from torch import Tensor
 
 from divco._core import tensors
-from divco._state.captured import Captured, is_same_form, is_same_tensor, is_same_tree
+from divco._state.captured import Captured, is_same_tree, list_changed
 
 _LENGTH_BYTES = 8
 _BLOCK_BYTES = 64
 _LARGEST_WHOLE_BYTES = 256
-"""A smaller tensor travels even if it hasn't changed, so a GPU needn't compare it."""
 
 
 def create_patch(old: Captured, new: Captured) -> Captured:
     """Returns the difference between two copies."""
     forms = {}
-    content = {}
-    for name, tensor in new.tensors.items():
-        parts = _subtract_tensor(old.tensors.get(name), tensor)
-        if parts is not None:
-            forms[name] = {**tensors.describe(name, tensor), "device": tensor.device.type}
-            content |= {f"{name} {key}": part for key, part in parts.items()}
+    content: dict[str, Tensor] = {}
+    for name in list_changed(old.tensors, new.tensors):
+        tensor = new.tensors[name]
+        forms[name] = {**tensors.describe(name, tensor), "device": tensor.device.type}
+        content |= {f"{name} {key}": part for key, part in _subtract_tensor(old.tensors.get(name), tensor).items()}
     gone = [name for name in old.tensors if name not in new.tensors]
     return Captured({"tree": _subtract(old.tree, new.tree), "forms": forms, "gone": gone}, content)
 
@@ -133,20 +131,14 @@ def _add(old: Any, patch: Any) -> Any:
     return new
 
 
-def _subtract_tensor(old: Tensor | None, new: Tensor) -> dict[str, Tensor] | None:
-    """Returns the rows that have moved, and the blocks of bytes that still differ then. None for equal tensors."""
-    if old is None or old.dtype != new.dtype or old.device != new.device:
-        return {"whole": new}
-    if not new.is_cuda and is_same_tensor(old, new):
-        return None
-    if new.nbytes <= _LARGEST_WHOLE_BYTES:
+def _subtract_tensor(old: Tensor | None, new: Tensor) -> dict[str, Tensor]:
+    """Returns the rows that have moved, and the blocks of bytes that still differ then."""
+    if old is None or old.dtype != new.dtype or old.device != new.device or new.nbytes <= _LARGEST_WHOLE_BYTES:
         return {"whole": new}
 
     moves = _find_moves(old, new)
     blocks = _split_blocks(new, new.nbytes)
     positions = (_predict(old, list(new.shape), moves) != blocks).any(1).nonzero().flatten()
-    if is_same_form(old, new) and len(positions) == 0 and len(moves) == 0:
-        return None
     parts = {"moves": moves, "positions": positions.int(), "blocks": blocks[positions]}
     return parts if sum(part.nbytes for part in parts.values()) < new.nbytes else {"whole": new}
 

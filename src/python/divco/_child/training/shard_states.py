@@ -12,7 +12,7 @@ from divco._child.training import finite
 from divco._child.training.step import Step
 from divco._core.errors import LostStateError, StepError
 from divco._state import merging, patches
-from divco._state.captured import Captured, is_same_form, is_same_tensor, is_same_tree
+from divco._state.captured import Captured, is_same_form, is_same_tree, list_changed
 from divco._state.declared import EXTRA_STATE
 from divco._state.places import PER_SHARD, REPLICATED
 
@@ -241,8 +241,9 @@ def _read_shard(tree: dict[str, Any], shard: int, read: Callable[[str], Tensor])
 def _is_same_on_host(old: Captured, new: Captured) -> bool:
     if not is_same_tree(old.tree, new.tree):
         return False
-    pairs = [(old.tensors[name], tensor) for name, tensor in new.tensors.items()]
-    return all(is_same_form(one, other) if one.is_cuda else is_same_tensor(one, other) for one, other in pairs)
+    on_host = {name: tensor for name, tensor in new.tensors.items() if not tensor.is_cuda}
+    has_same_forms = all(is_same_form(old.tensors[name], tensor) for name, tensor in new.tensors.items())
+    return has_same_forms and not list_changed(old.tensors, on_host)
 
 
 def _select(is_skipped: Tensor, old: Captured, new: Captured) -> Captured:
