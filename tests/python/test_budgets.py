@@ -207,7 +207,8 @@ class TestOnGpu:
     def test_nor_do_a_full_pool_and_replicated_tensors(self):
         self.assert_ordinary_steps(WithState, waits=0)
 
-    def test_a_pool_that_two_workers_exchange_has_the_bits_of_one_worker(self):
+    def test_a_pool_that_two_workers_exchange_has_the_bits_of_one_worker(self, monkeypatch):
+        monkeypatch.setattr("divco._child.process.deterministic_operators.register", mock.Mock())  # once per process
         pair = Trial(WithState, workers=2, device="cuda")
         self.workers += [child.worker for child in pair.children]
         assert pair.train(4).hash() == self.start(WithState).train(4).hash()

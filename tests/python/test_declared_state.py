@@ -252,7 +252,9 @@ class TestRules:
         trial = Trial(create, shards, workers=shards).train(1)
         assert trial.records[0]["has_bad_buffers"]
         assert trial.worker.step.module.kept == [1]
-        found = send(trial.worker.checks.examine, step=0, update="g", shard=0, batch=trial.find_batch(0), seconds=60)
+        found = send(
+            trial.worker.checks.examine, step=0, update="g", shard=0, batch=trial.find_batch(0), seconds=60, redraw=0
+        )
         assert "kept" in found["fault"]["target"]
         assert "log" in found["fault"]["origin"]["event"]
 

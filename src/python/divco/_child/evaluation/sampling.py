@@ -518,7 +518,7 @@ def _list_changed(live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> l
 
 def _overwrite(tensor: Tensor, values: Tensor) -> None:
     """Copies values, except into a tensor that nothing can write to, and that therefore has them already."""
-    if not object_graph.is_expanded(tensor) and not tensor.is_inference():
+    if not tensors.is_expanded(tensor) and not tensor.is_inference():
         tensor.copy_(values)
 
 

@@ -22,8 +22,9 @@ class StateFiles(messages.StateRole):
         self._listed: tuple[dict[str, Tensor], dict[str, Tensor]] | None = None
 
     def inspect_state(self) -> messages.InspectedState:
-        weights, optimizer, _ = self.live.list_files()
-        named = [pair for file in (weights, optimizer) for pair in sorted(tensors.checksum_each(file).items())]
+        weights, optimizer, frozen = self.live.list_files()
+        changed = {name: tensor for name, tensor in weights.items() if name not in frozen}
+        named = [pair for file in (changed, optimizer) for pair in sorted(tensors.checksum_each(file).items())]
         return {
             "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
             "non_finite": self.live.list_non_finite(weights | optimizer),

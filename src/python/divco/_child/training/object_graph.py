@@ -16,7 +16,6 @@ from torch import Tensor, nn
 
 from divco._bundle.bundle import is_own
 from divco._core import tensors
-from divco._core.tensors import is_expanded as is_expanded
 
 if TYPE_CHECKING:
     import numpy as numpy
@@ -347,7 +346,7 @@ def _can_rewind(array: Any, taken: set[int]) -> bool:
 
 
 def is_writable(tensor: Tensor) -> bool:
-    return tensor.layout == torch.strided and not is_expanded(tensor) and not tensor.is_inference()
+    return tensor.layout == torch.strided and not tensors.is_expanded(tensor) and not tensor.is_inference()
 
 
 def _find_copy(value: Any) -> "type[_Copy] | None":

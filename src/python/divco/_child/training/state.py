@@ -13,7 +13,7 @@ from typing import Any, TypedDict
 import torch
 from torch import Tensor
 
-from divco._child.training import finite, object_graph, serialization
+from divco._child.training import finite, serialization
 from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.shard_states import ShardStates
@@ -243,7 +243,7 @@ def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
     """
     by_size: dict[int, list[str]] = {}
     for name, tensor in frozen.items():
-        if tensors.is_storable(name, tensor) and not object_graph.is_expanded(tensor) and not tensor.is_inference():
+        if tensors.is_storable(name, tensor) and not tensors.is_expanded(tensor) and not tensor.is_inference():
             by_size.setdefault(tensor.nbytes, []).append(name)
 
     chosen: set[str] = set()

@@ -8,8 +8,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from divco._child.training import object_graph
-from divco._core import messages
+from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
@@ -268,7 +267,7 @@ def _choose_rule(tensor: Tensor, places: list[tuple[nn.Module, str]]) -> str | N
     """Returns the rule for a buffer that no module lists. None for a cache, which isn't part of the state."""
     if all(key in getattr(layer, "_non_persistent_buffers_set", ()) for layer, key in places):
         return None
-    if tensor.layout != torch.strided or object_graph.is_expanded(tensor) or tensor.is_inference():
+    if tensor.layout != torch.strided or tensors.is_expanded(tensor) or tensor.is_inference():
         return CONSTANT
     is_frozen = tensor.element_size() == 1 or not any(layer.training for layer, _ in places)
     return CONSTANT if is_frozen and tensor.numel() > _LARGEST_WATCHED else FIRST
