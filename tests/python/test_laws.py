@@ -20,7 +20,8 @@ import pytest
 import stand_in
 from conftest import KERNEL_VARIABLES
 from divco import recipes
-from divco._core import attributes, tensors
+from divco._core import tensors
+from divco._state import descriptions
 from law_steps import CASES, STATEFUL
 from stand_in import send
 
@@ -99,7 +100,7 @@ def test_every_step_can_be_measured_and_continued(case):
 
     # Otherwise, load_into would warn of a step that was built alike.
     trained = whole.worker.state.live.describe_attributes()
-    assert attributes.list_differences(attributes.describe(create()), trained) == []
+    assert descriptions.list_differences(descriptions.describe(create()), trained) == []
 
 
 def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
@@ -199,7 +200,7 @@ class TestProgram:
 
     @pytest.mark.parametrize("case", CASES)
     def test_two_workers_continue_with_the_results_of_one(self, case, whole, continued):
-        assert list_steps(continued[case], "grad_norm")[0] >= STOP
+        assert list_steps(continued[case], "grad_norm")[0] >= STOP, continued[case].remark
         assert STOP + 1 in list_steps(continued[case], "grad_norm")
         assert read_results(continued[case], STEPS) == read_results(whole[case], STEPS)
 

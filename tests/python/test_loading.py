@@ -7,14 +7,16 @@ import pathlib
 import random
 import subprocess
 import sys
+import weakref
 
 import divco
 import numpy
 import pytest
 import torch
 from divco._child.training import state
-from divco._core import attributes, tensors
+from divco._core import tensors
 from divco._core.errors import ChangedError
+from divco._state import descriptions
 from ordinary_steps import Base
 from stand_in import Trial
 from torch import nn
@@ -124,7 +126,7 @@ def measure(step):
 
 
 def describe(step):
-    return tensors.checksum_each(dict(step.named_parameters())), attributes.describe(step)
+    return tensors.checksum_each(dict(step.named_parameters())), descriptions.describe(step)
 
 
 def describe_process():
@@ -261,7 +263,7 @@ def register_cache(tensor):
 
 
 def compare(one, other):
-    return attributes.list_differences(attributes.describe(one), attributes.describe(other))
+    return descriptions.list_differences(descriptions.describe(one), descriptions.describe(other))
 
 
 class TestAttributes:
@@ -299,8 +301,19 @@ class TestAttributes:
 
         assert compare(hold(create(0)), hold(torch.compile(create(1e-6), backend="eager")).eval()) == []
 
+    def test_odd_objects_give_a_small_description(self):
+        class Strict:
+            __slots__ = ()
+
+            def __getattr__(self, name):
+                raise KeyError(name)
+
+        chain = functools.reduce(lambda rest, _: [rest], range(5000), None)
+        odd = [Strict(), weakref.proxy(nn.Module()), chain, ["caption"] * 10**6, {"\udc80": 1}, torch.empty(0), torch]
+        assert len("".join(descriptions.describe(hold(odd))).encode()) < 20_000
+
     def test_strings_stay_secret(self):
-        assert "hunter2" not in str(attributes.describe(hold(["hunter2"])))
+        assert "hunter2" not in str(descriptions.describe(hold(["hunter2"])))
 
 
 class WithBase(Base):

@@ -36,10 +36,10 @@ from torch.utils._pytree import tree_leaves
 
 from divco._client.restoring_modules import borrow
 from divco._client.weights import FACTS, Export
-from divco._core import attributes
 from divco._core.batch import create_batch
 from divco._core.tensors import TYPES
 from divco._program import Json
+from divco._state import descriptions
 
 __all__ = ["export", "export_network"]
 
@@ -165,7 +165,7 @@ def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, _Use]:
         running.pop()
 
     with contextlib.ExitStack() as hooks, torch.no_grad(), torch.compiler.set_stance("force_eager"):
-        for name, module in attributes.walk(step):
+        for name, module in descriptions.walk(step):
             if name and isinstance(module, nn.Module):
                 hooks.enter_context(module.register_forward_pre_hook(functools.partial(enter, name), with_kwargs=True))
                 hooks.enter_context(module.register_forward_hook(leave))

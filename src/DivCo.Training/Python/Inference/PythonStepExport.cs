@@ -70,13 +70,14 @@ public sealed partial record PythonStepExport(
             outline.Row,
             Changed: names.FindAll(name => parts[name].Any(part => !outline.Frozen.ContainsKey(part.Tensor.Name))),
             Frozen: ListLeftOut(outline, weights),
+            outline.Carried?.Clean(),
             outline.Attributes
         );
         File.WriteAllText(Path.Combine(folder, FactsFile), JsonSerializer.Serialize(facts, _json) + "\n");
 
         var frozen = facts.Frozen.Keys.Select(key => key.Split('.')[0]).Distinct().ToList();
         File.WriteAllText(Path.Combine(folder, ReadmeFile), Describe(manifest.Step, names, frozen));
-        string? warning = null;
+        var warning = facts.Carried is null ? null : $"warning: the step {facts.Carried.Remark}";
         return new([.. names.Select(name => $"{name}.safetensors"), FactsFile, ReadmeFile], frozen, warning);
     }
 
@@ -207,6 +208,7 @@ public sealed partial record PythonStepExport(
         IReadOnlyList<TensorForm> Row,
         IReadOnlyList<string> Changed,
         IReadOnlyDictionary<string, string> Frozen,
+        CarriedState? Carried,
         IReadOnlyDictionary<string, JsonElement> Attributes
     );
 }

@@ -5,9 +5,11 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from divco._core import attributes, tensors
+from divco._core import tensors
 from divco._core.errors import format_names
 from divco._program import Json
+from divco._state import descriptions
+from divco._state.places import join
 
 BUILD_ALIKE = "trial.load() builds the step with the trial's arguments and seed"
 
@@ -30,7 +32,7 @@ def compare_frozen(trial: str, live: Mapping[str, Tensor], checksums: Mapping[st
 
 def compare_attributes(trial: str, modules: Mapping[str, nn.Module], facts: Json, advice: str) -> list[str]:
     """Returns a warning if modules weren't built like the trial's. Their keys are their paths in the step."""
-    differences = attributes.list_differences(_describe(modules), facts["attributes"])
+    differences = descriptions.list_differences(_describe(modules), facts["attributes"])
     if not differences:
         return []
     return [
@@ -44,7 +46,7 @@ def explain_searched(trial: str, modules: Mapping[str, nn.Module], searched: Map
     found = _describe(modules)
     unknown = []
     for name, value in searched.items():
-        if any(found.get(path) != wanted for path, wanted in attributes.describe({name: value}).items()):
+        if any(found.get(path) != wanted for path, wanted in descriptions.describe({name: value}).items()):
             unknown.append(f"{name}={value!r}")
     if not unknown:
         return []
@@ -54,9 +56,9 @@ def explain_searched(trial: str, modules: Mapping[str, nn.Module], searched: Map
     ]
 
 
-def _describe(modules: Mapping[str, nn.Module]) -> dict[str, attributes.Description]:
+def _describe(modules: Mapping[str, nn.Module]) -> dict[str, descriptions.Description]:
     return {
-        attributes.join(place, path): description
+        join(place, path): description
         for place, module in modules.items()
-        for path, description in attributes.describe(module).items()
+        for path, description in descriptions.describe(module).items()
     }

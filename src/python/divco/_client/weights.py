@@ -13,10 +13,12 @@ import safetensors.torch
 from torch import Tensor, nn
 
 from divco._client import comparison
-from divco._core import attributes, tensors
+from divco._core import tensors
 from divco._core.errors import StepError, format_names
 from divco._program import AnyPath, Json
+from divco._state import descriptions
 from divco._state.declared import DeclaredState
+from divco._state.places import join
 from divco.steps import Update
 
 FACTS = "step.json"
@@ -136,7 +138,7 @@ class Export:
         """Gives each `divco.number` the trial's value. Returns a warning if a step lacks one that the trial has set."""
         missing = dict(self.facts.get("numbers", {}))
         numbers = self.facts.get("default_numbers", {}) | missing
-        for _, value in attributes.walk(module):
+        for _, value in descriptions.walk(module):
             if isinstance(value, Tensor) and hasattr(value, "divco_number"):
                 name, default = value.divco_number
                 missing.pop(name, None)
@@ -152,7 +154,7 @@ class Export:
     def _load_state(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> None:
         """Loads the buffers that a state_dict leaves out, the declared state and the extra state."""
         try:
-            for name, stored in _select(self._state, attributes.join("buffer", place)).items():
+            for name, stored in _select(self._state, join("buffer", place)).items():
                 module.get_buffer(name).data.copy_(stored)
             if "state.json" in self._state:
                 tree = json.loads(tensors.to_bytes(self._state["state.json"]))["declared"]

@@ -18,8 +18,9 @@ from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
-from divco._core import attributes, messages, tensors
+from divco._core import messages, tensors
 from divco._core.errors import ChangedError, format_names
+from divco._state import descriptions
 from divco._state.captured import Captured
 
 TREE = "state.json"
@@ -88,7 +89,7 @@ class State:
         self._optimizers = optimizers
         untrained = {name: tensor for name, tensor in step.tensors.items() if name not in step.trained}
         self.initial = tensors.checksum_each(untrained)
-        self._attributes = attributes.describe(step.module)
+        self._attributes = descriptions.describe(step.module)
 
         watched = {name: buffer.tensor for name, buffer in step.buffers.items() if buffer.rule != CONSTANT}
         may_change_all = any(step.afters.values()) or not constructor.is_exact
@@ -125,9 +126,9 @@ class State:
         """Returns the checksums of the tensors that still have the values that the step's code has given them."""
         return {name: self.initial[name] for name in self.list_unchanged(self.initial)}
 
-    def describe_attributes(self) -> dict[str, attributes.Description]:
+    def describe_attributes(self) -> dict[str, descriptions.Description]:
         """Describes the attributes that are still as the step was built, and so shouldn't differ in a loaded one."""
-        now = attributes.describe(self._step.module)
+        now = descriptions.describe(self._step.module)
         return {path: first for path, first in self._attributes.items() if now.get(path) == first}
 
     def list_keys(self) -> dict[str, list[str]]:

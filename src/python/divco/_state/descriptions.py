@@ -11,6 +11,7 @@ import itertools
 import numbers
 import sys
 import types
+import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
@@ -18,16 +19,19 @@ import torch
 from torch import Tensor, nn
 
 from divco._core import tensors
+from divco._state import objects
+from divco._state.catalog import LAYER_INTERNALS
+from divco._state.places import join
 
 Description = str | list[float]
 """A string, or for a tensor, a weighted sum and the norm of its values. Unlike a checksum, these survive rounding."""
 
 _MOST_ATTRIBUTES = 20_000
+_LONGEST_PATH = 200
 _MOST_ITEMS = 256
 _MOST_VALUES = 1 << 16
 _ROUNDING = 1e-4
 _HASHED = "sha256:"
-_OF_EVERY_MODULE = frozenset(vars(nn.Module()))
 _CLOSED_PACKAGES = sys.stdlib_module_names - {"argparse", "types"} | {"IPython", "numpy", "torch", "tqdm", "wandb"}
 _WITHOUT_IDENTITY = (type(None), numbers.Number, str, tuple, enum.Enum, torch.dtype)
 
@@ -46,13 +50,12 @@ def walk(root: object) -> Iterator[tuple[str, Any]]:
         if is_registered and isinstance(value, nn.Module):
             waiting += [(join(path, name), _unwrap(layer), True) for name, layer in value._modules.items()]
         for name, part in _list_parts(value):
+            inner = join(path, str(name))
+            if len(inner) > _LONGEST_PATH or not inner.isprintable() or type(part) in weakref.ProxyTypes:
+                continue
             if isinstance(part, _WITHOUT_IDENTITY) or id(part) not in seen:
                 seen[id(part)] = part
-                waiting.append((join(path, str(name)), part, False))
-
-
-def join(path: str, name: str) -> str:
-    return f"{path}.{name}".strip(".")
+                waiting.append((inner, part, False))
 
 
 def describe(root: object) -> dict[str, Description]:
@@ -70,7 +73,7 @@ def describe(root: object) -> dict[str, Description]:
     return dict(tensors.read_numbers(found))
 
 
-def is_alike(one: Description, other: Description) -> bool:
+def _is_alike(one: Description, other: Description) -> bool:
     if isinstance(one, str) or isinstance(other, str):
         return one == other
     return all(abs(left - right) <= _ROUNDING * one[-1] for left, right in zip(one, other))
@@ -81,7 +84,7 @@ def list_differences(found: Mapping[str, Description], trained: Mapping[str, Des
     phrases = []
     for path, own in found.items():
         other = trained.get(path, own)
-        if not is_alike(own, other):
+        if not _is_alike(own, other):
             can_show = all(isinstance(one, str) and _HASHED not in one for one in (own, other))
             phrases.append(f"{path} ({own} instead of {other})" if can_show else path)
     return phrases
@@ -105,7 +108,7 @@ def _unwrap(layer: Any) -> Any:
 def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
     if isinstance(value, nn.Module):
         plain = [
-            (name, part) for name, part in (_list_defaults(value) | vars(value)).items() if name not in _OF_EVERY_MODULE
+            (name, part) for name, part in (_list_defaults(value) | vars(value)).items() if name not in LAYER_INTERNALS
         ]
         registered = [*value._modules.items(), *value._parameters.items(), *value._buffers.items()]
         return [*plain, *((name, part) for name, part in registered if part is not None)]
@@ -122,7 +125,7 @@ def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
         return [] if _is_closed(value) else filled
     if _is_closed(type(value)) or isinstance(value, (type, enum.Enum, Tensor, torch.utils.data.Dataset)):
         return []
-    return [] if isinstance(value, types.ModuleType) else _list_parts(getattr(value, "__dict__", None))
+    return [] if isinstance(value, types.ModuleType) else _list_parts(objects.read_attributes(value))
 
 
 def _list_defaults(module: nn.Module) -> dict[str, object]:
@@ -146,7 +149,7 @@ def _is_closed(definition: Any) -> bool:
 
 
 def _is_shape(items: list[Any] | tuple[Any, ...]) -> bool:
-    return len(items) <= 8 and all(isinstance(item, numbers.Real) for item in items)
+    return len(items) <= 8 and all(issubclass(type(item), numbers.Real) for item in items)
 
 
 def _describe_value(value: Any) -> str:
