@@ -200,6 +200,29 @@ public sealed class MalformedFileTests : IDisposable
     }
 
     [Fact]
+    public Task Reads_of_a_sweep()
+    {
+        var valid =
+            """
+            {"reads": [{"kind": "file", "name": "c.json", "digest": "1", "text": "{}", "seconds": null}],
+             "constructions": [{"key": "1", "trial": 0, "tensors": "1", "rows": "1"}]}
+            """u8.ToArray();
+        var found = Training.Python.SweepReads.Parse(valid).Reads;
+        return Mutate("reads.json", FileMutations.OfJsonFile(valid, 100), path =>
+        {
+            try
+            {
+                Training.Python.SweepReads.Read(new(_folder.Path)).FindRefusal(found);
+                return null;
+            }
+            catch (Training.Children.ChildException e)
+            {
+                return e.Message;
+            }
+        });
+    }
+
+    [Fact]
     public Task Bundle_of_a_step()
     {
         Assert.Null(

@@ -81,6 +81,19 @@ public sealed class StepTrustTests : IDisposable
     }
 
     [Fact]
+    public void Only_the_constructed_step_decides_whether_a_goal_is_missing()
+    {
+        BundleStore.Locate(_step, _sweep.Root, trustsCode: true);
+        var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, "metric: {name: late}"));
+        Assert.Empty(file.Errors);
+
+        Dictionary<string, string> directions = [];
+        Assert.Equal("metric.goal", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Errors.Single().Field);
+        directions["late"] = "maximize";
+        Assert.Equal("maximize", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Spec.Metric.Goal);
+    }
+
+    [Fact]
     public void A_step_without_data_gets_rows_from_Python_and_each_argument_counts_in_its_hash()
     {
         string[] values = ["true", "false", "1", "'1'", "''", "[1]", "[[1], a]"];

@@ -39,7 +39,7 @@ class Demanding(Plain):
 
     def __init__(self):
         super().__init__()
-        if library := os.environ.get("LIBRARY"):  # unset while the step is packed
+        if library := os.environ.get("LIBRARY"):  # unset while divco submit observes the step
             self.part = importlib.import_module(library).Part()
 
     def load_data(self):

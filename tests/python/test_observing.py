@@ -250,7 +250,7 @@ def test_a_secret_that_travels_gets_a_warning(project, top):
 
 
 def test_no_secret_is_stored(project):
-    files = {".env": "A=hush", "login.yaml": "password: hush", "c.json": SECRET}
+    files = {".env": "A=hush", "login.yaml": "password: hush", "c.json": SECRET, "hub.txt": "hush" * 8}
     for name, text in files.items():
         project.write(name, text)
     project.variables["ADDRESS"] = "hush"
@@ -321,7 +321,7 @@ class TestTheProgram:
         edited = "pathlib.Path('c.json').write_text('broken')"
         sweep = self.run(project, monkeypatch, construct, edited, parameters={"arguments.size": ["a", "b"]})
         assert (project.folder / "c.json").read_text() == "broken"
-        assert sweep.trial(0).weights_sha256 == sweep.trial(1).weights_sha256
+        assert sweep[0].weights_sha256 == sweep[1].weights_sha256
         assert sweep._get()["spec"]["metric"] == {"name": "error", "goal": "maximize"}
 
         project.move()
@@ -337,6 +337,10 @@ class TestTheProgram:
         ],
     )
     def test_a_changed_file_without_a_copy_stops_the_next_trial(self, project, monkeypatch, construct, edited, name):
-        settings = {"parameters": {"arguments.size": ["a", "b"]}, "limits": {"max_failed": 0}, "goal": "recent_loss"}
+        settings = {
+            "parameters": {"arguments.size": ["a", "b"]},
+            "limits": {"max_failed": 0, "max_concurrent": 1},
+            "goal": "recent_loss",
+        }
         with pytest.raises(RuntimeError, match=f"{name} has changed"):
             self.run(project, monkeypatch, construct, edited, **settings)

@@ -104,11 +104,11 @@ class TestBudgets:
                 divco.run("photos", step=create_step, progress=False, **settings)
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
-    def test_the_program_starts_three_times_for_a_function(self):
+    def test_the_program_starts_twice_for_a_function(self):
         write_images("photos", "cats", "dogs", "owls")
-        assert self.count_processes(**SIZED) == len(["first-trial", "run", "the server"])
+        assert self.count_processes(**SIZED) == len(["run", "the server"])
 
-    def test_too_few_devices_are_refused_before_the_networks_are_packed(self):
+    def test_too_few_devices_are_refused_before_anything_is_written(self):
         write_images("photos", "cats", "dogs", "owls")
         with pytest.raises(divco.InputError, match="resources.workers.*2.*cpu:1"):
             divco.run("photos", step=create_step, devices="cpu:1", resources={"workers": 2}, shards={"data": 2})

@@ -161,7 +161,7 @@ public sealed class StepServerTests
         scenario.Environment["ROWS_FILE"] = Path.Combine(scenario.Folder, rows);
         var server = await scenario.Server(name, options: ["--allow-code", "--steps-only", .. options]);
 
-        // Packing creates the step too, and reads its rows.
+        // Submitting creates the step too, and reads its rows.
         scenario.Environment.Remove("PYTHONPATH");
         scenario.Environment.Remove("LIBRARY");
         scenario.Environment["ROWS_FILE"] = Path.Combine(scenario.Folder, "rows.txt");

@@ -15,8 +15,8 @@ _PASSWORDS = {"CREDENTIALS", "PASS", "PASSWD", "PASSWORD", "SECRET"}
 _KEYS = {"APIKEY", "AUTH", "KEY", "PAT", "TOKEN"}
 _SHORTEST_KEY = 8
 _ASSIGNED_SECRET = re.compile(
-    r"""(password|secret)\w*["']?\s*[:=]|(token|api.?key|access.?key)["']?\s*[:=]\s*["']?[\w-]{8}"""
-    r"|://[^/\s:]+:[^/\s@]+@|PRIVATE KEY",
+    r"""(password|secret)\w{0,30}["']?\s*[:=]|(token|api.?key|access.?key)["']?\s*[:=]\s*["']?[\w-]{8}"""
+    r"|://[^/\s:]+:[^/\s@]+@|PRIVATE KEY|\A[\w.+/=-]{20,}\s*\Z",
     re.IGNORECASE,
 )
 _FILE_NAME = re.compile(r".+\.[a-z][a-z0-9]*")
