@@ -1,6 +1,7 @@
 """A user's project, whose step is packed and opened in forks of this process. That saves their imports."""
 
 import dataclasses
+import gc
 import io
 import json
 import multiprocessing
@@ -14,6 +15,8 @@ from concurrent.futures import ProcessPoolExecutor
 import stand_in
 import torch
 from divco._bundle import bundle, packing
+from divco._child.data.rows import Rows
+from divco._child.training import seeds
 from divco._child.worker import Worker
 
 HEAD = """
@@ -118,6 +121,7 @@ class Project:
             return pool.submit(function, *arguments).result()
 
     def _enter(self):
+        gc.disable()
         torch.set_num_threads(1)
         os.environ.update(self.variables)
         sys.dont_write_bytecode = True
@@ -136,9 +140,11 @@ class Project:
 
         def open_bundle(worker, **fields):
             worker._load_bundle = lambda _: source
+            worker._open_rows = lambda data, *_: (Rows(data, loaders=0), "")
             worker.expect(reads=known, results=f"{self.folder}/results/sweep")
             return open_step(worker, **fields | {"arguments": arguments})
 
+        seeds._search_modules = list  # this and a fingerprint would take most of the time
         Worker.open = open_bundle
         trial = stand_in.Trial(create=None)
         worker = trial.worker

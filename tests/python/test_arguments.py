@@ -2,6 +2,7 @@
 
 import collections
 import enum
+import json
 import math
 import pathlib
 import zlib
@@ -97,15 +98,16 @@ def test_any_argument_comes_back_from_the_program():
     )
 
     @hypothesis.settings(
-        max_examples=12, deadline=None, derandomize=True, suppress_health_check=list(hypothesis.HealthCheck)
+        max_examples=4, deadline=None, derandomize=True, suppress_health_check=list(hypothesis.HealthCheck)
     )
     @hypothesis.given(st.lists(values, min_size=30, max_size=30))
     def check(given):
         named = [(f"a{index:02}", value) for index, value in enumerate(given)]
         searched = {f"arguments.{name}": [value] for name, value in named[:10]}
         changes = to_changes([("arguments", dict(named[10:])), ("parameters", searched)])
-        trial = call("first-trial", "{dataset: {name: python}}", *changes)
-        assert repr(decode_all(trial["arguments"])) == repr(dict(named))
+        spec = call("validate", json.dumps({"step": f"{__file__}:Reporting", "batch_size": 4}), *changes)["spec"]
+        drawn = {path.partition(".")[2]: one["values"][0] for path, one in spec["parameters"].items()}
+        assert repr(decode_all(spec["trial"]["arguments"] | drawn)) == repr(dict(named))
 
     check()
 

@@ -300,11 +300,10 @@ def test_a_walk_does_not_grow_with_the_captions():
     assert count_objects(20_000) == count_objects(40_000)
 
 
-@pytest.mark.long
-class TestTheProgram:
+class Editing:
     """The first trial edits a file while it trains, as a user would for the next experiment."""
 
-    def run(self, project, monkeypatch, construct, edited, **settings):
+    def run(self, project, monkeypatch, construct, edited, devices="cpu:1", **settings):
         top = f"""
             class Step(Base):
                 @divco.after("fit")
@@ -314,8 +313,11 @@ class TestTheProgram:
             """
         project.write("model.py", write_step(top, construct, "divco.Data(Rows(200, 'data'), Rows(8))"))
         monkeypatch.chdir(project.folder)
-        return divco.run(step="model.py:Step", steps=4, batch_size=8, devices="cpu:1", method="grid", **settings)
+        return divco.run(step="model.py:Step", steps=4, batch_size=8, devices=devices, method="grid", **settings)
 
+
+@pytest.mark.long
+class TestTheProgram(Editing):
     def test_trials_and_a_moved_project_get_the_config_of_the_start(self, project, monkeypatch):
         construct = "self.G.bias.data += json.load(open('c.json')); self.goal = {'error': 'maximize'}"
         edited = "pathlib.Path('c.json').write_text('broken')"
@@ -344,3 +346,11 @@ class TestTheProgram:
         }
         with pytest.raises(RuntimeError, match=f"{name} has changed"):
             self.run(project, monkeypatch, construct, edited, **settings)
+
+
+@pytest.mark.long
+class TestAServer(Editing):
+    def test_a_checkpoint_from_a_server_brings_its_config(self, project, monkeypatch, remote_server):
+        edited = "pathlib.Path('c.json').write_text('broken')"
+        sweep = self.run(project, monkeypatch, CONFIG["construct"], edited, server=remote_server, devices=None)
+        assert sweep[0].load().value == 1

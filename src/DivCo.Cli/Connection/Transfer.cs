@@ -7,6 +7,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using Google.Protobuf;
 using Grpc.Core;
@@ -148,6 +149,27 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         return DownloadAsync(trial.Sweep, new SweepFolder("").GetTrial(trial.Index).GetCheckpoint(checkpoint.Name), to);
     }
 
+    /// <summary>Downloads the configs that the Python step of a checkpoint has read, if it has any.</summary>
+    /// <param name="checkpoint">The checkpoint's folder on this machine.</param>
+    /// <returns>The folder <paramref name="to"/>, which stands in for that of the sweep.</returns>
+    public async Task<SweepFolder> DownloadReadsAsync(string id, string checkpoint, string to)
+    {
+        var sweep = new SweepFolder(to);
+        try
+        {
+            if (PythonCheckpoint.Exists(checkpoint) && !File.Exists(sweep.Reads))
+            {
+                await DownloadAsync(id, Path.GetFileName(sweep.Reads), to);
+            }
+        }
+        catch (CommandException e) when (e.Code == ExitCode.NotFound)
+        {
+            // The step has read nothing, or this user may only view the sweep.
+        }
+
+        return sweep;
+    }
+
     /// <summary>Downloads results into a new folder below <paramref name="to"/>, which appears when all files are complete.</summary>
     /// <param name="folder">A path in the sweep's folder. Empty for the whole sweep, with its uploads. A checkpoint brings its step along.</param>
     public async Task<Download> DownloadAsync(string id, string folder, string to)
@@ -225,8 +247,9 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
                 continue;
             }
 
+            var isReads = header.File == source && source == new SweepFolder(first.SweepId).Reads;
             var isResult =
-                header.File.StartsWith($"{source}/", StringComparison.Ordinal)
+                (isReads || header.File.StartsWith($"{source}/", StringComparison.Ordinal))
                 && SweepFolder.IsResult(header.File.Split('/', 2)[1]);
             var isUpload = IsUpload(header.File) && Path.GetFileNameWithoutExtension(header.File) == header.Sha256;
             if (!isResult && !isUpload)

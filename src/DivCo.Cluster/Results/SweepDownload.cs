@@ -10,7 +10,8 @@ namespace DivCo.Cluster.Results;
 /// their turn comes, and are opened together: an open file can still be read after the sweep has dropped it. All other files are listed at the
 /// start. Otherwise, a sweep that writes pictures faster than the link carries them would make the download ever longer.
 /// </summary>
-internal sealed class SweepDownload(SweepFolder sweep)
+/// <param name="withReads">False to leave out the configs that the sweep's step has read.</param>
+internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
 {
     /// <summary>Number of checkpoints that are open at once. If a trial has more, the newest come first.</summary>
     private const int MaxOpen = 32;
@@ -26,6 +27,11 @@ internal sealed class SweepDownload(SweepFolder sweep)
     public IEnumerable<DownloadItem> ListResults(string folder)
     {
         var path = folder == "" ? sweep.Root : sweep.Resolve(folder);
+        if (path == sweep.Reads)
+        {
+            return SendFile(path);
+        }
+
         return HasCheckpoints(Path.GetDirectoryName(path)!) ? SendCheckpoints(() => [path]) : SendFolder(path);
     }
 
@@ -148,6 +154,12 @@ internal sealed class SweepDownload(SweepFolder sweep)
 
     private IEnumerable<DownloadItem> SendFile(string path)
     {
+        if (path == sweep.Reads && !withReads)
+        {
+            yield return LeaveOut(path, "has the step's configs, which viewers don't get");
+            yield break;
+        }
+
         using var file = TryOpen(path);
         yield return file is null ? LeaveOut(path, Removed) : Hash(file);
     }

@@ -9,6 +9,9 @@ namespace DivCo.Training.Python;
 /// <param name="HasProof">False if nothing would show that the step's files or libraries have changed.</param>
 public sealed record PythonCheckpoint(bool HasProof, TrainedNetworks Networks)
 {
+    /// <summary>Returns true if a folder has the checkpoint of a Python step.</summary>
+    public static bool Exists(string folder) => File.Exists(Path.Combine(folder, CheckpointReader.StepFile));
+
     /// <exception cref="CheckpointException">The checkpoint's step.json is missing or damaged.</exception>
     public static PythonCheckpoint Read(WrittenCheckpoint checkpoint)
     {

@@ -30,6 +30,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
     private SweepFolder? Sweep { get; init; }
 
+    /// <summary>The folder with a copy of the step's configs, if a server has sent the checkpoint. Otherwise null.</summary>
+    private SweepFolder? DownloadedReads { get; init; }
+
     /// <summary>The value of <c>trial.step</c>, with the hash of the bundle. Empty for a built-in task.</summary>
     private string StepName { get; init; } = "";
 
@@ -52,7 +55,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
         try
         {
-            var (folder, sweep, listed) = await GetFolderAsync(
+            var (folder, sweep, listed, reads) = await GetFolderAsync(
                 name ?? arguments.GetValue(Arguments.Checkpoint)!,
                 temporary,
                 arguments,
@@ -76,7 +79,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                         terminal.WriteRemark(warning);
                     }
 
-                    use(checkpoint with { Sweep = sweep, Warn = terminal.WriteRemark });
+                    use(checkpoint with { Sweep = sweep, DownloadedReads = reads, Warn = terminal.WriteRemark });
                     return ExitCode.Ok;
                 },
                 cancel
@@ -171,7 +174,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         var bundle = BundleStore.Locate(StepName, Folder, trustsCode);
         // Other code reads its files as they are now.
-        var sweep = StepName == Trial?.Step ? Sweep ?? SweepFolder.Containing(Folder) : null;
+        var sweep = StepName == Trial?.Step ? DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder) : null;
         return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = sweep } } };
     }
 
@@ -321,7 +324,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         {
             using (trial)
             {
-                return new((await AnyStep.OpenAsync(trial, step)).Path, trial.Folder, Listed: null);
+                var recomputed = (await AnyStep.OpenAsync(trial, step)).Path;
+                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed));
             }
         }
 
@@ -329,10 +333,24 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var folder = connection.Folder is null
             ? (await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path
             : chosen.Path;
-        return new(folder, SweepFolder.Containing(chosen.Path), chosen);
+        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder));
+
+        async Task<SweepFolder?> FetchReadsAsync(string checkpoint) =>
+            connection.Folder is null
+                ? await new Transfer(connection, terminal, cancel).DownloadReadsAsync(
+                    address.Sweep,
+                    checkpoint,
+                    temporary
+                )
+                : null;
     }
 
     /// <param name="Sweep">Null if the user has named the folder.</param>
     /// <param name="Listed">The checkpoint as its trial lists it. Null if the user has named the folder, or if it was recomputed.</param>
-    private sealed record Place(string Folder, SweepFolder? Sweep, Protocol.V1.Checkpoint? Listed);
+    private sealed record Place(
+        string Folder,
+        SweepFolder? Sweep,
+        Protocol.V1.Checkpoint? Listed,
+        SweepFolder? DownloadedReads = null
+    );
 }

@@ -159,7 +159,9 @@ internal sealed class OfflineTrial(
         var path = connection.Folder is null ? Path.Combine(_downloads, Path.GetFileName(nearest.Name)) : nearest.Path;
         if (connection.Folder is null && !Directory.Exists(path))
         {
-            await new Transfer(connection, terminal, cancel).DownloadAsync(nearest, _downloads);
+            var transfer = new Transfer(connection, terminal, cancel);
+            await transfer.DownloadAsync(nearest, _downloads);
+            await transfer.DownloadReadsAsync(Sweep.Id, path, _downloads);
         }
 
         return new CheckpointFolder(path).Find(path, Trial.TrialHash);
@@ -198,7 +200,14 @@ internal sealed class OfflineTrial(
         {
             var results = connection.Folder ?? _downloads;
             var bundle = BundleStore.Locate(spec.Step, results, arguments.GetValue(Arguments.TrustCode));
-            config = config with { Step = config.Step! with { File = bundle, Sweep = Folder } };
+            config = config with
+            {
+                Step = config.Step! with
+                {
+                    File = bundle,
+                    Sweep = connection.Folder is null ? new(_downloads) : Folder,
+                },
+            };
         }
 
         var given = arguments.GetValue(Arguments.Dataset);

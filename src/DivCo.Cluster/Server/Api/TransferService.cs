@@ -96,7 +96,7 @@ internal sealed class TransferService(
 
         // Submitters can train on the uploaded images anyway, but viewers must not get them.
         var mayReadUploads = AccessGate.CallerOf(context.GetHttpContext()).Role > AccessRole.Viewer;
-        var download = new SweepDownload(options.GetSweepFolder(id));
+        var download = new SweepDownload(options.GetSweepFolder(id), withReads: mayReadUploads);
         await Send(download.ListResults(first.Folder));
         var coordinator = grains.GetGrain<ICoordinatorGrain>(id);
         var sweep = await coordinator.Get(withTrials: false) ?? throw ApiErrors.NotFound(id);

@@ -185,7 +185,10 @@ class Reads:
                 read["digest"] = digests.sample_file(path)
                 if not self._is_hidden(path):
                     read["seconds"] = modified
-                    read["text"] = None if text is None or environment.may_have_secret(path, text) else text
+                    is_kept = (
+                        text is not None and not path.endswith(".py") and not environment.may_have_secret(path, text)
+                    )
+                    read["text"] = text if is_kept else None
         self._files[path] = read
 
     def _note_variable(self, name: object) -> None:
