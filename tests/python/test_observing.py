@@ -294,10 +294,11 @@ def test_an_open_handle_gets_advice(project):
 
 
 def test_a_walk_does_not_grow_with_the_captions():
-    def count_objects(captions):
-        return len(list(object_graph.walk({"data": [{"words": ["a"]} for _ in range(captions)]})))
+    def count_objects(parts, captions):
+        return len(list(object_graph.walk({"data": [[{} for _ in range(captions)] for _ in range(parts)]})))
 
-    assert count_objects(20_000) == count_objects(40_000)
+    assert count_objects(1, 20_000) == count_objects(1, 40_000)
+    assert count_objects(100, 5000) < 100_000
 
 
 class Editing:
@@ -313,7 +314,7 @@ class Editing:
             """
         project.write("model.py", write_step(top, construct, "divco.Data(Rows(200, 'data'), Rows(8))"))
         monkeypatch.chdir(project.folder)
-        return divco.run(step="model.py:Step", steps=4, batch_size=8, devices=devices, method="grid", **settings)
+        return divco.run(step="model.py:Step", steps=4, batch_size=8, devices=devices, **settings)
 
 
 @pytest.mark.long
@@ -340,6 +341,7 @@ class TestTheProgram(Editing):
     )
     def test_a_changed_file_without_a_copy_stops_the_next_trial(self, project, monkeypatch, construct, edited, name):
         settings = {
+            "method": "grid",
             "parameters": {"arguments.size": ["a", "b"]},
             "limits": {"max_failed": 0, "max_concurrent": 1},
             "goal": "recent_loss",

@@ -51,6 +51,10 @@ _OPAQUE_MODULES = (
 _MOST_ITEMS = 10_000
 """The walk enters this many items of a container. Larger ones hold data, such as a million captions."""
 
+_MANY_OBJECTS = 50_000
+_LONG_LIST = 256
+"""Data can also come in many parts. So a walk that has found many objects enters only the first item of long lists."""
+
 _MOST_COPIED_BYTES = 256 << 20
 """A snapshot copies loose tensors and arrays up to this size in all, the smallest first."""
 
@@ -74,7 +78,8 @@ def walk(roots: Mapping[str, object]) -> Iterator[tuple[str, Any]]:
         if type(value) not in _ATOMS and id(value) not in seen:
             seen[id(value)] = value
             yield path, value
-            waiting.extend(_list_parts(path, value))
+            is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
+            waiting.extend(_list_parts(path, value[:1] if is_data else value))
 
 
 def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
