@@ -63,6 +63,9 @@ public sealed class PythonReplica : Replica
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 
+    /// <inheritdoc cref="PythonStepOutline.Inputs"/>
+    internal IReadOnlyList<Observation> Inputs => _state.Inputs;
+
     /// <summary>The checksums of the rehearsal from the initial weights.</summary>
     internal StateProof FirstProof => _state.Probe.Proof;
 
@@ -271,9 +274,12 @@ public sealed class PythonReplica : Replica
     {
         var outline = PythonStepOutline.Read(folder, manifest);
         var isKept = manifest.KeptFrom is not null;
+        var otherInputs = new StepObservations(Inputs).ListDifferences(new(outline.Inputs));
         var change = outline switch
         {
             _ when !ComputesAlike(manifest) => null,
+            _ when manifest.Epoch == 0 && otherInputs is [var input, ..] =>
+                $"it differs in {ChildFinding.Clean(input.Name)}",
             { Proof: not null } when !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other rows",
             { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast)),

@@ -56,6 +56,7 @@ internal sealed class PythonState : IDisposable
                 new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard: 0), steps)
             );
             new PythonStepFit(Definition).CheckWeights(config.Spec, Probe.Terms);
+            Inputs = PythonStepInputs.ListOfTrial(Python, config.Step!.IsExact);
         }
         catch
         {
@@ -83,6 +84,9 @@ internal sealed class PythonState : IDisposable
     public SharedFile Changes { get; }
 
     public ProbeResult Probe { get; }
+
+    /// <inheritdoc cref="PythonStepOutline.Inputs"/>
+    public IReadOnlyList<Observation> Inputs { get; }
 
     /// <summary>True until the state is trained or replaced.</summary>
     public bool IsInitial { get; private set; } = true;
@@ -231,6 +235,7 @@ internal sealed class PythonState : IDisposable
             FirstProof = proof is null && Config.Step!.IsExact ? PythonStepOutline.ListParts(Probe.Proof) : null,
             Carried = Python.Carried,
             Row = Probe.Row,
+            Inputs = Inputs,
             Attributes = _listed.Attributes,
             Numbers = Definition.ListNumbers(),
             HasDeclaredState = _listed.HasDeclaredState,

@@ -14,25 +14,14 @@ public static class PythonStepInputs
     /// <exception cref="ChildException">The child has failed.</exception>
     public static (StepObservations Observations, StepGoals Goals) Observe(PythonReplica replica)
     {
-        var (observed, goals) = Observe(replica.Python, replica.Config);
+        var (observed, goals) = Observe(replica.Python, replica.Config, replica.Inputs);
         if (!replica.Config.Step!.IsExact)
         {
             return (observed, goals);
         }
 
-        Observation[] computed =
-        [
-            new(ObservationKind.State, "the initial weights", HashTensors(replica.Python)),
-            new(ObservationKind.Proof, "the result of the first step", Hash(replica.FirstProof)),
-        ];
-        return (
-            observed with
-            {
-                Items = [.. observed.Items, .. computed],
-                HardwareClass = replica.HardwareClass,
-            },
-            goals
-        );
+        var proof = new Observation(ObservationKind.Proof, "the result of the first step", Hash(replica.FirstProof));
+        return (observed with { Items = [.. observed.Items, proof], HardwareClass = replica.HardwareClass }, goals);
     }
 
     /// <summary>Checks a step's own Dataset and observes the step, in a new child that rehearses nothing.</summary>
@@ -50,7 +39,7 @@ public static class PythonStepInputs
             checkedData(PythonStepData.Check(step, config, dataset: null, host.Survey));
         }
 
-        return Observe(step, config);
+        return Observe(step, config, ListOfTrial(step, withWeights: false));
     }
 
     /// <summary>Returns the files and variables that any trial of a sweep has read, and that differ now. Runs none of the user's code.</summary>
@@ -100,7 +89,8 @@ public static class PythonStepInputs
         if (step.IsExact)
         {
             var rows = Hash(replica.Python.Definition.Rows);
-            var result = new StepConstruction(HashCauses(replica), trial, HashTensors(replica.Python), rows);
+            var weights = replica.Inputs.Single(input => input.Kind == ObservationKind.State);
+            var result = new StepConstruction(HashCauses(replica), trial, weights.Value, rows);
             Refuse(SweepReads.Update(step.Sweep!, claim, known => known.Add(result)).FindRefusal(result));
         }
 
@@ -113,7 +103,29 @@ public static class PythonStepInputs
         }
     }
 
-    private static (StepObservations, StepGoals) Observe(PythonStep step, TrainingConfig config)
+    /// <summary>Returns the facts that depend on a trial's arguments: the files and variables that it has read, and its initial weights.</summary>
+    internal static List<Observation> ListOfTrial(PythonStep step, bool withWeights)
+    {
+        var reads =
+            from read in step.ListReads()
+            where read.Digest != StepRead.Written
+            orderby read.Digest
+            select read.ToObservation();
+        var inputs = reads.Distinct().ToList();
+        if (withWeights)
+        {
+            var checksum = step.Child.Call(new SetupRole.ChecksumTensors());
+            inputs.Add(new(ObservationKind.State, "the initial weights", Hash(checksum)));
+        }
+
+        return inputs;
+    }
+
+    private static (StepObservations, StepGoals) Observe(
+        PythonStep step,
+        TrainingConfig config,
+        IEnumerable<Observation> inputs
+    )
     {
         var observed = step.Child.Call(new SetupRole.Observe());
         if (observed.Goals.FindError() is { } error)
@@ -121,15 +133,10 @@ public static class PythonStepInputs
             throw new ChildException(ChildFault.Refused, error);
         }
 
-        var reads =
-            from read in step.ListReads()
-            where read.Digest != StepRead.Written
-            orderby read.Digest
-            select read.ToObservation();
         try
         {
             var observations = new StepObservations(
-                [.. CodeBundle.Read(config.Step!.File).Observations, .. observed.Items, .. reads.Distinct()],
+                [.. CodeBundle.Read(config.Step!.File).Observations, .. observed.Items, .. inputs],
                 SampledRows: observed.SampledRows,
                 Rows: step.Definition.Rows is { } rows ? (long)rows.Count + rows.HeldOut : 0,
                 HasDeclaredData: observed.HasDeclaredData
@@ -159,8 +166,6 @@ public static class PythonStepInputs
         ];
         return Hash(causes);
     }
-
-    private static string HashTensors(PythonStep step) => Hash(step.Child.Call(new SetupRole.ChecksumTensors()));
 
     private static string Hash(object? value) => $"{Digest.Of(JsonSerializer.Serialize(value, ChildRequest.Json))}";
 }

@@ -1,7 +1,9 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
+using DivCo.Training.Data;
 
 namespace DivCo.Training.Python;
 
@@ -29,6 +31,7 @@ internal sealed record PythonStepOutline(
     private static readonly JsonSerializerOptions _json = new()
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
         WriteIndented = true,
         NewLine = "\n",
         TypeInfoResolver = UntrustedJson.WithoutNulls,
@@ -54,6 +57,9 @@ internal sealed record PythonStepOutline(
 
     /// <summary>True if the optimizer's file has declared or extra state, which belongs to the model.</summary>
     public bool HasDeclaredState { get; init; }
+
+    /// <summary>The files and variables that the trial has read, and its initial weights. Another trial needs the same to reuse the checkpoint.</summary>
+    public IReadOnlyList<Observation> Inputs { get; init; } = [];
 
     /// <summary>The step of each network's first update.</summary>
     public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
