@@ -84,6 +84,7 @@ HARMLESS = {
     "code of the script": ({"top": "if __name__ == '__main__': steps = 100"}, edit("100", "200"), []),
     "written log": ({"construct": "print(1, file=open('logs/a.log', 'a'), flush=True)"}, keep, []),
     "cache": ({"construct": "torch.load('t.pt') if os.path.exists('t.pt') else torch.save(1, 't.pt')"}, keep, []),
+    "copy of all variables": ({"construct": "dict(os.environ), os.environ.copy()"}, export(SCRATCH="other"), []),
     "job and token": (
         {"construct": "os.getenv('SLURM_JOB_ID'), os.getenv('HF_TOKEN')"},
         export(SLURM_JOB_ID="2", HF_TOKEN="another-value"),

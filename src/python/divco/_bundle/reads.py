@@ -49,6 +49,7 @@ class Reads:
         self.project = project
         self._files: dict[str, messages.StepRead] = {}
         self._variables: dict[str, messages.StepRead] = {}
+        self._looped: list[str] = []
         self._written: set[str] = set()
         self._stored: dict[str, messages.StepRead] = {}
         self._began = time.time()
@@ -86,7 +87,8 @@ class Reads:
 
     @contextlib.contextmanager
     def watch_variables(self) -> Iterator[None]:
-        with _notify(type(os.environ), "__getitem__", lambda _, name: self._note_variable(name)):
+        kind = type(os.environ)
+        with _notify(kind, "__iter__", self._note_loop), _notify(kind, "__getitem__", self._note_variable):
             yield
 
     @contextlib.contextmanager
@@ -191,12 +193,19 @@ class Reads:
                     read["text"] = text if is_kept else None
         self._files[path] = read
 
-    def _note_variable(self, name: object) -> None:
+    def _note_loop(self, variables: Any) -> None:
+        """A loop or a copy is about to read all variables in their order. It asks for none in particular."""
+        self._looped = [os.fsdecode(name) for name in reversed(variables._data)]
+
+    def _note_variable(self, _: object, name: object) -> None:
+        if self._looped[-1:] == [name]:
+            self._looped.pop()
+            return
         if self._is_busy or not isinstance(name, str) or name in self._variables or environment.is_job_variable(name):
             return
         self._is_busy = True
         try:
-            if len(self._variables) < _MOST_VARIABLES and find_caller() is Caller.USER and not _copies_all():
+            if len(self._variables) < _MOST_VARIABLES and find_caller() is Caller.USER:
                 self._variables[name] = _describe_variable(name)
         finally:
             self._is_busy = False
@@ -219,14 +228,6 @@ def _describe_variable(name: str) -> messages.StepRead:
         "text": value if _HARMLESS_VALUE.fullmatch(value) else None,
         "seconds": None,
     }
-
-
-def _copies_all() -> bool:
-    """Returns True inside os.environ.copy() or a loop over its items, which ask for no variable in particular."""
-    frame = sys._getframe()
-    while frame.f_back and frame.f_globals is globals():
-        frame = frame.f_back
-    return frame.f_code.co_name in ("copy", "__iter__", "__or__")
 
 
 def _read_text(path: str) -> str | None:

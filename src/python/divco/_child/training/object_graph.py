@@ -49,7 +49,8 @@ _OPAQUE_MODULES = (
 )
 
 _MOST_ITEMS = 10_000
-"""The walk enters this many items of a container. Larger ones hold data, such as a million captions."""
+_SAMPLED_ITEMS = 100
+"""A larger container holds data, such as a million captions. The walk enters only its first items."""
 
 _MANY_OBJECTS = 50_000
 _LONG_LIST = 256
@@ -137,9 +138,10 @@ def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
 
 
 def _name_parts(path: str, parts: Iterable[tuple[object, object]]) -> list[tuple[str, object]]:
+    items = list(itertools.islice(parts, _MOST_ITEMS + 1))
     return [
         (f"{path}.{name_key(key)}", part)
-        for key, part in list(itertools.islice(parts, _MOST_ITEMS))
+        for key, part in (items if len(items) <= _MOST_ITEMS else items[:_SAMPLED_ITEMS])
         if type(part) not in _ATOMS and not _is_special(key)
     ]
 
