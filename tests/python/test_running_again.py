@@ -151,6 +151,20 @@ class TestOnServer:
         write_step()
         assert run(**call, resume=True)[0].id == first.id
 
+    def test_a_trial_goes_on_after_its_state_was_declared(self, server):
+        call = {"server": server, "name": "declared"}
+        counter = ("self.root = root", "self.root = root\n        self.seen = 0")
+        method = '@divco.after("g")\n    def count(self, step):\n        self.seen += 1\n\n    def sample'
+        hidden = [counter, ("def sample", method), ("square()", "square() * (1 + self.seen // 3)")]
+        write_step(*hidden)
+        with pytest.raises(RuntimeError, match="replicated"):
+            run(**call)
+
+        # The checkpoint lacks the counter, so it can't be continued exactly.
+        write_step(*hidden, ("goal =", 'replicated = ("seen",)\n    goal ='))
+        kept = run(**call, resume=True, inexact=True)[0].best
+        assert (kept.step, kept.changed_at, kept.inexact) == (8, [4], True)
+
     def test_a_built_in_task_follows_its_folder_and_notices_one_image(self, server):
         def draw(path, shade):
             pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)

@@ -221,17 +221,16 @@ public sealed partial class SlurmTests : IAsyncLifetime
         var job = await _slurm.AsUser("sbatch --parsable job.sh");
         foreach (var starts in (int[])[1, 2])
         {
-            await WaitForStepAfter(0, () => ReadStart(starts));
+            await WaitForStepAfter(8 * starts, () => ReadStart(starts));
             await _slurm.AsUser($"scontrol requeue {job}");
             await WaitForJob(job, "JobState=PENDING");
-            await _slurm.AsUser($"scontrol update JobId={job} StartTime=now");
         }
 
         await _slurm.AsUser("rm slow");
         Assert.Mentions(await WaitForJob(job, "JobState=COMPLETED"), "Restarts=2");
         TestContext.Current.TestOutputHelper!.WriteLine(ReadOutput());
         Assert.Single(Directory.GetDirectories(_slurm.PathOf("results"), "tiny*"));
-        Assert.Equal(ReadSteps(ReadOutput()).Order(), ReadSteps(ReadOutput()));
+        Assert.DoesNotContain("from the beginning", ReadStart(2) + ReadStart(3), StringComparison.Ordinal);
         Assert.Equal(3, File.ReadAllLines(_slurm.PathOf("logs/train.txt")).Length);
 
         var undisturbed = await _slurm.AsUser(

@@ -40,6 +40,7 @@ if __name__ == "__main__":
     print("the script starts", flush=True)
     with open(f"{options.logs}/train.txt", "a") as log:
         print("reading", options.data, file=log)
-    settings = {"steps": 300, "batch_size": 4, "shards": {"data": 1}, "report_every": 1, "devices": "cpu:1"}
+    settings = {"steps": 100, "batch_size": 4, "shards": {"data": 1}, "report_every": 1, "devices": "cpu:1"}
+    settings["checkpoint"] = {"every": 5}
     sweep = divco.run(Numbers(options), step=Step, name="tiny", results=options.results, **settings)
     print("weights", sweep.best.weights_sha256)
