@@ -2,6 +2,7 @@
 
 import collections
 import enum
+import functools
 import json
 import math
 import pathlib
@@ -134,6 +135,7 @@ class Reporting(nn.Module):
 @pytest.mark.needs("pandas")
 def test_arguments_reach_the_workers_and_come_back_in_the_results():
     fixed = {"value": None, "limit": math.inf, "scale": 2.0, "config": {"z": (), "model": {"depth": 0, 7: [-0.0]}}}
+    fixed["deep"] = functools.reduce(lambda inner, key: {key: inner}, range(10), 2**70)
     depths = [None, 2, 2.0, (1, [2])]
     path = "arguments.config.model.depth"
     place = {"devices": "cpu:1", "progress": False}
@@ -145,6 +147,7 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
     for depth, seen in zip(depths, table["metrics.loss_seen"]):
         fixed["config"]["model"]["depth"] = depth
         assert seen == summarize(fixed)
+    assert sweep[3].load().seen == summarize(fixed)
     assert sweep[3].replay(1).module.seen == summarize(fixed)
 
     again = divco.run(pathlib.Path("results", sweep.id, "spec.yaml"), name="again", **place).trials()

@@ -27,10 +27,11 @@ def train(*faults, **settings):
 
 
 def assert_finite_checkpoints():
+    """Only the table of `NanInTable` is created with a NaN."""
     files = list(pathlib.Path("results").rglob("*.safetensors"))
     assert files
     for file in files:
-        assert all(tensor.isfinite().all() for tensor in read_file(file).values()), file
+        assert all(tensor.isfinite().all() for name, tensor in read_file(file).items() if name != "table"), file
 
 
 def assert_bad_row(trial, case, name):

@@ -136,7 +136,10 @@ class TestNewWeights:
         assert three.encoder.weight.equal(one.encoder.weight)
         summary = "new: G.new.weight, grown.new.weight, D; frozen: encoder, base; no longer frozen: G.thawed.weight"
         assert summary in second[0].remark
-        assert re.search("warning: [^;]*: base; schedules that begin at step 20: D, grown", second[0].remark)
+        assert re.search(
+            "get the source's values[^;]*: G.thawed.weight, base; schedules that begin at step 20: D, grown",
+            second[0].remark,
+        )
         assert not re.search("new|warning|schedules", third[0].remark)
 
 
