@@ -49,6 +49,7 @@ class Clips(nn.Module):
 
 
 @pytest.mark.long
+@pytest.mark.needs("PIL")
 def test_videos_play_beside_their_prompts():
     from PIL import Image
 

@@ -50,14 +50,13 @@ internal sealed class PythonTrial(
 
     protected override bool HasRescuedState => Replica?.IsParked == true;
 
-    /// <summary>True until the trial has completed a step of its own. An exception is then most likely a mistake that the user waits for.</summary>
+    /// <summary>True until the trial has completed or reused a step. An exception is then most likely a mistake that the user waits for.</summary>
     private bool IsInFirstStep
     {
         get
         {
-            var source = Assignment!.Source.Commit;
-            var hasTrained = Replica?.Step > source.Updates / PythonStepFields.MaxUpdates;
-            return source.Epoch == 0 && !hasTrained && !Latest.HasRetried;
+            var hasTrained = Held is not null && Replica?.Step > StartFields.GetFirstStep(Ticket.Trial);
+            return Assignment!.Source.Commit.Epoch == 0 && !hasTrained && !Latest.HasRetried;
         }
     }
 
