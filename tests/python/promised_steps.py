@@ -2,7 +2,6 @@
 
 import ctypes
 import os
-import pathlib
 import random
 import threading
 
@@ -60,7 +59,7 @@ class Fit(nn.Module):
         self.calls += self.counts
         if self.counts and batch["step"] > 2:
             self.G[0].bias.data.add_(batch["wave"].mean())  # so that the workers' states differ
-        scale = 2 if pathlib.Path("new-library").exists() else 1
+        scale = 2 if batch["step"] > 0 and os.path.exists("new-library") else 1  # the check only sees step 0
         return {"Error/L2": scale * (1 + self.calls) * self.features(self.G(batch["wave"]) - batch["wave"]).square()}
 
     def misbehave(self):

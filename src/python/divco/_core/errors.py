@@ -27,7 +27,7 @@ class StepError(Exception):
 class RaisedError(StepError):
     """An exception of the user's code. It may not come again in a new child."""
 
-    kind = "raised"
+    kind: messages.ChildFault = "raised"
 
 
 class HangError(StepError):
