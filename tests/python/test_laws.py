@@ -120,7 +120,7 @@ def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
         resources={"workers": workers},
         progress=False,
     )
-    trials = [divco.Trial(sweep, status) for status in sweep._get()["status"]["trials"]]
+    trials = [divco.Trial(sweep, status) for status in read_statuses(sweep)]
     assert [trial.reason for trial in trials if trial.state != "succeeded" or trial.inexact] == []
     return {trial.parameters["arguments.case"]: trial for trial in trials}
 
@@ -144,10 +144,17 @@ def read_reports(trial):
     return [json.loads(line) for line in (find_folder(trial) / "metrics.jsonl").read_text().splitlines()]
 
 
-def list_steps(trial, metric):
-    """Returns the steps that the trial itself has reported with a metric whose name starts like this."""
-    reports = read_reports(trial)
-    return sorted({line["step"] for line in reports if any(name.startswith(metric) for name in line["metrics"])})
+def list_measured_steps(trial):
+    return sorted({line["step"] for line in read_reports(trial) if "trace" in line["metrics"]})
+
+
+def count_reused_steps(trial):
+    return read_statuses(trial._sweep)[trial.index].get("reused", {}).get("steps", 0)
+
+
+@functools.cache
+def read_statuses(sweep):
+    return sweep._get()["status"]["trials"]
 
 
 @pytest.mark.long
@@ -200,8 +207,7 @@ class TestProgram:
 
     @pytest.mark.parametrize("case", CASES)
     def test_two_workers_continue_with_the_results_of_one(self, case, whole, continued):
-        assert list_steps(continued[case], "grad_norm")[0] >= STOP, continued[case].remark
-        assert STOP + 1 in list_steps(continued[case], "grad_norm")
+        assert count_reused_steps(continued[case]) == STOP, continued[case].remark
         assert read_results(continued[case], STEPS) == read_results(whole[case], STEPS)
 
     @pytest.mark.parametrize("case", KILLED)
@@ -216,6 +222,7 @@ class TestProgram:
 
     @pytest.mark.parametrize("case", CASES)
     def test_measuring_every_step_keeps_the_hash(self, case, whole, stopped):
-        assert list_steps(stopped[case], "trace") == list(range(STOP + 1))
-        assert list_steps(whole[case], "trace") == [0, STOP, STEPS]
+        assert count_reused_steps(stopped[case]) == count_reused_steps(whole[case]) == 0
+        assert list_measured_steps(stopped[case]) == list(range(STOP + 1))
+        assert list_measured_steps(whole[case]) == [0, STOP, STEPS]
         assert read_results(stopped[case], STOP)[0] == read_results(whole[case], STOP)[0]
