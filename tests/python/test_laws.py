@@ -121,7 +121,6 @@ def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
         progress=False,
     )
     trials = [divco.Trial(sweep, status) for status in read_statuses(sweep)]
-    assert [trial.reason for trial in trials if trial.state != "succeeded" or trial.inexact] == []
     return {trial.parameters["arguments.case"]: trial for trial in trials}
 
 
@@ -131,6 +130,7 @@ def find_folder(trial):
 
 def read_results(trial, step):
     """Returns the hash of a step's whole state, its metrics and its pictures."""
+    assert (trial.state, trial.inexact) == ("succeeded", False), trial.reason
     [file] = find_folder(trial).glob(f"checkpoints/step-{step:06}-*/manifest.json")
     reports = [line["metrics"] for line in read_reports(trial) if line["step"] == step]
     metrics = {name: value for report in reports for name, value in report.items() if name != "samples_per_s"}
@@ -187,7 +187,8 @@ class TestProgram:
     def loaded(cls, server, cases, whole):
         """The metrics that a new process computes."""
         sweep = whole[cases[0]].id.partition("/")[0]
-        command = [sys.executable, "-c", LOADING, sweep, server, *map(str, range(len(cases)))]
+        indexes = [str(trial.index) for trial in whole.values() if trial.state == "succeeded"]
+        command = [sys.executable, "-c", LOADING, sweep, server, *indexes]
         options = {"cwd": pathlib.Path(__file__).parent, "env": os.environ | KERNEL_VARIABLES}
         return json.loads(subprocess.check_output(command, timeout=PATIENCE_SECONDS, **options))
 

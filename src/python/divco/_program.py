@@ -68,13 +68,14 @@ class Answer:
 
 
 def find_program() -> pathlib.Path:
-    """Returns the program: the one in the wheel, or else the one that was built in the repository, or else the first
-    one on the PATH.
+    """Returns the program: the one in the wheel, the one whose children run this copy of the package, the one that
+    was built in the repository, or else the first one on the PATH.
 
     Raises FileNotFoundError if there is none.
     """
     package = pathlib.Path(__file__).resolve().parent
-    for folder in [package / "program", package / "../../../artifacts/divco", *map(pathlib.Path, os.get_exec_path())]:
+    nearby = [package / "program", package / "../..", package / "../../../artifacts/divco"]
+    for folder in [*nearby, *map(pathlib.Path, os.get_exec_path())]:
         program = folder / "divco"
         if os.access(program, os.R_OK | os.X_OK) and program.is_file() and not _is_entry_point(program):
             return program.resolve()
