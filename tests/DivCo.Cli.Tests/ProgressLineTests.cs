@@ -22,6 +22,15 @@ public sealed class ProgressLineTests
     }
 
     [Fact]
+    public void A_further_remark_does_not_repeat_the_earlier_ones()
+    {
+        _sweep.Status.Trials[0].Remark = "first";
+        var after = _sweep.Clone();
+        after.Status.Trials[0].Remark = "first; second";
+        Assert.Equal("photos/0 second", $"{Assert.Single(SweepEvents.Diff(_sweep, after))}");
+    }
+
+    [Fact]
     public void A_trial_that_goes_back_says_so()
     {
         var after = _sweep.Clone();

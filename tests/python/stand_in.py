@@ -8,6 +8,7 @@ import json
 import mmap
 import os
 import types
+import weakref
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, ParamSpec, TypeVar
 from unittest import mock
@@ -112,6 +113,11 @@ class Child:
                 optimizers=optimizers,
                 steps_per_epoch=None if rows["has_sampler"] else rows["count"] // (ROWS * shards),
             )
+
+        # A real child's files end with its process.
+        trainer = self.worker.training
+        for file in (trainer.batches.file, trainer.changes_file):
+            weakref.finalize(trainer, os.close, file)
 
     def read_defaults(self, group: str) -> dict[str, Any]:
         defaults = self.opened["defaults"].items()

@@ -353,10 +353,11 @@ class TestProgram:
             self.run(SlowEpochEnd, 20)
         assert_mentions(raised.value, "step 19", EpochEnd.line)
         [results] = folder.glob("results/*/trials")
-        trial = divco.Sweep(results.parent.name)[0]
+        trial = divco.Sweep(results.parent)[0]
         assert trial.inexact
         assert [path.name[:11] for path in results.glob("0/checkpoints/step-*")] == ["step-000020"]
-        trial.load_into(SlowEpochEnd())
+        with pytest.warns(UserWarning, match="step.present_rate"):
+            trial.load()
 
 
 class SlowEpochEnd(EpochEnd):

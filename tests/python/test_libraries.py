@@ -1,10 +1,12 @@
 """Trains steps with the real libraries, such as diffusers and peft."""
 
+import divco
 import library_steps
 import numpy as np
 import pytest
 import step_peer
 import torch
+from composed_steps import find_line, paste
 from ordinary_steps import Base
 from stand_in import Trial
 
@@ -30,6 +32,64 @@ class TestLibraries:
         weights, optimizer = self.compare(library_steps.Lora)
         assert sum(".lora_" in name for name in weights) == 8
         assert [name for name in optimizer if ".lora_" not in name] == ["schedule.model", "state.json"]
+
+
+@pytest.mark.needs("torchmetrics")
+@pytest.mark.usefixtures("unchecked_rows")
+class TestCarriedState:
+    def find_remark(self, create):
+        trial = Trial(create).train(1)
+        trial.measure()
+        return trial.train(3, audits=[2]).remark
+
+    @pytest.mark.parametrize("create", [library_steps.Diffusion, library_steps.Lora])
+    def test_schedulers_and_adapters_get_no_remark(self, create):
+        assert self.find_remark(create) is None
+
+    @pytest.mark.filterwarnings("ignore")
+    def test_a_metric_gets_one_only_if_the_training_adds_to_it(self):
+        import lightning
+        import torchmetrics
+
+        class Step(Base, lightning.LightningModule):
+            resets = True
+
+            def setup(self):
+                self.error = torchmetrics.MeanSquaredError()
+
+            def loss(self, x, y, batch):
+                self.log("error", self.error(self.G(x), y))
+                if self.resets:
+                    self.error.reset()
+                return super().loss(x, y, batch)
+
+            def measure(self, batch, sample):
+                return self.error(self.G(batch["x"]), batch["y"])
+
+        assert self.find_remark(Step) is None
+        Step.resets = False
+        remark = self.find_remark(Step)
+        assert find_line(remark) == 'per_shard = ("error",)'
+        assert self.find_remark(paste(Step, remark)) is None
+
+    def test_the_EMA_of_diffusers_is_named_as_a_whole(self):
+        import diffusers
+
+        class Step(Base):
+            def setup(self):
+                self.ema = diffusers.EMAModel(self.G.parameters())
+
+            @divco.after("g")
+            def follow(self, step):
+                self.ema.step(self.G.parameters())
+
+            def sample(self, batch):
+                self.ema.copy_to(self.G.parameters())
+                return self.G(batch["x"])
+
+        remark = self.find_remark(Step)
+        assert find_line(remark) == 'replicated = ("ema",)'
+        assert self.find_remark(paste(Step, remark)) is None
 
 
 class TestLightning:

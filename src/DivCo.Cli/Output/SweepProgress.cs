@@ -87,7 +87,11 @@ internal static class SweepEvents
 
             if (trial.Remark.Length > 0 && trial.Remark != previous?.Remark)
             {
-                yield return new(MessageKind.Remark, $"{trial.Id} {trial.Remark}");
+                var shown = $"{previous?.Remark}; ";
+                var added = trial.Remark.StartsWith(shown, StringComparison.Ordinal)
+                    ? trial.Remark[shown.Length..]
+                    : trial.Remark;
+                yield return new(MessageKind.Remark, $"{trial.Id} {added}");
             }
 
             if (trial.DevicesReason.Length > 0 && trial.DevicesReason != previous?.DevicesReason)

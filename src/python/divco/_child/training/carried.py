@@ -9,7 +9,7 @@ import contextlib
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
-from torch import Tensor
+from torch import Tensor, nn
 
 from divco._child.training import attributes, object_graph
 from divco._child.training.attributes import ROOT, Attribute, Content, WriteWatch
@@ -177,7 +177,8 @@ class Carried:
             value = owner.read()
             inside = [one for one in carried if owner.covers(one.name)]
             branches = {one.name.split(".")[count + 1] for one in inside}
-            if len(branches) == 1 and not hasattr(type(value), "state_dict"):
+            is_unit = hasattr(type(value), "state_dict") and id(value) not in self._trained
+            if len(branches) == 1 and not is_unit:
                 continue
             has_one_rule = all(self._choose_rule(one) == self._choose_rule(owner) for one in inside)
             overlaps = any(is_inside(one, path) or is_inside(path, one) for one in declared.paths)
@@ -193,6 +194,8 @@ class Carried:
 
     def _is_separate(self, value: object) -> bool:
         """Returns False for an object with the step's layers or optimizers. It may be a whole trainer."""
+        if isinstance(value, nn.Module) and id(value) in self._trained:
+            return not [*value.children(), *value.parameters(), *value.buffers()]  # such as a metric
         parts = attributes.read_content(value, self._linked).values()
         return not any(id(part.value) in self._trained for part in parts)
 
