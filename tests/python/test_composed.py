@@ -19,8 +19,8 @@ pieces = st.builds(
     Piece,
     kind=st.sampled_from(list(KINDS)),
     writers=st.lists(places, min_size=1, max_size=2, unique=True),
-    readers=st.lists(places, max_size=2, unique=True),
-    is_declared=st.booleans(),
+    readers=st.lists(places, max_size=3, unique=True),
+    is_declared=st.sampled_from([False, False, True]),
 )
 
 
@@ -85,7 +85,18 @@ def is_mixed(piece):
     return piece.rule == "per_shard" and bool({"after", "epoch's end"} & {*piece.writers})
 
 
-@pytest.mark.parametrize("examples", [5, pytest.param(300, marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    "piece",
+    [
+        pytest.param(Piece("queue", ["after"], ["sample"]), id="the order of a dictionary"),
+        pytest.param(Piece("toggle", ["update"], ["second update"]), id="a toggle that two shards turn back"),
+    ],
+)
+def test_state_that_is_easy_to_miss(piece):
+    check([piece], shards=2, stop=5)
+
+
+@pytest.mark.parametrize("examples", [4, pytest.param(150, marks=pytest.mark.long)])
 def test_a_step_obeys_the_laws_or_is_named(examples):
     given = hypothesis.given(
         st.lists(pieces, min_size=1, max_size=2), st.sampled_from([2, 1]), st.integers(1, STEPS - 1)

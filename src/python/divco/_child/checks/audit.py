@@ -55,7 +55,7 @@ class Audit:
         """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits."""
         carried = self._carried
         with muting():
-            suspects = carried.list_suspects()
+            suspects = carried.list_suspects(carried.list_changes())
             old = self._rehearse(dataclasses.replace(self._repeating, checks_writes=True), watched=suspects)
             if old.error:
                 raise old.error
@@ -65,6 +65,7 @@ class Audit:
                 raise self._explain(old, new)
             unequal = [one for one in suspects if not _become_equal(old.contents[one], new.contents[one])]
             carried.name(self._find_carried(unequal, kept=[]))
+            carried.name(self._find_cycling([one for one in carried.list_suspects(new.rewound) if one not in suspects]))
             if new.proof and new.curves != old.curves:
                 carried.name(self._find_logged(old, new))
 
@@ -153,6 +154,15 @@ class Audit:
         if twice.error:
             return unequal
         return [one for one in unequal if not _is_harmless(old[one], new[one], twice.contents[one])]
+
+    def _find_cycling(self, unchanged: list[Attribute]) -> list[Attribute]:
+        """Returns those that only have their first values because all shards together lead back there, as a toggle."""
+        if not unchanged or not self._repeating.repeats or self._plan.updates[0]["step"] == 0:
+            return []
+        once, again, repeated = (
+            self._rehearse(plan, watched=unchanged).contents for plan in (self._plan, self._plan, self._repeating)
+        )
+        return [one for one in unchanged if once[one][-1] == again[one][-1] != repeated[one][-1]]
 
     def _find_logged(self, old: _Result, new: _Result) -> list[Attribute]:
         """Returns the attributes on which only curves depend. A curve that never repeats, such as a time, has none."""

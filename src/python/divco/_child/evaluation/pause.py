@@ -32,7 +32,9 @@ class Pause:
         take_snapshot = functools.partial(object_graph.Snapshot, {attributes.ROOT: step.module})
         self._savepoint = Savepoint(step, carried.take_snapshot if carried else take_snapshot, copied)
         self._checksums = self._read_checksums()
-        self._suspects = carried.read(carried.list_suspects(is_measuring=True)) if carried else {}
+        self._suspects = (
+            carried.read(carried.list_suspects(carried.list_changes(), is_measuring=True)) if carried else {}
+        )
 
     def rewind(self, kept: Collection[Attribute]) -> None:
         """Makes Python's objects those of a new child, so that the results depend only on the checkpoint."""

@@ -82,9 +82,9 @@ class Carried:
     def find_attributes(self, changes: Iterable[Change]) -> list[Attribute]:
         return list(dict.fromkeys(map(self._find_attribute, changes)))
 
-    def list_suspects(self, is_measuring: bool = False) -> list[Attribute]:
+    def list_suspects(self, changes: Iterable[Change], is_measuring: bool = False) -> list[Attribute]:
         """Returns the changed attributes that aren't named yet. Measurements don't even get the optimizers' state."""
-        changed = self.find_attributes(one for one in self.list_changes() if not object_graph.is_memo(one.holder))
+        changed = self.find_attributes(one for one in changes if not object_graph.is_memo(one.holder))
         has_optimizers = is_measuring and self._reaches_optimizers
         return [one for one in self.drop_named(changed) if has_optimizers or one.name not in self._optimizers]
 

@@ -63,7 +63,7 @@ _MOST_READ_BYTES = 1 << 30
 """A larger array may be a file with all the data, so `stamp_each` only reads `_SAMPLED` values of it."""
 
 _SAMPLED = 1024
-_ITERATORS = (itertools.count, type(iter([])), type(iter(())), type(iter(range(0))))
+_ITERATORS: tuple[type, ...] = (itertools.count, type(iter([])), type(iter(())), type(iter(range(0))))
 _Key = TypeVar("_Key")
 
 
@@ -73,7 +73,7 @@ def walk(roots: Mapping[str, object]) -> Iterator[tuple[str, Any]]:
     It enters the instances of libraries, but only the user's own functions, classes and modules.
     """
     seen: dict[int, object] = {}
-    waiting = collections.deque(roots.items())
+    waiting: collections.deque[tuple[str, Any]] = collections.deque(roots.items())
     while waiting:
         path, value = waiting.popleft()
         if type(value) not in _ATOMS and id(value) not in seen:
@@ -251,6 +251,7 @@ class Snapshot:
         skipped = set(map(id, seeded))
         self.uncopied: dict[str, Any] = {}
         self._copies: list[_Copy] = []
+        paths = set()
         arrays = []
         for path, value in walk(roots):
             if issubclass(type(value), ARRAYS):
@@ -258,7 +259,10 @@ class Snapshot:
             elif type(value) in _ITERATORS:
                 self.uncopied[path] = value
             elif id(value) not in skipped and (copy := _find_copy(value)):
-                self._copies.append(copy(path, value))
+                # The dictionary with an object's attributes has that object's path.
+                is_container = copy is _DictionaryCopy and path not in paths and "__builtins__" not in dict.keys(value)
+                self._copies.append(_OrderedCopy(path, value) if is_container else copy(path, value))
+            paths.add(path)
 
         needed = {id(change.holder) for change in earlier._arrays} if earlier else set()
         room = _MOST_COPIED_BYTES
@@ -279,9 +283,6 @@ class Snapshot:
         """Undoes all changes. It writes to nothing else, so frozen dictionaries and the like stay unharmed."""
         for change in self.list_changes():
             change.undo()
-        for copy in self._copies:
-            if isinstance(copy, _DictionaryCopy):
-                copy.restore_order()
 
     def _stamp_arrays(self) -> list[str]:
         return list(stamp_each(dict(enumerate(change.holder for change in self._arrays))).values())
@@ -427,13 +428,20 @@ class _DictionaryCopy(_Copy):
         else:
             self._base.__setitem__(self.holder, key, value)
 
-    def restore_order(self) -> None:
-        """A key that was removed has come back at the end, but a queue evicts by this order."""
-        now = self.read() if len(self.old) > 1 else {}
-        if len(now) == len(self.old) and not all(map(_is_same, now, self.old)):
-            for key in filter(now.__contains__, self.old):
-                self.write(key, ABSENT)
-                self.write(key, now[key])
+
+class _OrderedCopy(_DictionaryCopy):
+    """A dictionary whose order counts, as that of a queue does. A key that was removed comes back at its end."""
+
+    def compare(self) -> Iterator[Change]:
+        yield from super().compare()
+        if len(self.old) > 1 and list(map(hash, self.read()))[: len(self.old)] != list(map(hash, self.old)):
+            yield Change(self.path, self.holder, self.read, self._restore_order)
+
+    def _restore_order(self) -> None:
+        now = self.read()
+        for key in filter(now.__contains__, self.old):
+            self.write(key, ABSENT)
+            self.write(key, now[key])
 
 
 class _ClassCopy(_Copy):
