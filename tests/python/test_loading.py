@@ -339,4 +339,5 @@ class TestFrozenTensors:
     def test_a_stored_network_that_no_update_uses_may_go(self):
         checkpoint = Trial(WithBase).train(1).save()
         assert "base.0.weight" in checkpoint[0]
+        assert Trial(Base).load(1, checkpoint).prove() == Trial(WithBase).load(1, checkpoint).prove()
         assert Trial(Base).load(1, checkpoint).train(2).hash() == Trial(Base).train(2).hash()

@@ -178,14 +178,14 @@ class TestSchedules:
 
 
 class Tuned(nn.Module):
-    """Its pretrained weight is perfect, and its update spoils it. Like the base of a LoRA, `base` is large."""
+    """Its pretrained weight is perfect, and its update spoils it."""
 
     optimizers = {"G": {"lr": RATE}}
     goal = {"error": "minimize"}
 
     def __init__(self):
         super().__init__()
-        self.G = nn.ModuleDict({"adapter": create_layer(), "base": nn.Linear(200, 200).requires_grad_(False)})
+        self.G = nn.ModuleDict({"adapter": create_layer(), "base": nn.Linear(2, 2).requires_grad_(False)})
         nn.init.zeros_(self.G.adapter.weight)
 
     @divco.update("G")
@@ -226,7 +226,7 @@ class TestMeasuring:
         assert re.search(r"worse than its start: error was 0 .* 0\.0\d+ at step 4; no kept checkpoint", trial.remark)
         folder = pathlib.Path("results", trial.id.replace("/", "/trials/"))
         assert (folder / "samples/step-000000.png").exists()
-        assert sum(file.stat().st_size for file in folder.glob("checkpoints/*/*")) < 200 * 200 * 4
+        assert not any(folder.glob("checkpoints/step-000000-*"))
 
         more = create(MeasuredMore)
         expected = {"error": errors[2], "judged": 1.0}
