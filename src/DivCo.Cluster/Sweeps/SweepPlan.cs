@@ -288,8 +288,11 @@ internal static class SweepPlan
             : state;
     }
 
-    private static CoordinatorState Add(CoordinatorState state, TrialRecord trial) =>
-        state.With([trial with { Resolved = Resolve(state.Spec!, trial) }]);
+    private static CoordinatorState Add(CoordinatorState state, TrialRecord trial)
+    {
+        var changes = trial.Origin is { } origin ? KeptTrials.ListChanges(state.Trials[origin.Trial], origin.Step) : [];
+        return state.With([trial with { Resolved = Resolve(state.Spec!, trial), Changes = changes.ToArray() }]);
+    }
 
     /// <summary>Ends a sweep that has no queued or running trials. If it has ended already, nothing changes.</summary>
     public static CoordinatorState End(CoordinatorState state) => End(state, TrialSearch.MaxTrials(state));

@@ -145,7 +145,8 @@ internal static class AnyStep
             start = exact.FindLast((start?.Manifest.Step ?? 0) + 1, step) ?? start;
         }
 
-        if (trial.Trial.Changes is [.., var change] && (start?.Manifest.Step ?? 0) < change.Step)
+        var first = start?.Manifest.Step ?? StartFields.GetFirstStep(spec);
+        if (trial.Trial.Changes is [.., var change] && first < change.Step)
         {
             differences.Add(
                 $"its code or data changed after step {change.Step}, and it has no checkpoint left between that step and this one"
@@ -153,7 +154,6 @@ internal static class AnyStep
         }
 
         var source = start is null && spec.HasOrigin ? await FindSourceAsync(trial, spec, differences) : null;
-        var first = start?.Manifest.Step ?? StartFields.GetFirstStep(spec);
         using (source?.Parent)
         {
             return await ComputeAsync(trial, spec, nearest?.Manifest, differences, Announce, Recompute);

@@ -68,9 +68,9 @@ internal static class KeptTrials
             return trial with { Phase = TrialPhase.Stopped, Halt = TrialHalt.Stop };
         }
 
-        var step = checkpoints.Count == 0 ? 0 : checkpoints[^1].Step;
-        var staysHalted = step > 0 && old.Phase == TrialPhase.Stopped;
-        var changes = old.Changes.Select(change => change with { Step = Math.Min(change.Step, step) });
+        var step = checkpoints.Count == 0 ? old.Origin?.Step ?? 0 : checkpoints[^1].Step;
+        var staysHalted = checkpoints.Count > 0 && old.Phase == TrialPhase.Stopped;
+        var changes = ListChanges(old, step);
         changes = changedFrom is null ? changes : changes.Append(new(step, changedFrom));
         return trial with
         {
@@ -86,6 +86,12 @@ internal static class KeptTrials
                 ?? new(staysHalted ? old.Halt : TrialHalt.None, old.StoppingReason, old.PauseStep, old.Values),
         };
     }
+
+    /// <summary>Returns the changes of a trial that goes on from a step of this one. Later changes take effect at that step.</summary>
+    public static IEnumerable<InputChange> ListChanges(TrialRecord trial, int step) =>
+        trial
+            .Changes.Select(change => change with { Step = Math.Min(change.Step, step) })
+            .DistinctBy(change => change.Step);
 
     /// <summary>Starts the next checks. After the last one, gives each trial its old place in the search, and retries those that had failed.</summary>
     public static CoordinatorState Check(CoordinatorState state)
