@@ -62,7 +62,9 @@ internal sealed class PythonChild : IDisposable
     public bool TryForgetFailure()
     {
         var isIntact =
-            _failure is { Fault: ChildFault.Shortage or ChildFault.Raised or ChildFault.Interrupted }
+            _failure
+                is { Fault: ChildFault.Shortage or ChildFault.Raised or ChildFault.Interrupted }
+                    or { IsStateIntact: true }
             && _lastRequest is IKeepsStateOnFailure;
         _failure = isIntact ? null : _failure;
         return isIntact;
@@ -135,6 +137,7 @@ internal sealed class PythonChild : IDisposable
             {
                 IsMissing = error.IsMissing,
                 IsBadRow = error.IsBadRow,
+                IsStateIntact = error.IsStateIntact,
             };
         }
 

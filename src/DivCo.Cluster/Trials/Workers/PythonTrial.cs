@@ -165,7 +165,7 @@ internal sealed class PythonTrial(
 
             throw new MemoryShortageException(ReportShortage(e.Message));
         }
-        catch (ChildException e) when (e.Fault is ChildFault.Raised or ChildFault.Interrupted)
+        catch (ChildException e) when (e.Fault is ChildFault.Raised or ChildFault.Interrupted || e.IsStateIntact)
         {
             Rescue(reports, abort);
             throw;

@@ -24,6 +24,10 @@ class StepError(Exception):
     kind: messages.ChildFault = "refused"
 
 
+class UpdateError(StepError):
+    """An update that's refused before it has changed anything. The server saves the steps so far."""
+
+
 class RaisedError(StepError):
     """An exception of the user's code. It may not come again in a new child."""
 

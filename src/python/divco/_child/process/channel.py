@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from divco._core import messages
-from divco._core.errors import MissingError, RowError, StepError
+from divco._core.errors import MissingError, RowError, StepError, UpdateError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
@@ -58,6 +58,7 @@ def _describe(error: StepError) -> messages.Reply:
             "message": str(error),
             "is_missing": isinstance(error, MissingError),
             "is_bad_row": isinstance(error, RowError),
+            "is_state_intact": isinstance(error, UpdateError),
         },
     }
 

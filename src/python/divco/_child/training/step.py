@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from divco._core import messages, tensors
-from divco._core.errors import StepError, format_names
+from divco._core.errors import StepError, UpdateError, format_names
 from divco._state.declared import DeclaredState
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 from divco.steps import After, Update
@@ -148,7 +148,7 @@ class Step:
 
         frozen = self._frozen.items()
         if thawed := [name for name, weight in frozen if weight.grad is not None or is_left_thawed(name, weight)]:
-            raise StepError(
+            raise UpdateError(
                 f"{update} thaws {format_names(thawed)}, which no update trains. To train them, call requires_grad_() "
                 "on them at the end of __init__, and name their network in @divco.update; an update may then freeze "
                 "them in any of its calls. Otherwise, leave them frozen"

@@ -279,10 +279,10 @@ class Training:
             outcome = self.losses.backpropagate(update, result, backpropagated, scale)
 
         self.switches.check(update)
-        self.step.check_thawed(update)
         for (name, weight), version in zip(self.step.trained.items(), versions):
             if self.is_exact and weight._version != version:
                 raise refuse_write(update, name)
+        self.step.check_thawed(update)
         return outcome
 
 
