@@ -2,6 +2,7 @@
 
 import copy
 import itertools
+import queue
 import time
 import types
 
@@ -137,6 +138,70 @@ class FadeIn(Quiet):
         return self.alpha * self.G(batch["x"])
 
 
+class Threshold(Quiet):
+    """Its change doesn't show in the result of most rows."""
+
+    line = 'per_shard = ("threshold",)'
+    threshold = 50.0
+    unread = None
+
+    def note(self, x, step):
+        self.threshold = self.unread = 60 + x.mean().item()
+
+    def measure(self, batch, sample):
+        return (batch["x"] > self.threshold).float()
+
+
+class AverageOnAWeight(Quiet):
+    line = 'replicated = ("G.0.bias.average",)'
+
+    def setup(self):
+        self.G[0].bias.average = torch.zeros(16)
+
+    def move(self, step):
+        self.G[0].bias.average.lerp_(self.G[0].bias, 0.5)
+
+
+class Queue(Quiet):
+    line = 'replicated = ("queue",)'
+
+    def setup(self):
+        self.queue = queue.Queue()
+
+    def move(self, step):
+        self.queue.put(step)
+
+
+class SetsItsMode(Quiet):
+    def setup(self):
+        self.G.append(nn.Dropout()).eval()
+        self.table = None
+
+    def loss(self, x, y, batch):
+        self.G.train()
+        return super().loss(self.shift(x), y, batch)
+
+    def shift(self, x):
+        if self.table is None:
+            self.table = torch.ones(8)
+        return x + self.table
+
+    def sample(self, batch):
+        return self.G(self.shift(batch["x"]))
+
+
+class SwapsInEval(OwnAverage):
+    replicated = ("ema",)
+
+    def train(self, mode=True):
+        for own, average in zip(self.G.parameters(), self.ema.network.parameters()):
+            own.data, average.data = average.data, own.data
+        return super().train(mode)
+
+    def measure(self, batch, sample):
+        return {"error": self.G[0].bias.sum()}
+
+
 class LogsThePreviousValue(Quiet):
     line = 'per_shard = ("mean",)'
     mean = 0.0
@@ -220,7 +285,7 @@ class TestRemarks:
         assert find_line(remark) == case.line
         assert train(paste(case, remark)).remark is None
 
-    @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch, Teacher])
+    @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch, SetsItsMode, Teacher])
     def test_scratch_values_caches_and_saved_state_get_none(self, case):
         assert train(case).remark is None
 
@@ -251,6 +316,34 @@ class TestRemarks:
         remark = train(Step).remark
         assert_mentions(remark, "To save calls, test_carried.SEEN", "attribute", "per_shard", "step.counter", "numbers")
         assert find_line(remark) is None
+
+    def test_times_and_replaced_modules_get_advice_instead_of_a_line(self):
+        class Step(Quiet):
+            def setup(self):
+                self.criterion = nn.MSELoss()
+                self.times = []
+
+            def move(self, step):
+                self.times.append(time.perf_counter())
+                if step == 2:
+                    self.criterion = nn.L1Loss()
+
+        remark = train(Step).remark
+        assert_mentions(remark, "save step.criterion", "__init__", "save step.times", "repeat")
+        assert find_line(remark) is None
+        with pytest.raises(StepError, match="declared step.times"):
+            train(type("Step", (Step,), {"replicated": ("times",)}))
+
+    def test_a_changed_weight_of_a_term_is_refused(self):
+        class Step(Quiet):
+            def setup(self):
+                self.weights = {"fit": 1.0}
+
+            def move(self, step):
+                self.weights["fit"] /= 2
+
+        with pytest.raises(StepError, match="fit.*weights"):
+            train(Step)
 
     def test_an_instance_that_declares_state_gets_a_line_for_its_constructor(self):
         class Step(FlagOfAnUpdate):
@@ -290,6 +383,19 @@ class TestRemarks:
 
 
 class TestMeasuring:
+    def test_eval_comes_once_and_after_the_declared_state(self):
+        trial = Trial(SwapsInEval).train(3)
+        average = trial.worker.step.module.ema.network[0].bias.sum().item()
+        assert trial.measure() == Trial(SwapsInEval).measure(trial.save()) == {"error": average}
+
+    @pytest.mark.long
+    def test_loading_has_the_same_order(self):
+        best = divco.run(step=SwapsInEval, steps=3, batch_size=8).best
+        step = SwapsInEval()
+        best.load_into(step)
+        assert best.load().G[0].bias.sum().item() == pytest.approx(best.value)
+        assert step.ema.network[0].bias.sum().item() == pytest.approx(best.value)
+
     @pytest.mark.parametrize("is_exact", [True, False])
     def test_undeclared_state_is_named_and_never_measured(self, is_exact):
         trial = Trial(OwnAverage, is_exact=is_exact).train(3)

@@ -6,10 +6,10 @@ import gc
 import gzip
 import io
 import multiprocessing
+import multiprocessing.connection
 import os
 import pathlib
 import random
-import select
 import signal
 import sqlite3
 import subprocess
@@ -344,7 +344,7 @@ class TestProcesses:
         run_in_fork(lambda: subprocess.Popen(["sleep", "1000"], stdout=writing).pid)
         os.close(writing)
         with open(reading) as pipe:
-            assert select.select([pipe], [], [], PATIENCE_SECONDS)[0]
+            assert multiprocessing.connection.wait([pipe], PATIENCE_SECONDS)
 
 
 class Curriculum(Dataset):

@@ -159,6 +159,23 @@ def test_declared_and_extra_state_have_constants_too(seed):
     assert new.projection.equal(old.projection)
 
 
+def test_a_dictionary_that_has_gained_a_key_keeps_its_constants():
+    class Step(Base):
+        replicated = ("control",)
+
+        def __init__(self, target=2):
+            super().__init__()
+            self.control = {"target": target}
+
+        @divco.after("g")
+        def note(self, step):
+            self.control["last"] = int(step)
+
+    fork, answer = start(Trial(Step).train(2), Step, arguments={"target": 5})
+    assert fork.worker.step.module.control == {"target": 5, "last": 1}
+    assert answer["kept"] == ["control"]
+
+
 class Scheduled(Base):
     def __init__(self, kind, rate=0.125, unused=0):
         super().__init__()

@@ -96,7 +96,8 @@ def _hash_library(name: str) -> str:
     with contextlib.suppress(ImportError, ValueError, OSError):
         if spec := importlib.util.find_spec(name):
             roots = spec.submodule_search_locations or filter(None, [spec.origin if spec.has_location else None])
-            files = (path for root in roots for _, path in _list_files(root) if path.endswith(".py"))
+            present = filter(os.path.exists, map(os.fspath, roots))  # a package may put anything into its __path__
+            files = (path for root in present for _, path in _list_files(root) if path.endswith(".py"))
             parts += map(_hash_file, itertools.islice(files, _MOST_LIBRARY_FILES))
     return hash_value(parts)
 

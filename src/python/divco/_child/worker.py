@@ -234,7 +234,7 @@ class Worker(messages.Child):
             opened.seed,
             opened.is_exact,
             opened.optimizers,
-            Losses(step.updates, weights),
+            Losses(step, weights),
             opened.buffers,
             ShardStates(step, opened.is_exact),
             opened.places,

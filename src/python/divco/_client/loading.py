@@ -44,14 +44,15 @@ class _Loader(LocalWorker):
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module
             compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, _ADVICE)
-            is_built_alike = not compare()  # eval() may change attributes, and the declared state may correct them
+            is_built_alike = not compare()  # loading may change attributes, or correct them
             remarks = self._load_weights(trial, self._open_tensors(loading["weights"]), outline["frozen"])
             module.to(device)
-            module.eval()
             if loading["optimizer"] is not None:
                 optimizer = self._open_tensors(loading["optimizer"])
                 DeclaredState(module, device).install(read_tree(optimizer)["declared"], optimizer.read)
-            return remarks if is_built_alike else remarks + compare()
+            remarks += [] if is_built_alike else compare()
+            module.eval()
+            return remarks
 
     def _load_weights(self, trial: str, weights: StoredFile, frozen: dict[str, str]) -> list[str]:
         """Other frozen tensors are no error, as they are in a worker: this process may round random ones otherwise."""

@@ -105,10 +105,26 @@ def _keep_constants(first: Any, last: Any, own: Any) -> Any:
     if type(last) is list and _list_shared_keys(first, last, own) is not None:
         return list(map(_keep_constants, first, last, own))
     if not _are_alike(first, last, own):
-        return last
+        return _keep_constant_items(first, last, own) if all(map(_has_plain_keys, (first, last, own))) else last
     added = {key: part for key, part in own.items() if key not in first}
     shared = {key: _keep_constants(first[key], last[key], own[key]) for key in last if key in first and key in own}
     return last | added | shared
+
+
+def _keep_constant_items(first: Any, last: Any, own: Any) -> Any:
+    """Like `_keep_constants`, for a dictionary that has gained or lost keys."""
+    old, trained, new = (dict(zip(node["keys"], node["items"])) for node in (first, last, own))
+    items = trained | {key: part for key, part in new.items() if key not in old and key not in trained}
+    for key in trained.keys() & old.keys() & new.keys():
+        items[key] = _keep_constants(old[key], trained[key], new[key])
+    return last | {"keys": list(items), "items": list(items.values())}
+
+
+def _has_plain_keys(node: Any) -> bool:
+    if type(node) is not dict or "class" not in node:
+        return False
+    are_lists = type(node.get("keys")) is list and type(node["items"]) is list
+    return are_lists and not any(type(key) is dict for key in node["keys"])
 
 
 def _are_alike(*nodes: Any) -> bool:

@@ -13,7 +13,7 @@ from torch import Tensor
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
 from divco._child.process.device import Device
 from divco._child.training import object_graph
-from divco._child.training.attributes import Attribute, Content
+from divco._child.training.attributes import Attribute, Content, create_attribute
 from divco._child.training.carried import find_needed
 from divco._child.training.losses import Outcome
 from divco._core import messages, tensors
@@ -54,6 +54,7 @@ class Audit:
     def run(self) -> messages.StateProof:
         """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits."""
         carried = self._carried
+        self._rehearsals.training.losses.check_defaults()
         with muting():
             suspects = carried.list_suspects(carried.list_changes())
             old = self._rehearse(dataclasses.replace(self._repeating, checks_writes=True), watched=suspects)
@@ -153,6 +154,7 @@ class Audit:
         twice = self._rehearse(two_steps, kept, unequal, is_renewed_once=True)
         if twice.error:
             return unequal
+        self._carried.unrepeatable.update(one.name for one in unequal if new[one][-1] not in twice.contents[one])
         return [one for one in unequal if not _is_harmless(old[one], new[one], twice.contents[one])]
 
     def _find_cycling(self, unchanged: list[Attribute]) -> list[Attribute]:
@@ -201,6 +203,11 @@ class Audit:
             guilty = self._find_guilty(old, new)
             carried.name([*guilty, *self._find_carried([one for one in old.contents if one not in guilty], guilty)])
             cause = "something that state_dict or get_extra_state doesn't restore"
+        elif clocks := self._find_declared_clocks():
+            return StepError(
+                f"the declared {format_names(clocks)} gets other values whenever a step is repeated, so no two "
+                f"checkpoints would be equal. Keep values such as times out of it, or don't declare it. {_WAY_OUT}"
+            )
         else:
             # A functools.cache that the new child has emptied stays so.
             memos = [change for change in new.rewound if object_graph.is_memo(change.holder)]
@@ -222,6 +229,17 @@ class Audit:
             f"{start} depends on {cause}. So the training would depend on the number of workers, and on failures. "
             f"{advice}. {_WAY_OUT}"
         )
+
+    def _find_declared_clocks(self) -> list[str]:
+        """Returns the declared attributes that differ between two rehearsals with equal gradients."""
+        step = self._rehearsals.training.step
+        declared = [create_attribute(step.module, path) for path in step.declared.paths]
+        if not declared:
+            return []
+        first, second = (self._rehearse(self._plan, watched=declared) for _ in range(2))
+        if not first.proof or not second.proof or first.proof["updates"] != second.proof["updates"]:
+            return []
+        return [one.name for one in declared if first.contents[one][-1] != second.contents[one][-1]]
 
     def _find_guilty(self, old: _Result, new: _Result) -> list[Attribute]:
         """Returns the attributes that a new child needs for the same bits. Empty if even all of them don't help."""

@@ -45,6 +45,7 @@ def is_in_constructor(caller: types.FrameType) -> bool:
     for frame, _ in traceback.walk_stack(caller):
         if frame.f_code.co_name in _LOADING:
             return False
-        if frame.f_code.co_name == "__init__" and isinstance(frame.f_locals.get("self"), nn.Module):
+        instance = frame.f_locals.get(next(iter(frame.f_code.co_varnames), ""))
+        if frame.f_code.co_name == "__init__" and isinstance(instance, nn.Module):
             return True
     return False

@@ -11,8 +11,18 @@ from divco._child.training.step import CONSTANT, Step
 from divco._core import tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 
-Attempt = Callable[[Collection[Attribute]], Mapping[str, str] | Exception]
-"""Measures a row while some attributes have the training's values. Returns a checksum of each result."""
+Attempt = Callable[[Collection[Attribute], Collection[Attribute]], Mapping[str, str] | Exception]
+"""Measures a row while some attributes have the training's values, and others are blocked. Returns checksums."""
+
+
+class _Blocked:
+    """A value with which nothing can compute."""
+
+    def __bool__(self) -> bool:
+        raise TypeError("the attribute is blocked")
+
+    def __eq__(self, other: object) -> bool:
+        return bool(self)
 
 
 class Pause:
@@ -45,6 +55,14 @@ class Pause:
             if not object_graph.is_memo(change.holder):  # nothing could fill it again
                 change.undo()
 
+    def block(self, blocked: Collection[Attribute]) -> None:
+        """Makes each use of some attributes fail, until the next `rewind`."""
+        for path in filter(None, (attribute.path for attribute in blocked)):
+            owner, _, key = path.rpartition(".")
+            holder = attributes.read_path(self._step.module, owner) if owner else self._step.module
+            if type(own := getattr(holder, "__dict__", None)) is dict:
+                own[key] = _Blocked()
+
     def name_missed(self, attempt: Attempt) -> bool:
         """Names the attributes with which the training would get other results. Call it with the checkpoint loaded.
 
@@ -52,18 +70,23 @@ class Pause:
         Returns True if it has made an attempt.
         """
         carried = self._carried
-        loaded = carried.read(self._suspects) if carried else {}
-        suspects = [one for one in loaded if loaded[one] != self._suspects[one]]
+        trained = self._suspects
+        loaded = carried.read(trained) if carried else {}
+        suspects = [one for one in loaded if loaded[one] != trained[one]]
         self._suspects = {}
         if not carried or not suspects:
             return False
 
         def list_results(kept: list[Attribute]) -> set[tuple[str, str]]:
-            results = attempt(carried.named + kept)
+            results = attempt(carried.named + kept, [])
             return set() if isinstance(results, Exception) else set(results.items())
 
         live = list_results(suspects)
-        new = attempt(carried.named)
+        unwritten = [one for one, now in carried.read(suspects).items() if now == trained[one]]
+        new = attempt(carried.named, [])
+        unwritten = [one for one, now in carried.read(unwritten).items() if now == loaded[one]]
+        if not isinstance(new, Exception):
+            carried.name(_find_read([one for one in unwritten if _has_value(one)], carried.named, attempt))
         if not live or new == dict(live):
             return True
         repeatable = live & list_results(suspects)
@@ -94,3 +117,19 @@ class Pause:
         huge = {name: value for name, value in uncopied if isinstance(value, object_graph.ARRAYS)}
         checksums = tensors.checksum_each(self._step.tensors) | object_graph.stamp_each(huge)
         return checksums | {"the declared state or an optimizer's": self._carried.state.capture().checksum()}
+
+
+def _has_value(attribute: Attribute) -> bool:
+    """Returns False for an attribute that's missing or empty. Code that only clears it would seem to read it."""
+    value = attribute.read()
+    is_empty = isinstance(value, (dict, list, set)) and not value
+    return attribute.path is not None and value is not object_graph.ABSENT and not is_empty
+
+
+def _find_read(suspects: list[Attribute], kept: list[Attribute], attempt: Attempt) -> list[Attribute]:
+    """Returns the suspects that a measurement reads. One row's results rarely show that for a threshold or a limit."""
+
+    def is_enough(spared: list[Attribute]) -> bool:
+        return not isinstance(attempt(kept, [one for one in suspects if one not in spared]), Exception)
+
+    return find_needed(suspects, is_enough)

@@ -156,14 +156,16 @@ class Session(messages.SamplingRole):
         else:
             self._generators.seed("probe")
             _replace_zeros(step)
-        step.module.eval()
-        self._load_declared_state()
+        awaits_state = self._checkpoint and self.has_extra_state and not self._optimizer
+        if not awaits_state:
+            self._finish_loading()
 
-    def _load_declared_state(self) -> None:
+    def _finish_loading(self) -> None:
+        """Calls eval() last, and only once: it may swap an average in, or merge an adapter."""
         if self._optimizer:
             declared = self._step.declared
             declared.install(declared.select(read_tree(self._optimizer)["declared"]), self._optimizer.read)
-            self._step.module.eval()  # a layer's mode may be declared
+        self._step.module.eval()
 
     @property
     def has_extra_state(self) -> bool:
@@ -171,7 +173,7 @@ class Session(messages.SamplingRole):
 
     def load_extra_state(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> None:
         self._optimizer = StoredFile(optimizer_file, entries).keep_open(self._undo)
-        self._load_declared_state()
+        self._finish_loading()
 
     def close(self) -> None:
         """Gives the step its own state back. Raises StepError if that's impossible."""
@@ -338,10 +340,11 @@ class Session(messages.SamplingRole):
         return self._measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
 
     def _attempt(
-        self, row: Mapping[str, Any], measures: bool, kept: Collection[Attribute]
+        self, row: Mapping[str, Any], measures: bool, kept: Collection[Attribute], blocked: Collection[Attribute]
     ) -> dict[str, str] | Exception:
         """Implements `pause.Attempt`."""
         self._load_checkpoint(kept)
+        self._pause.block(blocked)
         self._generators.seed("probe")
         try:
             with contextlib.redirect_stdout(io.StringIO()):

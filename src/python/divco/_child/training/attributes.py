@@ -137,6 +137,7 @@ class WriteWatch:
 
     def __init__(self, step: Step):
         skipped = set(map(id, step.tensors.values()))
+        skipped.update(id(vars(weight)) for weight in step.parameters.values())
         tables = vars(nn.Module()).keys() - {"_buffers"}
         for layer in step.module.modules():
             own = vars(layer)

@@ -31,12 +31,14 @@ class Carried:
     Attributes:
         named: The attributes that are known to carry undeclared state.
         written: The paths of the values that updates have been seen to change.
+        unrepeatable: The names of the attributes that get other values whenever a step is repeated.
     """
 
     def __init__(self, training: Training, state: State):
         self.state = state
         self.named: list[Attribute] = []
         self.written: set[str] = set()
+        self.unrepeatable: set[str] = set()
         self._step = step = training.step
         self._seeded = list(training.generators.by_path.values())
 
@@ -132,13 +134,10 @@ class Carried:
         others: dict[str, list[str]] = {}
         for attribute in self.named:
             rule = self._choose_rule(attribute)
-            if attribute.path is not None and self._can_declare(attribute.path):
-                listed[rule].append(attribute.path)
-            elif attribute.path is not None:
-                others.setdefault(f"keep it as numbers or tensors, and list those in {rule}", []).append(attribute.name)
-            else:
-                fix = f"keep it in an attribute that __init__ assigns to self, and list that in {rule}"
+            if fix := self._find_fix(attribute, rule):
                 others.setdefault(fix, []).append(attribute.name)
+            elif attribute.path is not None:
+                listed[rule].append(attribute.path)
 
         sentences = [f"To save {format_names(names)}, {fix}" for fix, names in others.items()]
         if rules := [rule for rule, paths in listed.items() if paths]:
@@ -148,6 +147,19 @@ class Carried:
             line = "; ".join(prefix + self._format_declaration(rule, listed[rule]) for rule in rules)
             sentences.append(f"To save {'the rest' if others else 'that'}, {place} the line `{line}`")
         return ". ".join(sentences)
+
+    def _find_fix(self, attribute: Attribute, rule: str) -> str | None:
+        """Returns None if it's enough to declare the attribute."""
+        if attribute.path is None:
+            return f"keep it in an attribute that __init__ assigns to self, and list that in {rule}"
+        if any(map(attribute.covers, self.unrepeatable)):
+            return f"leave out its values that never repeat, such as times, and list it in {rule}"
+        layer = dict(self._step.module.named_modules()).get(attribute.path)
+        if layer is not None and id(layer) not in self._trained:
+            return "create all its modules in __init__, and choose one by the step's number or a declared flag"
+        if not self._can_declare(attribute.path):
+            return f"keep it as numbers or tensors, and list those in {rule}"
+        return None
 
     def _format_declaration(self, rule: str, paths: list[str]) -> str:
         declared = getattr(self._step.module, rule, ())

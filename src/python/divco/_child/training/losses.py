@@ -10,8 +10,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from divco._child.training.step import Step
 from divco._core.errors import StepError, format_names
-from divco.steps import Update
 
 
 @dataclasses.dataclass
@@ -38,10 +38,11 @@ class Outcome:
 class Losses:
     """The weights and the names of a step's terms."""
 
-    def __init__(self, updates: Mapping[str, Update], weights: Mapping[str, float]):
-        self._updates = updates
+    def __init__(self, step: Step, weights: Mapping[str, float]):
+        self._step = step
+        self._defaults = self._read_defaults()
         self._weights = weights
-        self._known: dict[str, list[str]] = {update: [] for update in updates}
+        self._known: dict[str, list[str]] = {update: [] for update in step.updates}
 
     def learn_names(self, outcomes: Mapping[str, Outcome]) -> None:
         """Takes the terms of the first call of each update. All children see the same ones, whenever they start."""
@@ -54,6 +55,16 @@ class Losses:
         """Returns the names of the weights that belong to no term of the first calls."""
         names = {name for update, terms in self._known.items() for term in terms for name in (term, f"{update}_{term}")}
         return [name for name in self._weights if name not in names]
+
+    def check_defaults(self) -> None:
+        """Raises StepError if the step has changed the weight of a term in its attribute `weights`."""
+        now = self._read_defaults()
+        used = sorted(self._defaults.keys() - self.list_unused_weights())
+        if changed := [name for name in used if now.get(name) != self._defaults[name]]:
+            raise StepError(
+                f"the step changes {format_names(changed)} in its attribute weights, which divco reads only at the "
+                'start; multiply the term in its update instead, by a factor that you compute from batch["step"]'
+            )
 
     def name_term(self, update: str, term: str) -> str:
         """Returns a term's name in curves. If that could be another term's, the update's name comes before it."""
@@ -75,7 +86,7 @@ class Losses:
     def backpropagate(self, update: str, result: Any, backpropagated: list[Tensor], scale: Tensor | None) -> Outcome:
         """Backpropagates the weighted sum of the terms' means, unless the method has called backward() itself."""
         returned = _name_terms(update, result)
-        count = _take_count(update, returned, self._updates[update].count)
+        count = _take_count(update, returned, self._step.updates[update].count)
         means = {term: _average(value) for term, value in returned.items()}
         trained = [] if backpropagated else [term for term, mean in means.items() if mean.requires_grad]
 
@@ -91,6 +102,10 @@ class Losses:
             _scale(loss, scale).backward()
         detached = {term: mean.detach() for term, mean in means.items()}
         return Outcome(returned, detached, trained, backpropagated, None if loss is None else loss.detach(), count)
+
+    def _read_defaults(self) -> dict[str, str]:
+        weights = getattr(self._step.module, "weights", None)
+        return {str(name): repr(value) for name, value in weights.items()} if isinstance(weights, Mapping) else {}
 
 
 @contextlib.contextmanager

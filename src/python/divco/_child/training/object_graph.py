@@ -5,6 +5,7 @@ import dataclasses
 import functools
 import itertools
 import operator
+import queue
 import random
 import sys
 import types
@@ -64,6 +65,9 @@ _MOST_READ_BYTES = 1 << 30
 
 _SAMPLED = 1024
 _ITERATORS: tuple[type, ...] = (itertools.count, type(iter([])), type(iter(())), type(iter(range(0))))
+_QUEUES: tuple[type, ...] = (queue.Queue, queue.LifoQueue, queue.PriorityQueue)
+"""Another thread may use these, so they are never rewound."""
+
 _Key = TypeVar("_Key")
 
 
@@ -85,6 +89,8 @@ def walk(roots: Mapping[str, object]) -> Iterator[tuple[str, Any]]:
 
 def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
     kind = type(value)
+    if kind is nn.Parameter:  # some averages and masks are kept on the weights themselves
+        return [(path, vars(value))]
     if issubclass(kind, (*GENERATORS, *ARRAYS)):
         return []
     if issubclass(kind, dict):
@@ -152,8 +158,8 @@ def name_key(key: object) -> str:
 
 
 def _is_special(key: object) -> bool:
-    """Python and torch.compile keep their own data under names with two underscores."""
-    return type(key) is str and key.startswith("__") and key != "__call__"
+    """Python and torch.compile keep their own data under such names."""
+    return type(key) is str and key.startswith(("__", "_dynamo")) and key != "__call__"
 
 
 def _is_opaque(kind: type) -> bool:
@@ -237,7 +243,7 @@ class Snapshot:
         earlier: A snapshot that may be restored in the meantime. Its tensors get a copy, whatever their size.
 
     Attributes:
-        uncopied: The iterators, and the tensors and arrays for which there was no room, by their paths.
+        uncopied: The iterators and queues, and the tensors and arrays for which there was no room, by their paths.
     """
 
     def __init__(
@@ -256,7 +262,7 @@ class Snapshot:
         for path, value in walk(roots):
             if issubclass(type(value), ARRAYS):
                 arrays += [(path, value)] if _can_rewind(value, taken) else []
-            elif type(value) in _ITERATORS:
+            elif type(value) in _ITERATORS + _QUEUES:
                 self.uncopied[path] = value
             elif id(value) not in skipped and (copy := _find_copy(value)):
                 # The dictionary with an object's attributes has that object's path.
@@ -317,6 +323,8 @@ def stamp_each(values: Mapping[_Key, Any]) -> dict[_Key, str]:
 
 
 def _choose_content(value: Any) -> Tensor | str:
+    if type(value) in _QUEUES:
+        return repr(list(map(id, value.queue)))
     if type(value) in _ITERATORS:
         return f"{value!r} {operator.length_hint(value)}"
     if isinstance(value, Tensor):

@@ -137,7 +137,8 @@ class Step:
         known = set(map(id, self.parameters.values()))
         if new := [name for name, parameter in self.module.named_parameters() if id(parameter) not in known]:
             raise StepError(
-                f"{method} creates the parameter {new[0]}, which nothing would train; create it in __init__"
+                f"{method} or an earlier method creates the parameter {new[0]}, which nothing would train or save; "
+                "create it in __init__, and renew a copy of a network with load_state_dict"
             )
 
     def check_thawed(self, update: str) -> None:
