@@ -352,7 +352,7 @@ class TestCommands:
         torch.save(torch.randn(192, 192), "base.pt")
         with pytest.warns(UserWarning, match="frozen.*base"):
             best.load_into(G=Adapting("base.pt").G)
-        with pytest.raises(RuntimeError, match="frozen.*G.*base"):
+        with pytest.raises(RuntimeError, match="base.pt has changed"):
             best.generate()
         with pytest.raises(RuntimeError, match="weight.*gain"):
             best.load_into(G=nn.Linear(1, 1))
