@@ -77,6 +77,19 @@ public static partial class ArgumentValue
     /// <summary>Returns true if a value is an argument in its only form, within the limits.</summary>
     public static bool IsValid(Value value) => value.CalculateSize() <= MaxBytes && IsValid(value, MaxDepth);
 
+    /// <summary>Lists the values in an argument that are no containers, with paths such as <c>config.folders.0</c>.</summary>
+    public static IEnumerable<(string Path, Value Value)> ListLeaves(string path, Value value)
+    {
+        if (ListEntries(value) is { } entries)
+        {
+            return entries.SelectMany(entry => ListLeaves($"{path}.{Format(entry.Key)}", entry.Value));
+        }
+
+        return (Unwrap(value, Tuple) ?? value).ListValue is { } list
+            ? list.Values.SelectMany((item, index) => ListLeaves($"{path}.{index}", item))
+            : [(path, value)];
+    }
+
     /// <summary>Returns a value as one line of YAML, which a sweep file or <c>--set</c> reads as the same value.</summary>
     public static string Format(Value value) =>
         value switch

@@ -26,7 +26,7 @@ from torch import nn
 class Step(nn.Module):
     goal = {"error": "minimize"}
 
-    def __init__(self, root=None):
+    def __init__(self, config=None):
         super().__init__()
         self.G = nn.Linear(2, 2)
         self.root = root
@@ -104,11 +104,11 @@ class TestHere:
         pathlib.Path("job1").mkdir()
         pathlib.Path("job1/count.txt").write_text("16")
         search = {"parameters": {"optimizer.lr": divco.uniform(0.01, 0.1)}, "trials": 1}
-        first, _ = run(arguments={"root": str(folder / "job1")}, **search)
+        first, _ = run(arguments={"config": {"roots": (str(folder / "job1"),)}}, **search)
         shutil.move("job1", "job2")
-        second, shown = run(arguments={"root": str(folder / "job2")}, **search)
+        second, shown = run(arguments={"config": {"roots": (str(folder / "job2"),)}}, **search)
         assert second.id == first.id
-        assert_mentions(shown, "job2", "arguments.root")
+        assert_mentions(shown, "job2", "arguments.config.roots.0")
         added = second.extend(1)[1]
         assert (added.state, added.changed_at) == ("succeeded", [])
         assert added.evaluate()["error"] == pytest.approx(added.value)

@@ -10,6 +10,7 @@ import torch
 from assertions import assert_mentions
 from divco._child.training import state
 from divco._core import messages
+from divco._core.errors import ChangedError
 from stand_in import Trial, create_files, send, write_file
 from test_stages import read_curve
 from torch import nn
@@ -174,6 +175,20 @@ def test_a_dictionary_that_has_gained_a_key_keeps_its_constants():
     fork, answer = start(Trial(Step).train(2), Step, arguments={"target": 5})
     assert fork.worker.step.module.control == {"target": 5, "last": 1}
     assert answer["kept"] == ["control"]
+
+
+@pytest.mark.parametrize(("rate", "milestone", "word"), [(0.5, 10, "lr"), (0.25, 20, "milestones")])
+def test_a_checkpoint_does_not_silently_overwrite_edited_hyperparameters(rate, milestone, word):
+    def define(rate, milestone):
+        class Step(Base):
+            def create_optimizers(self):
+                return lr_scheduler.MultiStepLR(torch.optim.SGD(self.parameters(), rate), [milestone])
+
+        return Step
+
+    checkpoint = Trial(define(0.25, 10)).train(2).save()
+    with pytest.raises(ChangedError, match=word):
+        Trial(define(rate, milestone)).load(2, checkpoint)
 
 
 class Scheduled(Base):

@@ -76,9 +76,9 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
     /// <param name="start">The time at which the sweep was started or continued.</param>
     public SweepReads Add(IReadOnlyList<StepRead> found, DateTimeOffset start, DateTimeOffset now)
     {
-        // A second worker may have read a cache before its writer has reported it.
+        // A trial may have read a cache before its writer has reported it.
         var written = found.Where(read => read.Digest == StepRead.Written).ToList();
-        var reads = Reads.Where(read => read.Digest != StepRead.Lost || !written.Exists(read.HasNameOf)).ToList();
+        var reads = Reads.Where(read => read.Digest == StepRead.Written || !written.Exists(read.HasNameOf)).ToList();
         var room = MaxTextLetters - reads.Sum(read => read.Text?.Length ?? 0);
         foreach (var read in found.Where(read => reads.Count < MaxReads && !reads.Exists(read.HasNameOf)))
         {

@@ -32,7 +32,7 @@ internal static class CallObserver
         NamedInput[] start = origin is null ? [] : [new(InputUse.Training, "the weights of start_from", origin)];
         var paths = SweepCall
             .ListPathArguments(spec)
-            .Select(one => new NamedInput(InputUse.Place, $"arguments.{one.Name}", one.Path));
+            .Select(one => new NamedInput(InputUse.Place, $"arguments.{one.Name}", one.Path.StringValue));
         return new(Hash([SweepDocument.Write(settings), .. file.Suggestions.Keys, .. counted]), HashTraining(settings))
         {
             Step = file.Observations,
@@ -83,9 +83,9 @@ internal static class CallObserver
             settings.Trial.Dataset.ClearPath();
         }
 
-        foreach (var (name, path) in SweepCall.ListPathArguments(spec))
+        foreach (var (_, path) in SweepCall.ListPathArguments(settings))
         {
-            settings.Trial.Arguments[name].StringValue = File.Exists(path) ? $"/{Path.GetFileName(path)}" : "/";
+            path.StringValue = File.Exists(path.StringValue) ? $"/{Path.GetFileName(path.StringValue)}" : "/";
         }
 
         return settings;

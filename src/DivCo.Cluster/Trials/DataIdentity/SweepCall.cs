@@ -4,6 +4,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Trials;
 
@@ -94,12 +95,13 @@ internal sealed record SweepCall(string Settings, string Training)
     public static TrialSpec Locate(SweepFolder sweep, TrialSpec trial) =>
         Read(sweep)?.Locate(new SweepSpec { Trial = trial }).Trial ?? trial;
 
-    /// <summary>Lists the fixed arguments of a Python step that are absolute paths.</summary>
-    public static IEnumerable<(string Name, string Path)> ListPathArguments(SweepSpec spec) =>
+    /// <summary>Lists the absolute paths in the fixed arguments of a Python step, at any depth. The values are those of the spec, not copies.</summary>
+    public static IEnumerable<(string Name, Value Path)> ListPathArguments(SweepSpec spec) =>
         from argument in spec.Trial?.Arguments ?? []
-        where Path.IsPathRooted(argument.Value.StringValue)
         orderby argument.Key
-        select (argument.Key, argument.Value.StringValue);
+        from leaf in ArgumentValue.ListLeaves(argument.Key, argument.Value)
+        where Path.IsPathRooted(leaf.Value.StringValue)
+        select leaf;
 
     public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, _json);
 
@@ -154,7 +156,7 @@ internal sealed record SweepCall(string Settings, string Training)
         ReplacePlaces(given, place => Places.FirstOrDefault(one => one.Value == place).Key ?? place);
 
     private static IEnumerable<(string Field, string Value)> ListPlaces(SweepSpec spec) =>
-        UploadFields.ListCode(spec).Concat(ListPathArguments(spec));
+        UploadFields.ListCode(spec).Concat(ListPathArguments(spec).Select(one => (one.Name, one.Path.StringValue)));
 
     private static bool IsSameKind(string name, string place) =>
         UploadFields.IsUpload(name)
@@ -164,9 +166,9 @@ internal sealed record SweepCall(string Settings, string Training)
     private static SweepSpec ReplacePlaces(SweepSpec spec, Func<string, string> other)
     {
         var copy = UploadFields.ReplaceValues(spec, other);
-        foreach (var (name, path) in ListPathArguments(spec))
+        foreach (var (_, path) in ListPathArguments(copy))
         {
-            copy.Trial.Arguments[name].StringValue = other(path);
+            path.StringValue = other(path.StringValue);
         }
 
         return copy;

@@ -14,6 +14,7 @@ _JOB_VARIABLES = re.compile(
 _PASSWORDS = {"CREDENTIALS", "PASS", "PASSWD", "PASSWORD", "SECRET"}
 _KEYS = {"APIKEY", "AUTH", "KEY", "PAT", "TOKEN"}
 _SHORTEST_KEY = 8
+_SETTING = re.compile(r"\d{1,3}|\d{1,3}\.\d{1,6}|true|false", re.IGNORECASE)
 _ASSIGNED_SECRET = re.compile(
     r"""(password|secret)\w{0,30}["']?\s*[:=]|(token|api.?key|access.?key)["']?\s*[:=]\s*["']?[\w-]{8}"""
     r"|://[^/\s:]+:[^/\s@]+@|PRIVATE KEY|\A[\w.+/=-]{20,}\s*\Z",
@@ -40,7 +41,9 @@ def is_job_variable(name: str) -> bool:
 
 
 def is_secret(name: str, value: str) -> bool:
-    """Returns True for a variable such as HF_TOKEN, but not for MAX_TOKENS or IMAGE_KEY=jpg."""
+    """Returns True for a variable such as HF_TOKEN, but not for MAX_TOKENS, IMAGE_KEY=jpg or LOW_PASS=0.5."""
+    if _SETTING.fullmatch(value):
+        return False
     words = set(re.split("[^A-Z]", name.upper()))
     return bool(words & _PASSWORDS) or (bool(words & _KEYS) and len(value) >= _SHORTEST_KEY)
 

@@ -35,6 +35,7 @@ _LIBRARY_FILES = re.compile(r"^/(etc|usr/(lib|share))/|/(site|dist)-packages/|\.
 _HARMLESS_VALUE = re.compile(r"[-+.\de]{1,12}|true|false", re.IGNORECASE)
 _SEARCHES = [(os.path, "exists"), (os.path, "isfile"), (pathlib.Path, "exists"), (pathlib.Path, "is_file")]
 
+_PROGRAM_EVENTS = ("subprocess.Popen", "os.system")
 _listeners: list[Callable[[str, tuple[Any, ...]], None]] = []
 
 
@@ -53,6 +54,7 @@ class Reads:
         self._written: set[str] = set()
         self._stored: dict[str, messages.StepRead] = {}
         self._began = time.time()
+        self._has_run_program = False
         self._room = 0
         self._is_data = False
         self._is_busy = False
@@ -117,12 +119,21 @@ class Reads:
         self._mark_created_files()
 
     def _mark_created_files(self) -> None:
-        """A file that the step has created is a cache, and no input. One that it has also removed was temporary."""
+        """A file that the step has created or changed is a cache. One that it has also removed was temporary."""
         for path, read in list(self._files.items()):
             if read["digest"] == ABSENT and os.path.exists(path):
                 read["digest"] = WRITTEN
             elif read["digest"] == WRITTEN and not os.path.exists(path):
                 del self._files[path]
+            elif os.path.isfile(path) and self._may_have_written(path) and self.read_again(read) != read["digest"]:
+                self._files[path] = {**read, "digest": WRITTEN, "text": None, "seconds": None}
+
+    def _may_have_written(self, path: str) -> bool:
+        """Python doesn't see what torch.save or another program writes."""
+        if path in self._written:
+            return True
+        is_new = self._began <= os.path.getmtime(path) <= time.time()
+        return is_new and (self._has_run_program or _read_text(path) is None)
 
     def _open(self, open_file: Callable[..., Any], file: Any, mode: str = "r", *more: Any, **options: Any) -> Any:
         path = _to_path(file)
@@ -134,7 +145,9 @@ class Reads:
         return open_file(file, mode, *more, **options | {"opener": lambda *_: copy})
 
     def _note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if event == "os.rename":
+        if event in _PROGRAM_EVENTS:
+            self._has_run_program |= find_caller() is Caller.USER
+        elif event == "os.rename":
             self._written.add(_to_path(arguments[1]))
         elif arguments[2] & (os.O_WRONLY | os.O_CREAT):
             self._written.add(_to_path(arguments[0]))
@@ -180,8 +193,7 @@ class Reads:
             if text is None and self._is_data:
                 return
 
-            # Python doesn't see what torch.save writes.
-            if path in self._written or (text is None and self._began <= modified <= time.time()):
+            if self._may_have_written(path):
                 read["digest"] = WRITTEN
             else:
                 read["digest"] = digests.sample_file(path)
@@ -251,7 +263,7 @@ def _install_audit_hook() -> None:
     """Python can't remove such a hook, so a process gets only one."""
 
     def forward(event: str, arguments: tuple[Any, ...]) -> None:
-        if _listeners and event in ("open", "os.rename"):
+        if _listeners and event in ("open", "os.rename", *_PROGRAM_EVENTS):
             _listeners[-1](event, arguments)
 
     sys.addaudithook(forward)

@@ -128,7 +128,7 @@ def _send_all(source: Rows, requests: list[Request], connection: multiprocessing
 def _inspect(source: Rows, request: Request) -> _Row:
     [index] = source.list_indexes(request)
     try:
-        batch = _collate(source, request, source.fetch(request))
+        batch = _collate(source, request, _fetch(source, request))
     except (Exception, SystemExit) as error:
         fault = summarize(error)[:_LONGEST_FAULT]
         return _Row(_name(source, request), request.is_held_out, fault=fault, traceback=format_traceback(error))
@@ -138,6 +138,13 @@ def _inspect(source: Rows, request: Request) -> _Row:
         row.values = {str(name): _measure(value) for name, value in batch.items() if _is_plain(value)}
         row.keys = _list_keys(source.get_dataset(request.is_held_out), index, batch)
     return row
+
+
+def _fetch(source: Rows, request: Request) -> Any:
+    """Tries twice, because a file server's passing error must not refuse the data."""
+    with contextlib.suppress(OSError):
+        return source.fetch(request)
+    return source.fetch(request)
 
 
 def _collate(source: Rows, request: Request, fetched: Any) -> Mapping[str, Any]:

@@ -10,6 +10,7 @@ from divco._core.errors import RowError
 
 _TRAINING_ROWS = 56
 _HELD_OUT_ROWS = 8
+_TRIES = 2
 
 
 def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
@@ -42,8 +43,10 @@ def _choose(indexes: Sequence[int], most: int, is_held_out: bool) -> list[Reques
 
 def _read(rows: Rows, request: Request) -> str | None:
     """Returns None for a row that can't be read. The report on the data, or the training, names it."""
-    checksum = None
-    with contextlib.suppress(RowError):
-        checksum = checksum_batch(rows.loaders.get(request, Device("cpu")))
-    rows.loaders.forget(request)
-    return checksum
+    for _ in range(_TRIES):
+        try:
+            with contextlib.suppress(RowError):
+                return checksum_batch(rows.loaders.get(request, Device("cpu")))
+        finally:
+            rows.loaders.forget(request)
+    return None

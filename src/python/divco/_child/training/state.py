@@ -38,6 +38,7 @@ class Creation(TypedDict):
         inherited: For each constant that `start_from` has replaced, its checksums before and after.
         optimizers: For each of the user's optimizers, a checksum of it and its schedulers, and of the settings.
         rates: For each of the user's optimizers, the rate that each group was given.
+        hyperparameters: The numbers with which those optimizers and their schedulers were created, by readable names.
     """
 
     settings: str
@@ -45,6 +46,7 @@ class Creation(TypedDict):
     inherited: dict[str, list[str]]
     optimizers: dict[str, str]
     rates: dict[str, list[float]]
+    hyperparameters: dict[str, str]
 
 
 class StoredFile:
@@ -222,19 +224,54 @@ class State:
         if kinds != {name: stored["kind"] for name, stored in tree["optimizers"].items()}:
             raise ChangedError("the step has other optimizers")
 
+        # Loading would overwrite such a change, and the proof would then hold.
+        stored = tree.get("creation", {}).get("hyperparameters", {})
+        for name, own in self.creation["hyperparameters"].items():
+            if stored.get(name, own) != own:
+                raise ChangedError(f"create_optimizers gives {name} as {own:.60} instead of {stored[name]!s:.60}")
+
 
 def _describe_creation(step: Step, optimizers: Optimizers, constructor: Constructor) -> Creation:
     settings = constructor.describe_settings()
     checksums = {}
     rates = {}
+    hyperparameters: dict[str, str] = {}
     for entry in optimizers.entries:
         if entry.network is None:
             encoder = serialization.Encoder(step.device)
             context = [step.name, settings, entry.weights, entry.start, entry.intervals]
             tree = _encode_optimizer(entry, encoder) | {"context": context}
             checksums[entry.name] = Captured(tree, encoder.tensors).checksum()
+            hyperparameters |= _list_hyperparameters(entry)
             rates[entry.name] = [float(group.get("initial_lr") or group.get("lr") or 0) for group in entry.first_groups]
-    return {"settings": settings, "seed": constructor.seed, "inherited": {}, "optimizers": checksums, "rates": rates}
+    return {
+        "settings": settings,
+        "seed": constructor.seed,
+        "inherited": {},
+        "optimizers": checksums,
+        "rates": rates,
+        "hyperparameters": hyperparameters,
+    }
+
+
+def _list_hyperparameters(entry: Entry) -> dict[str, str]:
+    owners = {f"group {position}": group for position, group in enumerate(entry.first_groups)}
+    owners |= {f"scheduler {position}": one.state_dict() for position, one in enumerate(entry.schedulers)}
+    return {
+        f"{key} of {owner} of {entry.name}": ", ".join(numbers)
+        for owner, values in owners.items()
+        for key, value in _sort(values).items()
+        if key != "params" and (numbers := _format_numbers(value))
+    }
+
+
+def _format_numbers(value: object) -> list[str]:
+    """Returns the numbers in nested containers, without the digits that may depend on the machine."""
+    if isinstance(value, Mapping):
+        value = list(value.items())
+    if isinstance(value, (list, tuple)):
+        return [number for part in value for number in _format_numbers(part)]
+    return [f"{value:.9g}"] if isinstance(value, (int, float)) and not isinstance(value, bool) else []
 
 
 def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
