@@ -100,12 +100,11 @@ class Way:
             answer = _program.execute(*command, on_remark=remarks.append)
         return answer, "\n".join(map(str, [*remarks, *answer.errors]))
 
-    def assert_opens(self, address, expected, *options, digest="state_sha256"):
-        """The state names its arguments, so trials with other ones only have equal weights."""
+    def assert_opens(self, address, expected, *options):
         answer, messages = self.export(address, *options)
         assert answer.code == 0, messages
         found, saved = read_manifest(answer.result["checkpoint"]), read_manifest(expected)
-        for field in ("step", digest, "skips", "inexact", "approximation"):
+        for field in ("step", "state_sha256", "skips", "inexact", "approximation"):
             assert saved.get(field) == found.get(field), field
         return messages
 
@@ -313,7 +312,7 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
         sweep = self.train(arguments={"fails_in": 7}, checkpoint={"every": 20}, wait=False)
         with pytest.raises(RuntimeError, match="planted"):
             sweep.wait()
-        self.assert_opens(f"{sweep.id}/0@5", find_checkpoint(self.reference, 5), digest="weights_sha256")
+        self.assert_opens(f"{sweep.id}/0@5", find_checkpoint(self.reference, 5))
         with pytest.raises(ZeroDivisionError) as raised:
             sweep[0].replay(7)
         frame = traceback.extract_tb(raised.tb)[-1]
@@ -324,5 +323,5 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
         sweep = self.train(arguments={"diverges_in": 7}, checkpoint={"every": 40}, steps=40, wait=False)
         with pytest.raises(RuntimeError, match="skipped 10 times"):
             sweep.wait()
-        self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6), digest="weights_sha256")
+        self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
         assert re.search(f"diverged.*{sweep[0].step}", self.export(f"{sweep.id}/0@{sweep[0].step + 1}")[1])

@@ -29,7 +29,7 @@ class Step(nn.Module):
     def __init__(self, config=None):
         super().__init__()
         self.G = nn.Linear(2, 2)
-        self.root = root
+        self.root = config and config["roots"][0]
 
     def load_data(self):
         count = int(pathlib.Path(self.root, "count.txt").read_text()) if self.root else 16
@@ -153,7 +153,7 @@ class TestOnServer:
 
     def test_a_trial_goes_on_after_its_state_was_declared(self, server):
         call = {"server": server, "name": "declared"}
-        counter = ("self.root = root", "self.root = root\n        self.seen = 0")
+        counter = ("super().__init__()", "super().__init__()\n        self.seen = 0")
         method = '@divco.after("g")\n    def count(self, step):\n        self.seen += 1\n\n    def sample'
         hidden = [counter, ("def sample", method), ("square()", "square() * (1 + self.seen // 3)")]
         write_step(*hidden)

@@ -69,7 +69,7 @@ def choose(step: Step, constructor: Constructor, files: Sequence[StoredFile], tr
     own = {name: live[name] for name in names if find_attribute(name) in other_models}
 
     changed = [name for name in names if name not in own and now[name] != created[name]]
-    if changed and source["settings"] != constructor.describe_settings():
+    if changed:
         own |= _find_set_by_arguments(changed, step, constructor, source["seed"], read)
     return Constants({name: now[name] for name in names}, {name: stored[name] for name in names}, own)
 
@@ -83,7 +83,7 @@ def _find_set_by_arguments(
     The trained weights depend on the source's values then. So it only counts if it's made of the source's draws.
 
     Args:
-        names: The constants whose values differ from those of the source, which had other arguments or numbers.
+        names: The constants whose values differ from those of the source.
         read: Returns a tensor of the source.
     """
     has_same_seed = constructor.seed == source_seed

@@ -1,7 +1,6 @@
 """Creates a user's module, and reads what its attributes declare."""
 
 import dataclasses
-import json
 import math
 import platform
 import sys
@@ -16,7 +15,7 @@ from divco._bundle import bundle
 from divco._child.process.backend_flags import Switches
 from divco._child.training import object_graph
 from divco._child.training.seeds import Generators
-from divco._core import messages, tensors
+from divco._core import messages
 from divco._core.errors import (
     MissingError,
     StepError,
@@ -37,10 +36,6 @@ class Constructor:
     device: messages.ChildDevice
     precision: messages.Precision
     is_exact: bool
-
-    def describe_settings(self) -> str:
-        """Returns a checksum of the arguments and the numbers."""
-        return tensors.combine([json.dumps([self.arguments, self.numbers], sort_keys=True)])
 
     def create(self, seed: int) -> nn.Module:
         """Returns another module, without its data."""

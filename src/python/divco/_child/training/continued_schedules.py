@@ -24,7 +24,7 @@ class SourceSchedule:
     Attributes:
         step: The checkpoint's step.
         is_fork: True if both trials end at the same step.
-        is_unchanged: True if both trials have the same arguments, and have created equal optimizers and schedulers.
+        is_unchanged: True if both trials have created equal optimizers and schedulers.
         groups: Its `param_groups` at that step.
         schedulers: The state of each scheduler at that step.
         first_rates: The rate that each group was given.
@@ -46,7 +46,8 @@ def count_on(entry: Entry, step: Step, first_rates: list[float], source: SourceS
     are_plateaus = [isinstance(scheduler, ReduceLROnPlateau) for scheduler in entry.schedulers]
 
     # Other schedulers may have a length, which more steps would exceed.
-    if source.is_unchanged and (source.is_fork or all(are_plateaus)):
+    is_unchanged = source.is_unchanged and not any(map(_has_function, entry.schedulers))
+    if is_unchanged and (source.is_fork or all(are_plateaus)):
         _load(entry, source)
         return True
     if entry.schedulers and not _replay(entry, step, source):
@@ -61,6 +62,13 @@ def restart(entry: Entry, step: int) -> None:
     """Lets a new optimizer's schedulers count from a step, or from its first update if that comes later."""
     entry.schedule.copy_(torch.tensor([max(entry.start, step), 0], dtype=torch.float64))
     entry.epoch_losses.zero_()
+
+
+def _has_function(scheduler: object) -> bool:
+    """Returns True for a scheduler such as LambdaLR, whose state doesn't show whether its schedule has changed."""
+    own = vars(scheduler)
+    has_own = "lr_lambdas" in own or any(map(callable, own.values()))
+    return has_own or any(map(_has_function, own.get("_schedulers", ())))
 
 
 def _load(entry: Entry, source: SourceSchedule) -> None:

@@ -32,16 +32,16 @@ FROZEN_BYTES = 64 << 20
 class Creation(TypedDict):
     """The way in which a state began. By it, a trial that starts from its checkpoint sees what it has changed.
 
+    It has no arguments: the hash of a state must not depend on the place of its data or its logs.
+
     Attributes:
-        settings: See `Constructor.describe_settings`.
         seed: The seed of the random constants. After `start_from`, that's the source's.
         inherited: For each constant that `start_from` has replaced, its checksums before and after.
-        optimizers: For each of the user's optimizers, a checksum of it and its schedulers, and of the settings.
+        optimizers: For each of the user's optimizers, a checksum of it and its schedulers.
         rates: For each of the user's optimizers, the rate that each group was given.
         hyperparameters: The numbers with which those optimizers and their schedulers were created, by readable names.
     """
 
-    settings: str
     seed: int
     inherited: dict[str, list[str]]
     optimizers: dict[str, str]
@@ -232,20 +232,18 @@ class State:
 
 
 def _describe_creation(step: Step, optimizers: Optimizers, constructor: Constructor) -> Creation:
-    settings = constructor.describe_settings()
     checksums = {}
     rates = {}
     hyperparameters: dict[str, str] = {}
     for entry in optimizers.entries:
         if entry.network is None:
             encoder = serialization.Encoder(step.device)
-            context = [step.name, settings, entry.weights, entry.start, entry.intervals]
+            context = [entry.weights, entry.start, entry.intervals]
             tree = _encode_optimizer(entry, encoder) | {"context": context}
             checksums[entry.name] = Captured(tree, encoder.tensors).checksum()
             hyperparameters |= _list_hyperparameters(entry)
             rates[entry.name] = [float(group.get("initial_lr") or group.get("lr") or 0) for group in entry.first_groups]
     return {
-        "settings": settings,
         "seed": constructor.seed,
         "inherited": {},
         "optimizers": checksums,
