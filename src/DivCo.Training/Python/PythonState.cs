@@ -19,6 +19,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>The updates whose numbers are still on the GPU, oldest first.</summary>
     private readonly List<PendingUpdate> _pending = [];
     private readonly List<IDisposable> _owned = [];
+
+    /// <summary>False for an inexact step, and for a replay: an audit would raise the step's error before its update is recorded.</summary>
+    private readonly bool _isAudited;
     private TrainingHistory _history = TrainingHistory.Empty;
 
     /// <summary>The current state as files. Null if nobody has needed them since the last update.</summary>
@@ -41,6 +44,7 @@ internal sealed class PythonState : IDisposable
     public PythonState(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
     {
         Config = config;
+        _isAudited = config.Step!.IsExact && host.Recording is null;
         try
         {
             Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
@@ -188,7 +192,7 @@ internal sealed class PythonState : IDisposable
     /// <exception cref="ChildException">It wouldn't. The message names the cause.</exception>
     public void Audit(CancellationToken abort)
     {
-        if (!Config.Step!.IsExact || _proof is not null)
+        if (!_isAudited || _proof is not null)
         {
             return;
         }
