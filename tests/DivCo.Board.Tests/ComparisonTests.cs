@@ -29,7 +29,7 @@ public sealed class ComparisonTests
             Create(new() { BatchSize = 8 }, searched),
         ]);
         Assert.Equal(
-            ["model.image_size: [ 32, 48 ] –", "tau: 0.1 0.5"],
+            ["model.image_size: [32, 48] –", "tau: 0.1 0.5"],
             rows.Select(row => $"{row.Name}: {string.Join(' ', row.Values)}")
         );
     }
