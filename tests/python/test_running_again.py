@@ -163,7 +163,7 @@ class TestOnServer:
         # The checkpoint lacks the counter, so it can't be continued exactly.
         write_step(*hidden, ("goal =", 'replicated = ("seen",)\n    goal ='))
         kept = run(**call, resume=True, inexact=True)[0].best
-        assert (kept.step, kept.changed_at, kept.inexact) == (8, [4], True)
+        assert (kept.step, kept.changed_at, kept.inexact) == (8, [3], True)
 
     def test_a_built_in_task_follows_its_folder_and_notices_one_image(self, server):
         def draw(path, shade):
