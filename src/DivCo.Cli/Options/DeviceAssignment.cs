@@ -45,8 +45,9 @@ internal static class DeviceAssignment
             return null;
         }
 
-        var limit = WorkerCount.ExplainLimit(WorkerCount.FindWidest(spec));
-        var other = spec.Limits.MaxConcurrent < TrialCount.Maximum(spec) ? ", or limits.max_concurrent" : "";
+        var trials = TrialCount.Maximum(spec);
+        var limit = WorkerCount.ExplainLimit(spec, devices / Math.Min(spec.Limits.MaxConcurrent, trials));
+        var other = spec.Limits.MaxConcurrent < trials ? ", or raise limits.max_concurrent" : "";
         return $"using at most {usable} of {devices} devices, because {limit}{other}";
     }
 

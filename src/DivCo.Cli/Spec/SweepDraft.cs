@@ -179,8 +179,8 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             suggested = suggested.Without(TrialKeys("dataset.label_map")).Without(TrialKeys("model.channels"));
         }
 
-        // The suggested shards divide the suggested batch.
-        if (IsGiven("batch_size"))
+        // The suggested shards divide the suggested batch, and a step has its own default.
+        if (IsGiven("batch_size") || IsGiven(PythonStepFields.Path))
         {
             suggested = suggested.Without(TrialKeys("shards"));
         }

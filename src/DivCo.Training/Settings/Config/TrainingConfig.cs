@@ -334,7 +334,10 @@ public sealed record TrainingConfig
     internal static FieldDefault SeedDefault => new("seed of the sweep") { OfSweep = spec => spec.Seed };
 
     internal static FieldDefault DataShardsDefault =>
-        new("4, 2 or 1: the most that leaves at least 16 conditions in each") { OfSweep = spec => CountShards(spec) };
+        new("1 with your own step; else 4, 2 or 1: the most that leaves at least 16 conditions in each")
+        {
+            OfSweep = spec => TrainingWay.Of(spec).ChooseDefaultShards(spec),
+        };
 
     /// <summary>Parses a trial that has all its defaults and has passed all checks. Fields that the trial doesn't use are absent.</summary>
     /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
@@ -374,22 +377,6 @@ public sealed record TrainingConfig
 
     /// <summary>Returns the config for networks that only generate. They may have fewer images than a batch.</summary>
     internal TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
-
-    /// <summary>
-    /// Returns the largest of 4, 2 and 1 shards that leaves at least 16 conditions in a shard, for any batch size that a trial
-    /// can have. Smaller shards cost time and make batch statistics inaccurate.
-    /// </summary>
-    private static int CountShards(SweepSpec spec)
-    {
-        const int FewestConditions = 16;
-        var space = new FieldValues(spec);
-        List<long> batches = [.. space.Integers("batch_size"), .. space.Corners.Select(trial => trial.BatchSize)];
-        int[] counts = [4, 2];
-        return counts.FirstOrDefault(
-            shards => batches.TrueForAll(batch => batch % shards == 0 && batch / shards >= FewestConditions),
-            defaultValue: 1
-        );
-    }
 }
 
 /// <summary>A term of the generator's loss.</summary>

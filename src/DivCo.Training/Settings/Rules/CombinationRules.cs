@@ -156,13 +156,19 @@ internal static class CombinationRules
         var (field, workers) = elastic
             ? ("resources.elastic.max", spec.Resources.Elastic.Max)
             : ("resources.workers", spec.Resources.Workers);
-        return workers <= shards
-            ? null
-            : new(
-                field,
-                $"{workers} workers share only {CountText.Format(shards, "shard")} (shards.data {data} x shards.negatives {negatives}); "
-                    + $"use at most {CountText.Format(shards, "worker")}, or more shards.data"
-            );
+        if (workers <= shards)
+        {
+            return null;
+        }
+
+        var least = ((Math.Min(workers, SweepLimits.MaxWorkers) - 1) / negatives) + 1;
+        var setting = WorkerCount.SuggestShards(spec, [.. Enumerable.Range(least, SweepLimits.MaxWorkers - least + 1)]);
+        var factors = negatives > 1 ? $" (shards.data {data} x shards.negatives {negatives})" : "";
+        return new(
+            field,
+            $"{workers} workers share only {CountText.Format(shards, "shard")} of the batch{factors}; "
+                + $"set {setting}, which changes the weights, or use at most {CountText.Format(shards, "worker")}"
+        );
     }
 
     /// <summary>

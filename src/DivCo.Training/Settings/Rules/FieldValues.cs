@@ -66,6 +66,9 @@ internal sealed class FieldValues(SweepSpec spec)
             _ => [],
         };
 
+    /// <summary>Returns the batch sizes that trials can have, also as the defaults of searched tasks.</summary>
+    public List<long> ListBatchSizes() => [.. Integers("batch_size"), .. Corners.Select(trial => trial.BatchSize)];
+
     /// <summary>Returns the texts that a field can have.</summary>
     public IEnumerable<string> Texts(string path)
     {

@@ -31,10 +31,23 @@ public static class WorkerCount
     }
 
     /// <summary>Returns why a trial's shards leave devices idle, and the setting that lifts the limit.</summary>
-    public static string ExplainLimit(TrialSpec trial)
+    /// <param name="spec">A sweep with its defaults.</param>
+    /// <param name="workers">The number of workers that each trial could have. It's more than its shards.</param>
+    public static string ExplainLimit(SweepSpec spec, int workers)
     {
-        var fields =
-            trial.Shards?.Data < trial.BatchSize ? "trial.shards.data" : "trial.batch_size and trial.shards.data";
-        return $"a step has only {CountText.Format(CountShards(trial), "shard")} to share; to use more devices, raise {fields}, which changes the weights";
+        var widest = FindWidest(spec);
+        var present = widest.Shards?.Data ?? 1;
+        var most = Math.Max(present + 1, workers / Math.Max(1, widest.Shards?.Negatives ?? 1));
+        var setting = SuggestShards(spec, [.. Enumerable.Range(present + 1, most - present).Reverse()]);
+        return $"a step has only {CountText.Format(CountShards(widest), "shard")} to share; to use more devices, set {setting}, which changes the weights";
+    }
+
+    /// <summary>Returns a setting such as "trial.shards.data: 4", with the first of these counts that divides every batch of a sweep.</summary>
+    internal static string SuggestShards(SweepSpec spec, List<int> counts)
+    {
+        var batches = new FieldValues(spec).ListBatchSizes();
+        return counts.FindAll(count => batches.TrueForAll(batch => batch % count == 0)) is [var fitting, ..]
+            ? $"trial.shards.data: {fitting}"
+            : $"trial.shards.data: {counts[0]} with a multiple of {counts[0]} as batch_size";
     }
 }

@@ -75,6 +75,21 @@ internal sealed class BuiltInWay : TrainingWay
 
     internal override bool MayReportUnlisted(string metric) => false;
 
+    /// <summary>
+    /// Returns the largest of 4, 2 and 1 shards that leaves at least 16 conditions in a shard, for any batch size that a trial
+    /// can have. Smaller shards cost time and make batch statistics inaccurate.
+    /// </summary>
+    internal override int ChooseDefaultShards(SweepSpec spec)
+    {
+        const int FewestConditions = 16;
+        var batches = new FieldValues(spec).ListBatchSizes();
+        int[] counts = [4, 2];
+        return counts.FirstOrDefault(
+            shards => batches.TrueForAll(batch => batch % shards == 0 && batch / shards >= FewestConditions),
+            defaultValue: 1
+        );
+    }
+
     internal override int? AdviseShards(SweepSpec complete, bool onGpus) => SpeedAdvice.ShardsFor(complete, onGpus);
 
     internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom)

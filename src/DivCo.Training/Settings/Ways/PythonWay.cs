@@ -75,6 +75,9 @@ internal sealed class PythonWay : TrainingWay
 
     internal override bool MayReportUnlisted(string metric) => PythonStepFields.IsMetric(metric);
 
+    /// <remarks>With one shard, a step computes what the user's loop computes.</remarks>
+    internal override int ChooseDefaultShards(SweepSpec spec) => 1;
+
     /// <remarks>A step's code may depend on the size of its shards.</remarks>
     internal override int? AdviseShards(SweepSpec complete, bool onGpus) => null;
 

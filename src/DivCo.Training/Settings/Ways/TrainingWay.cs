@@ -63,6 +63,9 @@ public abstract class TrainingWay
     /// <summary>Returns true if trials may report a metric of this name, although no list has it.</summary>
     internal abstract bool MayReportUnlisted(string metric);
 
+    /// <summary>Returns the default of <c>shards.data</c>. It changes the weights, so it must not depend on workers or devices.</summary>
+    internal abstract int ChooseDefaultShards(SweepSpec spec);
+
     /// <summary>Returns the number of shards that would be fastest. Null to leave it to the user.</summary>
     internal abstract int? AdviseShards(SweepSpec complete, bool onGpus);
 
