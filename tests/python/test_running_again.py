@@ -151,6 +151,25 @@ class TestOnServer:
         write_step()
         assert run(**call, resume=True)[0].id == first.id
 
+    def test_a_checkpoint_does_not_silently_undo_an_edited_constant(self, server):
+        def write_scale(scale):
+            buffer = f"super().__init__()\n        self.register_buffer('scale', torch.tensor({scale}))"
+            write_step(("super().__init__()", buffer), ("square()", "square() * self.scale"))
+
+        write_scale(1.0)
+        run(server=server, name="constant")
+        write_scale(2.0)
+        with pytest.raises(RuntimeError, match="tensor scale.*resume=False"):
+            run(server=server, name="constant", steps=12, resume=True)
+
+    def test_a_config_that_a_loop_finds_is_a_difference(self, server):
+        loop = "super().__init__()\n        self.texts = [one.read_text() for one in pathlib.Path().glob('*.conf')]"
+        write_step(("super().__init__()", loop))
+        first, _ = run(server=server, name="loop")
+        pathlib.Path("late.conf").write_text("1")
+        second, shown = run(server=server, name="loop")
+        assert_mentions(shown, second.id, first.id, "late.conf")
+
     def test_a_trial_goes_on_after_its_state_was_declared(self, server):
         call = {"server": server, "name": "declared"}
         counter = ("super().__init__()", "super().__init__()\n        self.seen = 0")

@@ -2,6 +2,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -79,7 +80,10 @@ internal static class EarlierRun
         static string Describe(Change change) =>
             change.Path == PythonStepFields.Path
                 ? "its step has other code, weights or data"
-                : $"{change.Path} is {change.Now ?? "absent"}, not {change.Before ?? "absent"}";
+                : $"{change.Path} is {Show(change.Now)}, not {Show(change.Before)}";
+
+        static string Show(object? value) =>
+            value is Value argument ? ArgumentValue.Show(argument) : $"{value ?? "absent"}";
     }
 
     /// <summary>Many steps have the same name. One with other code, and with other images or sizes too, is taken for another project.</summary>

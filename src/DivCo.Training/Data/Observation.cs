@@ -26,6 +26,12 @@ public enum ObservationKind
     /// <summary>A file that the step's construction reads.</summary>
     File,
 
+    /// <summary>A small text file that <c>load_data</c> reads.</summary>
+    DataFile,
+
+    /// <summary>The fact that the step writes a file that it also reads or looks for.</summary>
+    Cache,
+
     /// <summary>An environment variable that the user's code reads.</summary>
     Environment,
 

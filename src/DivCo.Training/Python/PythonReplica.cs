@@ -280,6 +280,10 @@ public sealed class PythonReplica : Replica
             _ when !ComputesAlike(manifest) => null,
             _ when manifest.Epoch == 0 && otherInputs is [var input, ..] =>
                 $"it differs in {ChildFinding.Clean(input.Name)}",
+
+            // The proof would hold, because it's computed with the checkpoint's values.
+            _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>
+                $"the step now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
             { Proof: not null } when !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other rows",
             { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast)),

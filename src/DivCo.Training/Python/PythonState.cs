@@ -150,6 +150,13 @@ internal sealed class PythonState : IDisposable
         return _listed!.Frozen;
     }
 
+    /// <summary>Returns those of a loaded checkpoint's frozen tensors that have replaced other values from the step's code.</summary>
+    public List<string> ListOverwritten(PythonStepOutline loaded)
+    {
+        var unchanged = ListFrozen();
+        return [.. _listed!.Weights.Select(tensor => tensor.Name).Intersect(loaded.Frozen.Keys).Except(unchanged.Keys)];
+    }
+
     /// <inheritdoc cref="Replica.ListNonFinite"/>
     public IReadOnlyList<string> ListNonFinite() => _listed?.NonFinite ?? Inspect().NonFinite;
 

@@ -106,11 +106,7 @@ public static class PythonStepInputs
     /// <summary>Returns the facts that depend on a trial's arguments: the files and variables that it has read, and its initial weights.</summary>
     internal static List<Observation> ListOfTrial(PythonStep step, bool withWeights)
     {
-        var reads =
-            from read in step.ListReads()
-            where read.Digest != StepRead.Written
-            orderby read.Digest
-            select read.ToObservation();
+        var reads = step.ListReads().OrderBy(read => read.Digest).Select(read => read.ToObservation());
         var inputs = reads.Distinct().ToList();
         if (withWeights)
         {

@@ -57,6 +57,7 @@ public sealed record StepObservations(
     {
         var now = Items.ToLookup(item => item.Name, item => item.Value);
         var before = earlier.Items.ToLookup(item => item.Name, item => item.Value);
+        var hasCache = Items.Concat(earlier.Items).Any(item => item.Kind == ObservationKind.Cache);
         return
         [
             .. from item in Items.UnionBy(earlier.Items, item => item.Name)
@@ -65,12 +66,20 @@ public sealed record StepObservations(
             select item,
         ];
 
-        // Code with a cache reads other files in its second call. A file that a call has looked for in vain has a value too.
+        // Code with a cache reads other files in its second call, and moved data have other names.
         bool IsComparable(Observation item) =>
-            IsRead(item)
-                ? now.Contains(item.Name) && before.Contains(item.Name)
-                : !IsComputed(item) || HardwareClass == earlier.HardwareClass;
+            item switch
+            {
+                { Kind: ObservationKind.File, Value: not StepRead.Absent } when !hasCache => true,
+                _ when IsRead(item) => now.Contains(item.Name) && before.Contains(item.Name),
+                _ => !IsComputed(item) || HardwareClass == earlier.HardwareClass,
+            };
     }
+
+    /// <summary>Returns true if the rows or the initial weights differ from those of an earlier call, and no code, file or library does.</summary>
+    public bool DiffersOnlyInValues(StepObservations earlier) =>
+        ListDifferences(earlier).FirstOrDefault(item => item.Kind != ObservationKind.Variable)
+            is { Kind: ObservationKind.Rows or ObservationKind.State };
 
     /// <summary>Returns true if the first step computes what it did in an earlier call. Null on other hardware, or without a proof.</summary>
     public bool? HasProofOf(StepObservations earlier) =>
@@ -90,5 +99,10 @@ public sealed record StepObservations(
 
     private static bool IsComputed(Observation item) => item.Kind is ObservationKind.State or ObservationKind.Proof;
 
-    private static bool IsRead(Observation item) => item.Kind is ObservationKind.File or ObservationKind.Environment;
+    private static bool IsRead(Observation item) =>
+        item.Kind
+            is ObservationKind.File
+                or ObservationKind.DataFile
+                or ObservationKind.Cache
+                or ObservationKind.Environment;
 }

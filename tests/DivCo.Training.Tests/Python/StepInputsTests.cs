@@ -10,7 +10,8 @@ public sealed class StepInputsTests
     [Theory]
     [InlineData(ObservationKind.Source, true, true)]
     [InlineData(ObservationKind.Rows, true, true)]
-    [InlineData(ObservationKind.File, false, true)]
+    [InlineData(ObservationKind.File, true, true)]
+    [InlineData(ObservationKind.DataFile, false, true)]
     [InlineData(ObservationKind.Environment, false, true)]
     [InlineData(ObservationKind.State, true, false)]
     [InlineData(ObservationKind.Proof, true, false)]
@@ -23,6 +24,17 @@ public sealed class StepInputsTests
         Assert.Equal(after.Items, after.ListDifferences(before));
         Assert.Equal(ifNew, after.ListDifferences(before with { Items = [] }).Count > 0);
         Assert.Equal(elsewhere, after.ListDifferences(before with { HardwareClass = "gpu" }).Count > 0);
+    }
+
+    [Fact]
+    public void A_file_that_only_one_call_reads_is_no_difference_if_the_step_has_a_cache()
+    {
+        var source = Read("a").ToObservation();
+        var cache = Read(StepRead.Written) with { Name = "cache.pt" };
+        var later = new StepObservations([(cache with { Digest = "b" }).ToObservation()]);
+
+        Assert.Empty(later.ListDifferences(new([source, cache.ToObservation()])));
+        Assert.Equal([.. later.Items, source], later.ListDifferences(new([source])));
     }
 
     [Theory]

@@ -10,6 +10,9 @@ internal sealed record EarlierSweep(string Id, IReadOnlyList<string> Differences
     /// <summary>True if the call's first step computes what that of the sweep did. Null if they can't be compared.</summary>
     public bool? HoldsProof { get; init; }
 
+    /// <summary>True if rows or weights differ, although the code, the files and the environment don't.</summary>
+    public bool MayLackSeed { get; init; }
+
     public bool IsFinished { get; init; }
 
     public int Steps { get; init; }

@@ -62,7 +62,8 @@ internal static class SameCall
     private static CallDecision Answer(EarlierSweep old, bool? resume, bool hasOwnId)
     {
         var names = CountText.List([.. old.Differences.Select(Violation.Shorten)], MostShownDifferences);
-        var difference = $"differs from {old.Id} in {names}";
+        var hint = old.MayLackSeed ? " (if your script draws them at random, call torch.manual_seed first)" : "";
+        var difference = $"differs from {old.Id} in {names}{hint}";
         var hasWork = old.SavedAt is not null;
         var isWorthAsking = hasWork && old.TrainingTime > ShortTraining && (!old.IsFinished || old.HoldsProof != false);
         return resume switch
@@ -70,7 +71,8 @@ internal static class SameCall
             true when hasWork => new(
                 CallAction.KeepTrials,
                 old,
-                $"{difference}, and goes on with its trials if their proofs hold; {old.Id} stays as it is"
+                $"{difference}, and goes on with its trials if their proofs hold; {old.Id} stays as it is. "
+                    + "Its checkpoints replace all initial weights and declared state; to train from new ones, use another name"
             ),
             null when isWorthAsking || hasOwnId => new(CallAction.Ask, old, Ask(old, difference)),
             null when hasWork => new(

@@ -194,6 +194,7 @@ internal sealed class SweepFinder(
         {
             HasSameSettings = Named is not null || recorded.Settings == call.Settings,
             HoldsProof = call.HasProofOf(recorded),
+            MayLackSeed = recorded.Step is { } before && call.Step?.DiffersOnlyInValues(before) == true,
             IsFinished = sweep.Status.State == State.Succeeded && !hasFailures,
             Steps = sweep.Spec.Trial.Steps,
             TrainingTime = CountTraining(sweep, found),

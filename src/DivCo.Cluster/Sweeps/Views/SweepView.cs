@@ -205,7 +205,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     private IEnumerable<string?> ListRemarks(SweepSpec spec, TrialRecord trial, string? inexactness)
     {
         yield return trial.IsDeleted ? ResultsReader.DeletedRemark : trial.Report.Remark;
-        if (trial.Changes.Count > 0)
+        if (trial is { Changes.Count: > 0, Former: null })
         {
             var steps = trial.Changes.Select(change => $"step {change.Step} of {change.TrialId}");
             yield return $"was kept across a change of its code or data after {CountText.List([.. steps])}";

@@ -425,7 +425,18 @@ class StepRead(TypedDict):
     seconds: float | None
 
 
-ObservationKind = Literal["source", "variable", "library", "file", "environment", "rows", "state", "proof"]
+ObservationKind = Literal[
+    "source",
+    "variable",
+    "library",
+    "file",
+    "data_file",
+    "cache",
+    "environment",
+    "rows",
+    "state",
+    "proof",
+]
 
 
 class Observation(TypedDict):
