@@ -1,7 +1,7 @@
-"""Times whole jobs of divco beside those of Optuna, torchrun and a PyTorch script, in turns. Prints JSON.
+"""Times whole jobs of divco beside those of Ray Tune, Optuna, torchrun and a PyTorch script, in turns. Prints JSON.
 
-Needs an idle machine, torchvision and Optuna, and the precompiled divco of a release or of the wheel.
-The images are packed beforehand. divco checks the step anew in each job, unless you pass --remember.
+Needs an idle machine, torchvision, Ray Tune and Optuna, and the precompiled divco of a release or of the wheel.
+The images are packed beforehand. No job finds anything else that an earlier one has computed.
 """
 
 import argparse
@@ -41,13 +41,14 @@ class Job:
     def seconds(self):
         return time.monotonic() - self.start
 
-    def count_reports(self):
-        """Counts the lines with a loss. divco also writes one for the metrics of the untrained networks."""
+    def count_steps(self):
+        """Returns the highest step with a loss, so a step that is repeated after a kill doesn't count again."""
         files = self.folder.glob("results/*/trials/0/metrics.jsonl")
-        return sum('"loss_g"' in line for file in files for line in file.read_text().splitlines())
+        lines = [line for file in files for line in file.read_text().split("\n")[:-1]]
+        return max((json.loads(line)["step"] for line in lines if '"loss_g"' in line), default=0)
 
-    def wait_for(self, reports):
-        while self.count_reports() < reports:
+    def wait_for(self, step):
+        while self.count_steps() < step:
             if self.process.poll() is not None or self.seconds > PATIENCE_SECONDS:
                 self.fail()
             time.sleep(0.02)
@@ -82,9 +83,13 @@ def describe_sweep(photos, **fields):
 def time_sweep(photos):
     rates = {"optimizer.lr": {"distribution": "log_uniform", "min": 1e-4, "max": 1e-3}}
     search = {"method": "random", "limits": {"max_trials": peer.TRIALS}, "parameters": rates}
-    sweep = describe_sweep(photos, steps=peer.SHORT_STEPS, shards={"data": 1}, **search)
+    sweep = describe_sweep(photos, steps=peer.SHORT_STEPS, **search)
     ours = Job(find_program(), "run", sweep, "--devices", "cpu:2").finish()
-    return {"8 short trials": (ours, Job(sys.executable, peer.__file__, "optuna", photos).finish())}
+    peers = {"Ray Tune": "ray", "Ray Tune with reuse_actors": "reusing_ray", "Optuna": "optuna"}
+    return {
+        f"8 short trials; {name}": (ours, Job(sys.executable, peer.__file__, program, photos).finish())
+        for name, program in peers.items()
+    }
 
 
 def time_kill(photos):
@@ -93,7 +98,7 @@ def time_kill(photos):
         job.wait_for(KILL_STEP)
         killed = job.kill_worker(worker)
         time.sleep(REPORT_SECONDS)
-        resumed = job.wait_for(job.count_reports() + 1)
+        resumed = job.wait_for(job.count_steps() + 1)
         job.finish()
         return first, resumed - killed
 
@@ -101,7 +106,7 @@ def time_kill(photos):
     ours = follow(Job(find_program(), "run", sweep, "--workers=2", "--devices=cpu:1", "--processes=2"), "silo-1")
     torchrun = [sys.executable, "-m", "torch.distributed.run", "--nproc-per-node=2", "--max-restarts=3"]
     theirs = follow(Job(*torchrun, peer.__file__, "ddp", photos), "LOCAL_RANK=1")
-    return dict(zip(["first step on 2 workers", "from a kill to any step"], zip(ours, theirs)))
+    return dict(zip(["first step on 2 workers", "from a kill to a new step"], zip(ours, theirs)))
 
 
 def time_python(photos):
@@ -120,7 +125,6 @@ def main():
     parser.add_argument("photos", type=os.path.abspath, help="a folder with ten classes of 32 x 32 photos")
     parser.add_argument("--jobs", nargs="+", choices=jobs, default=jobs)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--remember", action="store_true", help="let divco use the checks of an earlier, untimed job")
     options = parser.parse_args()
 
     measured = collections.defaultdict(list)
@@ -129,12 +133,11 @@ def main():
         os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
         for source in (describe_sweep(options.photos), options.photos):
             Job(find_program(), "validate", source).finish()
+        shutil.copytree("cache", "prepared")
         for name in options.jobs:
-            if options.remember:
-                jobs[name](options.photos)
             for _ in range(options.rounds):
-                if not options.remember:
-                    shutil.rmtree("cache/checks", ignore_errors=True)
+                shutil.rmtree("cache")
+                shutil.copytree("prepared", "cache")
                 for figure, pair in jobs[name](options.photos).items():
                     measured[figure].append([round(seconds, 2) for seconds in pair])
 

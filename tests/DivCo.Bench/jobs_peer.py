@@ -1,6 +1,6 @@
-"""The programs that jobs.py times: a small conditional GAN in plain PyTorch, under Optuna and under torchrun.
+"""The programs that jobs.py times: a small conditional GAN in plain PyTorch, under Ray Tune, Optuna and torchrun.
 
-    jobs_peer.py optuna|study|ddp|script|divco PHOTOS
+    jobs_peer.py ray|reusing_ray|optuna|study|ddp|script|divco PHOTOS
 
 Each imports only what it needs, because imports are much of the time to the first step.
 """
@@ -119,6 +119,31 @@ def train(networks, photos, folder, steps, lr=2e-4):
     return loss.item()
 
 
+def run_ray(photos, reuse_actors=False):
+    os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
+    os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"  # only the loopback address
+    os.environ["RAY_TRAIN_V2_ENABLED"] = "0"  # it needs more packages
+    import ray
+    from ray import tune
+
+    def objective(config):
+        folder = tune.get_context().get_trial_id()
+        tune.report({"loss": train(create_networks(), photos, folder, SHORT_STEPS, config["lr"])})
+
+    ray.init(num_cpus=2, num_gpus=0, include_dashboard=False, _node_ip_address="127.0.0.1", object_store_memory=10**8)
+    tuner = tune.Tuner(
+        objective,
+        param_space={"lr": tune.loguniform(1e-4, 1e-3)},
+        tune_config=tune.TuneConfig(num_samples=TRIALS, reuse_actors=reuse_actors),
+        run_config=tune.RunConfig(storage_path=os.path.abspath("ray")),
+    )
+    sys.exit(tuner.fit().num_errors)
+
+
+def run_reusing_ray(photos):
+    run_ray(photos, reuse_actors=True)
+
+
 def run_optuna(photos):
     one_thread = os.environ | {"OMP_NUM_THREADS": "1"}
     workers = [subprocess.Popen([sys.executable, __file__, "study", photos], env=one_thread) for _ in range(2)]
@@ -150,6 +175,7 @@ def run_ddp(photos):
 
 
 def run_script(photos):
+    os.environ["OMP_NUM_THREADS"] = "1"  # like divco's default
     train(create_residual_networks(), photos, "results/job/trials/0", steps=2)
 
 

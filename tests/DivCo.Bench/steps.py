@@ -1,13 +1,13 @@
-"""Measures the processor time of a step in `divco run`, beside the same networks in eager PyTorch. Prints JSON.
+"""Times the steps of `divco run`, beside the same code in a PyTorch loop. Prints JSON.
 
-    PYTHONPATH=src/python python tests/DivCo.Bench/steps.py own
-    PYTHONPATH=src/python python tests/DivCo.Bench/steps.py residual|unet [ROUNDS]
-
-Each side has one thread and its own defaults, and is paused while the other one runs.
-`own` measures two whole intervals of 200 steps between checkpoints, with their audits, samples and metrics.
+Each side is paused while the other one runs. Our time includes all processes, and the audits, checkpoints, samples and
+metrics that fall between the two steps. divco has its default shards.
 """
 
+import argparse
 import contextlib
+import dataclasses
+import itertools
 import json
 import os
 import pathlib
@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 
 import divco
 import torch
@@ -26,10 +27,7 @@ from divco.recipes import Classes, Pairs, SuperResolution
 from processes import list_descendants
 from torch import nn
 
-STEPS = 8
-WARM_UP = 3
-INTERVAL = 200  # steps between two checkpoints
-TURN = 20  # divco's steps between two measurements of PyTorch
+TURNS = 10
 PATIENCE_SECONDS = 600
 
 
@@ -55,6 +53,23 @@ def create_unet():
     return Pairs(*networks, latent_dim=8, adversarial="lsgan")
 
 
+class Points(nn.Module):
+    """Flow matching for points in a plane, with three layers of width 128."""
+
+    def __init__(self):
+        super().__init__()
+        inner = [layer for _ in range(2) for layer in (nn.Linear(128, 128), nn.SiLU())]
+        self.G = nn.Sequential(nn.Linear(3, 128), nn.SiLU(), *inner, nn.Linear(128, 2))
+
+    @divco.update("G")
+    def g(self, batch):
+        points = batch["point"]
+        noise = torch.randn_like(points)
+        times = torch.rand(len(points), 1)
+        velocity = self.G(torch.cat([noise.lerp(points, times), times], 1))
+        return {"flow": (velocity - points + noise).square()}
+
+
 def draw_image(side):
     return 2 * torch.rand(3, side, side) - 1
 
@@ -63,77 +78,101 @@ def draw_pair(input_side, target_side):
     return {"input": draw_image(input_side), "target": draw_image(target_side)}
 
 
+@dataclasses.dataclass(frozen=True)
+class Case:
+    """A training. By default, the time between its two `steps` is measured."""
+
+    create: Callable[[], nn.Module]
+    batch_size: int
+    draw_row: Callable[[int], dict]
+    steps: tuple[int, int]
+    report_every: int = 1
+    checkpoint_every: int = 200
+
+
 CASES = {
-    "own": (create_own, 4, lambda _: draw_pair(32, 128)),
-    "residual": (create_residual, 16, lambda row: {"image": draw_image(32), "label": row % 10}),
-    "unet": (create_unet, 1, lambda _: draw_pair(256, 256)),
+    "own": Case(create_own, 4, lambda _: draw_pair(32, 128), (4, 204)),
+    "tiny": Case(Points, 128, lambda _: {"point": torch.randn(2)}, (200, 4200), report_every=50, checkpoint_every=5000),
+    "residual": Case(create_residual, 16, lambda row: {"image": draw_image(32), "label": row % 10}, (17, 31)),
+    "unet": Case(create_unet, 1, lambda _: draw_pair(256, 256), (17, 31)),
 }
 
 
-def create_with_data(case):
-    create, _, draw_row = CASES[case]
-    step = create()
-    step.load_data = lambda: divco.Data([draw_row(row) for row in range(63)], held_out=[draw_row(63)])
+def create_with_data(name):
+    case = CASES[name]
+    step = case.create()
+    rows = [case.draw_row(row) for row in range(16 * case.batch_size)]
+    step.load_data = lambda: divco.Data(rows[1:], held_out=rows[:1])
     return step
 
 
-def prepare(case):
-    """Returns the trial's fields, and a function that makes the same step in PyTorch."""
-    create, batch_size, draw_row = CASES[case]
-    step = create()
-    batch = torch.utils.data.default_collate([draw_row(row) for row in range(batch_size)])
-    optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network in (step.G, step.D)}
+def create_iteration(step):
+    """Returns a function that makes a step's updates on a batch, in plain PyTorch."""
+    updates = [(step.G, step.g), (step.D, step.d)] if hasattr(step, "D") else [(step.G, step.g)]
+    optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network, _ in updates}
+    weights = getattr(step, "weights", {})
     has_average = "average" in getattr(step, "optimizers", {}).get("G", {})
     averages = [weight.detach().clone() for weight in step.G.parameters()]
 
-    def train():
-        for network, method in ((step.G, step.g), (step.D, step.d)):
+    def iterate(batch):
+        for network, method in updates:
             step.requires_grad_(False)
             network.requires_grad_(True).zero_grad()
-            sum(step.weights.get(name, 1) * term.mean() for name, term in method(batch).items()).backward()
+            sum(weights.get(name, 1) * term.mean() for name, term in method(batch).items()).backward()
             optimizers[network].step()
         if has_average:
             with torch.no_grad():
                 torch._foreach_lerp_(averages, list(step.G.parameters()), 0.001)
 
-    target = f"{os.path.abspath(__file__)}:create_with_data"
-    return [f"step={target}", f"arguments.case={case}", f"batch_size={batch_size}"], train
+    return iterate
 
 
-def measure_eager(train, steps):
-    start = time.process_time()
-    for _ in range(steps):
-        train()
-    return (time.process_time() - start) / steps
+class Loop:
+    """The peer: a loop over a DataLoader without workers."""
+
+    def __init__(self, name):
+        step = create_with_data(name)
+        rows = step.load_data().train
+        loader = torch.utils.data.DataLoader(rows, CASES[name].batch_size, shuffle=True, drop_last=True)
+        self.batches = itertools.chain.from_iterable(itertools.repeat(loader))
+        self.iterate = step.iterate if hasattr(step, "iterate") else create_iteration(step)
+
+    def train(self, steps):
+        """Returns the processor seconds and the elapsed seconds of one step."""
+        start = time.process_time()
+        began = time.monotonic()
+        for batch in itertools.islice(self.batches, steps):
+            self.iterate(batch)
+        return (time.process_time() - start) / steps, (time.monotonic() - began) / steps
 
 
 class Run:
     """A `divco run` with all its processes."""
 
-    def __init__(self, fields):
-        common = ["shards.data=1", "steps=10000", "report_every=1", "metric.name=loss_g"]
-        changes = [f"--set={field}" for field in [*fields, *common]]
-        sweep = "{name: steps, dataset: {name: python}}"
-        command = [find_program(), "run", sweep, "--devices", "cpu:1", *changes]
+    def __init__(self, name, threads):
+        case = CASES[name]
+        sweep = {
+            "name": "steps",
+            "dataset": {"name": "python"},
+            "step": f"{os.path.abspath(__file__)}:create_with_data",
+            "arguments": {"name": name},
+            "steps": 10000,
+            "batch_size": case.batch_size,
+            "threads": threads,
+            "report_every": case.report_every,
+            "checkpoint": {"every": case.checkpoint_every},
+        }
+        command = [find_program(), "run", json.dumps(sweep), "--devices", f"cpu:{threads}"]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
 
-    def measure(self, steps):
-        self.send(signal.SIGCONT)
-        first = self.wait_for(self.count_steps() + 1)
-        start = self.read_seconds()
-        last = self.wait_for(first + steps)
-        seconds = self.read_seconds() - start
-        self.send(signal.SIGSTOP)
-        return seconds / (last - first)
-
     def train(self, until):
-        """Trains up to a step. Returns the step that it has reached, its processor seconds, and its elapsed seconds."""
+        """Trains up to a step. Returns the processor seconds and the elapsed seconds of this turn."""
         start = self.read_seconds()
         began = time.monotonic()
         self.send(signal.SIGCONT)
-        reached = self.wait_for(until)
+        self.wait_for(until)
         self.send(signal.SIGSTOP)
-        return reached, self.read_seconds() - start, time.monotonic() - began
+        return self.read_seconds() - start, time.monotonic() - began
 
     def count_steps(self):
         files = pathlib.Path().glob("results/*/trials/0/metrics.jsonl")
@@ -142,11 +181,10 @@ class Run:
 
     def wait_for(self, step):
         deadline = time.monotonic() + PATIENCE_SECONDS
-        while (reached := self.count_steps()) < step:
+        while self.count_steps() < step:
             if self.process.poll() is not None or time.monotonic() > deadline:
                 sys.exit(f"divco didn't reach step {step}")
             time.sleep(0.02)
-        return reached
 
     def read_seconds(self):
         states = (
@@ -159,47 +197,43 @@ class Run:
             os.kill(id, number)
 
 
-def compare_steps(run, train, rounds):
-    ours, theirs = zip(*[(run.measure(STEPS), measure_eager(train, STEPS)) for _ in range(rounds)])
-    ratio = statistics.median(one / other for one, other in zip(ours, theirs))
-    return {"step_seconds": ours, "pytorch_step_seconds": theirs, "ratio": ratio}
+def compare(run, loop, first, last):
+    turn = max((last - first) // TURNS, 2)
+    peer_turn = max(turn // 6, 2)
+    run.train(first)
+    loop.train(peer_turn)
+    start = run.count_steps()
+    turns = [(run.train(until), loop.train(peer_turn)) for until in range(first + turn, last + 1, turn)]
+    end = run.count_steps()
+
+    result = {"steps": [start, end]}
+    for position, clock in enumerate(["processor", "elapsed"]):
+        seconds = sum(ours[position] for ours, _ in turns) / (end - start)
+        peer_seconds = statistics.mean(theirs[position] for _, theirs in turns)
+        result[clock] = {"seconds": seconds, "peer_seconds": peer_seconds, "ratio": seconds / peer_seconds}
+    return result
 
 
-def compare_interval(run, train):
-    """Measures as many steps as lie between two checkpoints, so that they include exactly one."""
-    first = run.count_steps()
-    ours = elapsed = 0
-    theirs = []
-    for until in range(first + TURN, first + INTERVAL + 1, TURN):
-        last, seconds, wall_seconds = run.train(until)
-        ours += seconds
-        elapsed += wall_seconds
-        theirs.append(measure_eager(train, WARM_UP))
-    count = last - first
-    eager = statistics.mean(theirs)
-    times = {"step_seconds": ours / count, "elapsed_step_seconds": elapsed / count, "pytorch_step_seconds": eager}
-    return {"steps": [first, last], **times, "ratio": ours / count / eager}
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("case", choices=CASES)
+    parser.add_argument("--steps", type=int, nargs=2, metavar=("FIRST", "LAST"))
+    parser.add_argument("--threads", type=int, default=1)
+    parser.add_argument("--defaults", action="store_true", help="let PyTorch choose its own number of threads")
+    options = parser.parse_args()
+    if not options.defaults:
+        torch.set_num_threads(options.threads)
 
-
-def main(name, rounds=3):
-    torch.set_num_threads(1)
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
         os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
-        fields, train = prepare(name)
-        every = INTERVAL if name == "own" else 10000
-        run = Run([*fields, f"checkpoint.every={every}"])
+        loop = Loop(options.case)
+        run = Run(options.case, options.threads)
         try:
-            run.measure(WARM_UP)
-            measure_eager(train, WARM_UP)
-            if name == "own":
-                for _ in range(2):  # the first interval has the audits of steps 8 to 128
-                    print(json.dumps(compare_interval(run, train)), flush=True)
-            else:
-                print(json.dumps(compare_steps(run, train, rounds)))
+            print(json.dumps(compare(run, loop, *options.steps or CASES[options.case].steps)))
         finally:
             run.send(signal.SIGKILL)
             run.process.wait()
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], *map(int, sys.argv[2:]))
+    main()
