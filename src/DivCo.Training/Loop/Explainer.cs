@@ -57,6 +57,7 @@ internal sealed class Explainer
         {
             var rows = NameRows(run, skip.Step, deadline);
             var finding = IsWorthExamining(run, skip, rows, deadline) ? Examine(run, skip, deadline) : null;
+            rows = finding?.SkippedIn is null ? rows : NameRows(run, finding.Step, deadline);
             var guilty = finding is null ? [] : ListBadRows(finding, rows);
             _badRows.UnionWith(guilty);
             var text = finding is null ? null : Explanation.Write(finding, guilty, Describe(run), isFatal: false);
@@ -75,7 +76,7 @@ internal sealed class Explainer
         try
         {
             var finding = divergence.FirstSkip is { } skip
-                ? _findings.Find(known => (known.Step, known.Update) == (skip.Step, skip.Update))
+                ? _findings.Find(known => (known.SkippedIn ?? known.Step, known.Update) == (skip.Step, skip.Update))
                     ?? Examine(run, skip, deadline)
                 : ExamineState(run, deadline);
             var rows =
@@ -104,7 +105,10 @@ internal sealed class Explainer
             StartFields.GetFirstStep(config.Spec),
             HasOwnCode: config.Step is not null,
             run.Replica.ListRates()
-        );
+        )
+        {
+            IsIteration = run.Replica.IsIteration,
+        };
     }
 
     private static List<string> ListBadRows(Finding finding, IReadOnlyList<string> rows) =>

@@ -83,6 +83,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
     internal virtual int ResultsBacklog => 2;
 
+    /// <inheritdoc cref="TrialFacts.IsIteration"/>
+    internal virtual bool IsIteration => false;
+
     /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
     internal Evaluator? Evaluator { get; set; }
 

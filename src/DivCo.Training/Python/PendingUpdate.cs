@@ -8,8 +8,38 @@ namespace DivCo.Training.Python;
 /// <param name="Shards">The losses of all workers' shards. Null if this child has all shards.</param>
 internal sealed record PendingUpdate(int Step, UpdateDefinition Update, IReadOnlyList<ShardLosses>? Shards)
 {
-    /// <summary>Returns the record for the trial's history. It only has the networks of the update.</summary>
-    public UpdateRecord Complete(ChildRecord numbers)
+    private static readonly Dictionary<string, double> _none = [];
+
+    /// <summary>Returns the records for the trial's history. They only have the networks of the update.</summary>
+    /// <remarks>Each optimizer of an iteration counts as an update. So the others, and iterations that only accumulate, don't end its streak of skips.</remarks>
+    public IReadOnlyList<UpdateRecord> Complete(ChildRecord numbers)
+    {
+        if (numbers.OptimizerSteps is not { } steps)
+        {
+            return [CreateRecord(numbers, Shards ?? numbers.Losses)];
+        }
+
+        var optimizers =
+            from step in steps
+            group step by string.Join('+', Update.Networks.Intersect(step.Networks)) into own
+            select new UpdateRecord(Step, own.Key, FindOutcome([.. own]), _none, _none, _none);
+        var whole = CreateRecord(numbers, numbers.Losses);
+        var awaitsSkip = steps.Count == 0 && !whole.Losses.Values.All(double.IsFinite);
+        var isHidden = awaitsSkip || steps.Any(step => step.IsSkipped);
+        return [isHidden ? whole with { Losses = _none, Norms = _none } : whole, .. optimizers];
+    }
+
+    private static UpdateOutcome FindOutcome(List<OptimizerStep> steps)
+    {
+        if (steps.Exists(step => step is { IsSkipped: true, HasOverflowed: false }))
+        {
+            return UpdateOutcome.BadGradient;
+        }
+
+        return steps.Exists(step => step.IsSkipped) ? UpdateOutcome.ScaleLowered : UpdateOutcome.Applied;
+    }
+
+    private UpdateRecord CreateRecord(ChildRecord numbers, IReadOnlyList<ShardLosses> shards)
     {
         var outcome = numbers switch
         {
@@ -18,7 +48,7 @@ internal sealed record PendingUpdate(int Step, UpdateDefinition Update, IReadOnl
             { HasBadBuffers: true } => UpdateOutcome.BadBuffers,
             _ => UpdateOutcome.Applied,
         };
-        var losses = PythonStepLosses.Average(Shards ?? numbers.Losses);
+        var losses = PythonStepLosses.Average(shards);
         return new(Step, Update.Name, outcome, losses, Select(numbers.Norms), Select(numbers.Rates), numbers.LossScale);
 
         Dictionary<string, double> Select(IReadOnlyDictionary<string, double> values) =>

@@ -82,7 +82,11 @@ public sealed class PythonReplica : Replica
 
     /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before a method that could change those.</summary>
     internal override int ResultsBacklog =>
-        _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits ? 0 : base.ResultsBacklog;
+        IsIteration || _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits
+            ? 0
+            : base.ResultsBacklog;
+
+    internal override bool IsIteration => _state.Definition.IsIteration;
 
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
@@ -175,7 +179,7 @@ public sealed class PythonReplica : Replica
     internal override Finding Examine(SkippedUpdate skip, Deadline deadline)
     {
         using var loan = Python.Borrow(deadline.Abort);
-        return new PythonStepExperiments(_state, skip, deadline).Run();
+        return PythonStepExperiments.Examine(_state, skip, deadline);
     }
 
     /// <remarks>The child keeps tracing its optimizers afterwards, so the replica must be discarded.</remarks>
@@ -185,7 +189,8 @@ public sealed class PythonReplica : Replica
         Python.Child.Call(new ChecksRole.WatchState());
         runStep();
         var watched = Python.Child.Call(new ChecksRole.ReadWatchedState());
-        var cause = watched.IsAfter ? FaultCause.After : FaultCause.Optimizer;
+        var applier = IsIteration && Config.DataShards == 1 ? FaultCause.Iteration : FaultCause.Optimizer;
+        var cause = watched.IsAfter ? FaultCause.After : applier;
         return watched.Fault is { } fault
             ? new Finding(Step, ChildFinding.Clean(watched.Update), cause) { Fault = fault.ToFault() }
             : null;
@@ -202,7 +207,7 @@ public sealed class PythonReplica : Replica
                 continue;
             }
 
-            var place = $"the learning rate of {network} in create_optimizers";
+            var place = $"the learning rate of {network}{(IsIteration ? "" : " in create_optimizers")}";
             rates[place] = _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN);
         }
 

@@ -430,7 +430,7 @@ internal sealed class PythonState : IDisposable
             throw Python.Child.Reject($"it has the numbers of {records.Count} updates instead of {_pending.Count}");
         }
 
-        var updates = _pending.Zip(records, (pending, record) => pending.Complete(record));
+        var updates = _pending.Zip(records, (pending, record) => pending.Complete(record)).SelectMany(own => own);
         var mainLoss = Probe.Curves.Select(PythonStepLosses.NameMetric).FirstOrDefault();
         var history = _history.Add([.. updates], mainLoss);
         PythonStepLosses.CheckCount(history.Losses.Count);

@@ -8,18 +8,46 @@ namespace DivCo.Training.Python;
 internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate skip, Deadline deadline)
     : SkipExperiments(skip, state.KnownSkips, state.Config, deadline)
 {
+    private const int LongestAccumulation = 64;
+
     private readonly Dictionary<string, bool> _outcomes = [];
+
+    /// <summary>The name of the method to compute. The skips of an iteration have the names of its optimizers.</summary>
+    private readonly string _update = state.Definition.IsIteration ? state.Definition.Updates[0].Name : skip.Update;
 
     /// <summary>The shard that has failed last. Each experiment tries it first.</summary>
     private int _suspect;
 
     protected override bool HasTrained =>
-        base.HasTrained || state.Definition.Updates[state.Schedule.ListDue(Skip.Step - 1).First()].Name != Skip.Update;
+        base.HasTrained || state.Definition.Updates[state.Schedule.ListDue(Skip.Step - 1).First()].Name != _update;
 
     protected override int Rows => Enumerable.Range(0, state.Config.DataShards).Sum(CountRows);
 
+    /// <summary>Examines a skip. If an iteration is finite by itself, examines the earlier ones, whose gradients it may have accumulated.</summary>
+    public static Finding Examine(PythonState state, SkippedUpdate skip, Deadline deadline)
+    {
+        var experiments = new PythonStepExperiments(state, skip, deadline);
+        var finding = experiments.Run();
+        if (!state.Definition.IsIteration || finding.Cause != FaultCause.NotRepeated)
+        {
+            return finding;
+        }
+
+        var first = Math.Max(experiments.FirstStep, skip.Step - LongestAccumulation);
+        for (var step = skip.Step - 1; step >= first && state.KnownSkips.Recent.All(one => one.Step != step); step--)
+        {
+            var earlier = new PythonStepExperiments(state, skip with { Step = step }, deadline).Run();
+            if (earlier.Cause != FaultCause.NotRepeated)
+            {
+                return earlier.Fault is null ? finding : earlier with { SkippedIn = skip.Step };
+            }
+        }
+
+        return finding;
+    }
+
     protected override bool IsDue(int step) =>
-        state.Definition.Updates.Any(update => update.Name == Skip.Update && update.IsDue(step - 1));
+        state.Definition.Updates.Any(update => update.Name == _update && update.IsDue(step - 1));
 
     protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
     {
@@ -71,9 +99,7 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         }
 
         double? seconds = traces ? Deadline.Left.TotalSeconds : null;
-        var answer = state.Python.Child.Call(
-            new ChecksRole.Examine(step - 1, Skip.Update, shard, batch, redraw, seconds)
-        );
+        var answer = state.Python.Child.Call(new ChecksRole.Examine(step - 1, _update, shard, batch, redraw, seconds));
         return answer.Obstacle is { } obstacle
             ? throw new ExaminationException(ChildFinding.Clean(obstacle))
             : answer.Fault;

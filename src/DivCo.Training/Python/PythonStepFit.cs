@@ -17,6 +17,11 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
     /// <exception cref="TrainingConfigException">Something doesn't fit. The message has a line for each error.</exception>
     public PythonStepSettings ReadSettings(TrainingConfig config)
     {
+        if (step.IsIteration)
+        {
+            ThrowIfAny(FindUnusedByIteration(config.Spec));
+        }
+
         var values = step.Defaults.ToDictionary(setting => setting.Key, setting => ToValue(setting.Value));
         var networks = new TrainedNetworks(step.ListStarts(), new TrialSpec()) { OwnOptimizers = step.OwnOptimizers };
         var defaultErrors =
@@ -68,6 +73,31 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
         let path = PythonStepFields.Shorthands.GetValueOrDefault(field, field)
         where IsSetting(path)
         select (field, path);
+
+    /// <summary>Returns an error for each setting that would change what an iteration does by itself.</summary>
+    private static IEnumerable<string> FindUnusedByIteration(TrialSpec trial)
+    {
+        foreach (var field in ParameterPath.In(trial))
+        {
+            var path = PythonStepFields.Shorthands.GetValueOrDefault(field, field);
+            var name = path.Split('.')[^1];
+            var argument = $"give the step's __init__ an argument, and set arguments.{name}";
+            var fix = ParameterPath.Get(trial, field) switch
+            {
+                null => null,
+                "bf16" or "fp16" when path == "precision" => "use torch.autocast in it, with a GradScaler for fp16",
+                _ when path.StartsWith("weights.", StringComparison.Ordinal) => argument,
+                _ when !OptimizerFields.Contains(path) => null,
+                _ when name == "clip" => "call clip_grad_norm_ in it, or write @divco.iteration(clip=...)",
+                _ when name == "average" => "keep an average in it, such as torch.optim.swa_utils.AveragedModel",
+                _ => argument,
+            };
+            if (fix is not null)
+            {
+                yield return $"trial.{field}: an iteration runs as it's written, so divco can't apply this. Remove it; {fix}.";
+            }
+        }
+    }
 
     private static bool IsSetting(string path) => path.Split('.')[0] is "weights" or "numbers" or "optimizers";
 

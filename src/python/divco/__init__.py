@@ -35,8 +35,10 @@ __all__ = [
     "after",
     "int_log_uniform",
     "int_uniform",
+    "iteration",
     "load_export",
     "log_uniform",
+    "manual_seed",
     "number",
     "run",
     "uniform",
@@ -47,7 +49,9 @@ __all__ = [
 _SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "packs", "recipes", "steps"}
 _IMPORTED_LATER = {
     "after": ".steps",
+    "iteration": ".steps",
     "load_export": "._client.weights",
+    "manual_seed": "._client.local_worker",
     "number": ".steps",
     "update": ".steps",
     "write_pack": ".packs",
@@ -63,9 +67,10 @@ if typing.TYPE_CHECKING:
     from divco import packs as packs
     from divco import recipes as recipes
     from divco import steps as steps
+    from divco._client.local_worker import manual_seed
     from divco._client.weights import load_export
     from divco.packs import write_pack
-    from divco.steps import after, number, update
+    from divco.steps import after, iteration, number, update
 else:
 
     def __getattr__(name: str) -> object:

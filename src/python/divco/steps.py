@@ -5,12 +5,12 @@ from __future__ import annotations
 import dataclasses
 import operator
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 if TYPE_CHECKING:
     from torch import Tensor
 
-__all__ = ["after", "number", "update"]
+__all__ = ["after", "iteration", "number", "update"]
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
@@ -33,10 +33,40 @@ class Update:
 
 
 @dataclasses.dataclass(frozen=True)
+class Iteration(Update):
+    """The mark of `iteration`. To the server, it's the step's only update. Its optimizers give it its networks."""
+
+
+@dataclasses.dataclass(frozen=True)
 class After:
     """The argument of `after`."""
 
     update: str
+
+
+@overload
+def iteration(method: _Function, /) -> _Function: ...
+@overload
+def iteration(*, clip: float | None = None) -> Callable[[_Function], _Function]: ...
+def iteration(method: Any = None, /, *, clip: float | None = None) -> Any:
+    """Marks a method `(self, batch)` as the body of a training loop. docs/iterations.md is the guide.
+
+    The method calls `zero_grad()`, `backward()` and `step()` itself. Checkpoints hold the optimizers, schedulers and
+    scalers that the step has after its construction. `batch` is that of `update`. The method returns the values for
+    its curves: a tensor or a number, a dictionary of those, or None.
+
+    Args:
+        clip: Calls `clip_grad_norm_` with this norm on each optimizer's weights, right before its step.
+
+    Raises:
+        TypeError: It's given the name of a network.
+        ValueError: `clip` isn't above 0.
+    """
+    if method is not None and not callable(method):
+        raise TypeError(f"divco.iteration finds its networks by itself; remove {method!r}, and write @divco.iteration")
+    _check_clip(clip)
+    decorate: Callable[[Any], Any] = _mark(Iteration(networks=(), every=1, start=0, clip=clip, count=None))
+    return decorate if method is None else decorate(method)
 
 
 def update(
@@ -66,8 +96,7 @@ def update(
         raise ValueError(f"every: expected 1 or more, found {every}")
     if operator.index(start) < 0:
         raise ValueError(f"start: expected 0 or more, found {start}")
-    if clip is not None and not clip > 0:
-        raise ValueError(f"clip: expected a number above 0, or None; found {clip}")
+    _check_clip(clip)
     if not isinstance(count, str | None):
         raise TypeError(f'count: expected a key of the update\'s result, as in count="tokens"; found {count!r}')
     return _mark(Update(tuple(dict.fromkeys(networks)), int(every), int(start), clip, count))
@@ -98,6 +127,11 @@ def number(name: str, default: float) -> Tensor:
     scalar = torch.tensor(trial_numbers.get(name, float(default)), dtype=torch.float32, device="cpu")
     vars(scalar)["divco_number"] = (name, float(default))
     return scalar
+
+
+def _check_clip(clip: float | None) -> None:
+    if clip is not None and not clip > 0:
+        raise ValueError(f"clip: expected a number above 0, or None; found {clip}")
 
 
 def _mark(mark: Update | After) -> Callable[[_Function], _Function]:

@@ -5,7 +5,7 @@ namespace DivCo.Training.Children;
 /// <summary>A child's description of the step that it has created.</summary>
 /// <param name="Name">Name of the step's class.</param>
 /// <param name="Updates">The updates, in the order in which they run.</param>
-/// <param name="OwnOptimizers">The networks that get an optimizer from the step's method <c>create_optimizers</c>.</param>
+/// <param name="OwnOptimizers">The networks that get an optimizer from the step's method <c>create_optimizers</c>. For an iteration, all.</param>
 /// <param name="Defaults">The step's own values by the paths of their fields, such as <c>weights.adv</c>. Each of its numbers has one.</param>
 /// <param name="Rows">The step's own Dataset. Null if the server has the data.</param>
 /// <param name="Versions">The versions of Python, PyTorch and the libraries that the step uses, by name.</param>
@@ -18,6 +18,9 @@ internal sealed record PythonStepDefinition(
     IReadOnlyDictionary<string, string> Versions
 )
 {
+    /// <summary>True if the only update is a whole iteration, which calls its own optimizers, and may change any tensor.</summary>
+    public bool IsIteration { get; init; }
+
     /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
     public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
 

@@ -78,7 +78,7 @@ internal sealed record AppliedUpdate(ChildRecord? Record);
 /// <param name="Losses">The losses of each of the child's shards.</param>
 /// <param name="Norms">The gradient norm of each network.</param>
 /// <param name="Rates">The learning rate of each network that has an optimizer.</param>
-/// <param name="LossScale">Null unless the precision is fp16.</param>
+/// <param name="LossScale">Null unless the precision is fp16, or an iteration has used a scaler.</param>
 internal sealed record ChildRecord(
     bool HasBadGradient,
     bool HasBadBuffers,
@@ -87,4 +87,13 @@ internal sealed record ChildRecord(
     IReadOnlyDictionary<string, double> Norms,
     IReadOnlyDictionary<string, double> Rates,
     double? LossScale
-);
+)
+{
+    /// <summary>Null unless an iteration has run as it's written. Then only these steps can be skipped, each by itself.</summary>
+    public IReadOnlyList<OptimizerStep>? OptimizerSteps { get; init; }
+}
+
+/// <summary>An iteration's call of <c>optimizer.step()</c>.</summary>
+/// <param name="Networks">The networks whose weights the optimizer has.</param>
+/// <param name="HasOverflowed">True if the iteration's own scaler has skipped it, and a lower scale may help.</param>
+internal sealed record OptimizerStep(IReadOnlyList<string> Networks, bool IsSkipped, bool HasOverflowed);

@@ -42,6 +42,9 @@ internal static class Explanation
             FaultCause.Optimizer when update == "" => $"Step {step} spoiled {target}.",
             FaultCause.Optimizer => $"In step {step}, applying the update {update} spoiled {target ?? "the state"}.",
             FaultCause.After => $"In step {step}, a method after the update {update} spoiled {target ?? "the state"}.",
+            FaultCause.Iteration => $"In step {step}, the iteration {update} spoiled {target ?? "the state"}.",
+            _ when finding.SkippedIn is { } later =>
+                $"Step {later} skipped the update {update}, because {target} wasn't finite since step {step}.",
             _ when target is null => $"Step {step} skipped the update {update}.",
             _ => $"Step {step} skipped the update {update}, because {target} wasn't finite.",
         };
@@ -61,7 +64,7 @@ internal static class Explanation
     private static string? DescribeLoss(Finding finding) =>
         finding switch
         {
-            { Cause: FaultCause.Optimizer or FaultCause.After } or { Fault: null } => null,
+            { Cause: FaultCause.Optimizer or FaultCause.After or FaultCause.Iteration } or { Fault: null } => null,
             { Fault.Terms: [var term] } => $"The term {term} wasn't finite either.",
             { Fault.Terms: [_, ..] terms } => $"The terms {CountText.List(terms)} weren't finite either.",
             { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data, Fault.IsGradient: true } =>
@@ -90,6 +93,8 @@ internal static class Explanation
             FaultCause.Code when finding.Fault?.Origin?.Kind == FaultKind.Initial =>
                 "No row is to blame: that tensor had such a value before the training.",
             FaultCause.Code => "The update has never been finite, and no other rows help.",
+            FaultCause.Iteration =>
+                "A skip only leaves out an optimizer's step. It can't undo what an iteration writes to buffers, pools or averages.",
             _ => null,
         };
 
@@ -101,8 +106,11 @@ internal static class Explanation
         var rows = badRows.Count == 1 ? "this row" : "these rows";
         var lowerRate = $"lower {DescribeRates(trial)}{DescribeFork(finding.Step, trial)}";
         var otherwise = guard is null ? "" : $" Or {guard}.";
+        var clip = trial.IsIteration ? "clip it" : "set optimizer.clip";
         return finding.Cause switch
         {
+            FaultCause.Iteration when isOverflow => $"{Capitalize(lowerRate)}{otherwise}",
+            FaultCause.Iteration => Capitalize(guard),
             FaultCause.Rows when isFatal && isOverflow =>
                 $"Too many batches overflow. Unless their rows have extreme values, {lowerRate}.{otherwise}",
             FaultCause.Rows when isFatal => $"Too many batches have such rows. Fix or remove all of them.{otherwise}",
@@ -114,7 +122,7 @@ internal static class Explanation
                 $"{Capitalize(guard)} If the curves show a divergence, also {lowerRate}.",
             FaultCause.Weights when kind == FaultKind.State => null,
             FaultCause.Weights or FaultCause.Optimizer =>
-                $"{Capitalize(lowerRate)} Against single spikes of the gradient's norm, also set optimizer.clip."
+                $"{Capitalize(lowerRate)} Against single spikes of the gradient's norm, also {clip}."
                     + (kind == FaultKind.HalfOverflow ? otherwise : ""),
             FaultCause.Code when kind == FaultKind.Data => $"Fix the data.{otherwise}",
             FaultCause.Chance or FaultCause.Step or FaultCause.Code or FaultCause.After when guard is not null =>
@@ -129,6 +137,7 @@ internal static class Explanation
     private static string? DescribeGuard(FaultKind? kind, TrialFacts trial) =>
         kind switch
         {
+            FaultKind.HalfOverflow when trial.IsIteration => "autocast to bfloat16, or compute that line in float32",
             FaultKind.HalfOverflow when trial.HasOwnCode =>
                 "set precision: bf16, or compute that line in float32, without autocast",
             _ when !trial.HasOwnCode => null,

@@ -8,6 +8,9 @@ internal sealed record Finding(int Step, string Update, FaultCause Cause)
     /// <summary>Null if the update didn't fail again, or if the examination ended early.</summary>
     public Fault? Fault { get; init; }
 
+    /// <summary>The later step that was skipped, because it has accumulated this step's gradient. Otherwise null.</summary>
+    public int? SkippedIn { get; init; }
+
     /// <summary>Positions of the guilty rows in the step's whole batch.</summary>
     public IReadOnlyList<int> BadPositions { get; init; } = [];
 
@@ -44,4 +47,7 @@ internal enum FaultCause
 
     /// <summary>The gradient was finite, but a method that follows the update has spoiled the state.</summary>
     After,
+
+    /// <summary>An iteration has spoiled the state, with or without a skip.</summary>
+    Iteration,
 }

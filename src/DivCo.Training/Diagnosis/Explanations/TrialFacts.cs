@@ -5,4 +5,8 @@ namespace DivCo.Training.Diagnosis;
 /// <param name="FirstStep">Number of steps that the trial has taken over from another one.</param>
 /// <param name="HasOwnCode">True for a step in Python, whose lines the user can change.</param>
 /// <param name="Rates">The latest learning rates, by the places where the user sets them, such as <c>optimizers.G.lr</c>. NaN if one is unknown.</param>
-internal sealed record TrialFacts(string Id, int FirstStep, bool HasOwnCode, IReadOnlyDictionary<string, double> Rates);
+internal sealed record TrialFacts(string Id, int FirstStep, bool HasOwnCode, IReadOnlyDictionary<string, double> Rates)
+{
+    /// <summary>True if the user's code calls its own optimizers, so that no setting clips or chooses a precision.</summary>
+    public bool IsIteration { get; init; }
+}

@@ -28,6 +28,7 @@ from divco._child.training.buffers import BufferChanges
 from divco._child.training.carried import Carried
 from divco._child.training.direct_route import Route
 from divco._child.training.gradient_sums import Slots
+from divco._child.training.iteration import DirectIteration
 from divco._child.training.losses import Losses
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
@@ -155,7 +156,7 @@ class Worker(messages.Child):
         with process_group.watch(process_group.is_in_constructor) as self._group_users:
             module, data = construction.create_module(source, arguments, numbers, seed, device, needs_data)
         switches = Switches(precision, is_exact)
-        defaults = construction.set_numbers(module, numbers) | construction.read_defaults(module)
+        defaults = construction.set_numbers(module, numbers)
 
         # Fork the loaders before CUDA starts.
         described_rows = None
@@ -168,10 +169,12 @@ class Worker(messages.Child):
 
         self.device.start(is_exact)
         step = Step(module, device, shards, precision)
+        if not step.iteration:
+            defaults |= construction.read_defaults(module)
         Generators(device=device).seed(seed, "optimizers")
         with source.watch():
             optimizers = self._create_optimizers(step)
-        step.declare_state([one for entry in optimizers.entries for one in (entry.optimizer, *entry.schedulers)])
+        step.declare_state(optimizers.list_objects())
         buffers = BufferChanges(step)
         first_buffers = copy_buffers(step)
         places = {name: Places(step, name, buffers) for name in step.updates}
@@ -182,6 +185,7 @@ class Worker(messages.Child):
         return {
             "name": step.name,
             "updates": [_describe_update(step, name, places[name]) for name in step.updates],
+            "is_iteration": bool(step.iteration),
             "own_optimizers": optimizers.own_networks,
             "defaults": defaults,
             "rows": described_rows,
@@ -229,7 +233,10 @@ class Worker(messages.Child):
 
         opened.optimizers.configure(optimizers, count_epochs)
         roots = {"step": step.module, "optimizers": [entry.optimizer for entry in opened.optimizers.entries]}
-        training = Training(
+        if step.iteration and step.shards > 1:
+            raise StepError(f"{step.iteration} is an iteration, which has one shard; set shards.data: 1")
+        create_training = DirectIteration if step.iteration else Training
+        training = create_training(
             step,
             opened.seed,
             opened.is_exact,
@@ -349,7 +356,7 @@ def _describe_update(step: Step, name: str, places: Places) -> messages.UpdateDe
         "networks": list(update.networks),
         "every": update.every,
         "start": update.start,
-        "weights": len(places.weights),
+        "weights": len(step.list_weights(name)),
         "length": places.layout.length,
         "has_after": bool(step.afters[name]),
     }

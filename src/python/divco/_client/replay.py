@@ -61,7 +61,8 @@ class Replayer(LocalWorker):
         shards = [shard for shard in record["losses"] if shard["count"] != 0]
         names = dict.fromkeys(name for shard in shards for name in shard["curves"])
         self.losses[update] = {name: _average(name, shards) for name in names}
-        if record["has_bad_gradient"] or record["has_bad_buffers"]:
+        has_skipped_step = any(one["is_skipped"] for one in record["optimizer_steps"] or [])
+        if record["has_bad_gradient"] or record["has_bad_buffers"] or has_skipped_step:
             self.skipped.append(update)
             write_remark(self._explain_skip())
 

@@ -487,6 +487,7 @@ class PythonStepDefinition(TypedDict):
     defaults: dict[str, Any]
     rows: RowsDefinition | None
     versions: dict[str, str]
+    is_iteration: bool
     ranges: dict[str, list[float]]
 
 
@@ -642,6 +643,12 @@ class ShardLosses(TypedDict):
     count: float
 
 
+class OptimizerStep(TypedDict):
+    networks: list[str]
+    is_skipped: bool
+    has_overflowed: bool
+
+
 class ChildRecord(TypedDict):
     has_bad_gradient: bool
     has_bad_buffers: bool
@@ -650,6 +657,7 @@ class ChildRecord(TypedDict):
     norms: dict[str, float]
     rates: dict[str, float]
     loss_scale: float | None
+    optimizer_steps: list[OptimizerStep] | None
 
 
 class AppliedUpdate(TypedDict):

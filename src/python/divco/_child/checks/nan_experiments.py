@@ -1,7 +1,7 @@
 """Finds out why an update was skipped, or which update has spoiled the state. The server chooses the experiments."""
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -11,11 +11,14 @@ from divco._child.checks.nan_tracing import HUGE, Origin, Tracer
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.training import finite
 from divco._child.training.gradient_sums import as_real
+from divco._child.training.guarded_steps import GuardedSteps
+from divco._child.training.iteration import DirectIteration, Prepared
 from divco._child.training.losses import Outcome
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.state import State
 from divco._child.training.step import CONSTANT, FIRST
-from divco._child.training.updates import Record, Training
+from divco._child.training.step_calls import StepCall
+from divco._child.training.updates import Computed, Record, Training
 from divco._core import messages
 from divco._state.encoding import PREFIX
 
@@ -36,6 +39,9 @@ def examine_shard(
         seconds: The time limit for finding the origin. None to leave that out, and to use the training's own kernels.
     """
     tracer = None if seconds is None else _create_tracer(training, state, rows, seconds)
+    if isinstance(training, DirectIteration) and training.step.shards == 1:
+        with rehearsals.experiment():
+            return _examine_iteration(training, step, rows, tracer)
     buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}
     if shard > 0:
         buffers = {name: buffer for name, buffer in buffers.items() if buffer.rule != FIRST}
@@ -70,6 +76,36 @@ def examine_shard(
     return _describe(target, terms, next(filter(None, origins), None), is_gradient=target in gradients)
 
 
+def _examine_iteration(
+    training: DirectIteration, step: int, rows: Mapping[str, Any], tracer: Tracer | None
+) -> messages.ChildFinding | None:
+    """Runs an iteration without earlier gradients and without a scale. Finds its first gradient that isn't finite."""
+    weights = training.step.parameters
+    steps = GuardedSteps(training.step.updates[training.name].clip)
+    spoiled: dict[str, Origin | None] = {}
+
+    def look(names: Iterable[str]) -> None:
+        for target, gradient in _find_bad_gradient({name: weights[name] for name in names}, shards=1).items():
+            spoiled.setdefault(target, tracer.find_origin(gradient) if tracer else None)
+
+    def on_step(call: StepCall) -> object:
+        look(call.entry.weights)
+        return steps(call)
+
+    training.step.module.zero_grad(set_to_none=False)
+    for scaler in training.optimizers.scalers:
+        scaler._enabled = False
+    with tracer or contextlib.nullcontext():
+        outcome = training.call(step, 0, rows, on_step)
+    look(training.step.trained)  # a later iteration may apply them
+    if not spoiled:
+        return None
+    terms = {name: mean for name, mean in outcome.means.items() if not mean.isfinite()}
+    target, origin = next(iter(spoiled.items()))
+    forward = [tracer.find_origin(mean) for mean in terms.values() if tracer]
+    return _describe(target, list(terms), next(filter(None, forward), origin), is_gradient=True)
+
+
 @contextlib.contextmanager
 def redrawing(training: Training, redraw: int) -> Iterator[None]:
     """Gives updates other random numbers, unless `redraw` is 0. They keep the step's number."""
@@ -83,27 +119,41 @@ def redrawing(training: Training, redraw: int) -> Iterator[None]:
 class StateWatch:
     """Traces how updates are applied, until one of them spoils the state."""
 
-    def __init__(self, training: Training, state: State):
+    def __init__(self, training: Training, state: State, rehearsals: Rehearsals):
         self._training = training
+        self._rehearsals = rehearsals
         self._state = state
         self.found: messages.WatchedState = {"fault": None, "update": "", "is_after": False}
 
-    def run(self, update: str, apply: Callable[[], Record]) -> Record:
+    def run(self, computed: Computed, apply: Callable[[], Record]) -> Record:
         """Calls `apply`, and returns its result."""
         if self.found["fault"]:
             return apply()
-        with Tracer(self._training.step.module) as tracer:
+        update = computed.update
+        tracer = Tracer(self._training.step.module)
+        if isinstance(computed, Prepared):  # tracing every iteration would take too long
+            savepoint = self._rehearsals.save()
+            result = apply()
+            if not self._find_spoiled():
+                return result
+            savepoint.restore()
+            tracer.name_batch(computed.rows)
+        with tracer:
             result = apply()
 
-        averages = {name + AVERAGE: tensor for name, tensor in self._training.optimizers.averages.items()}
-        tensors = self._state.mutable | self._state.capture().tensors | averages
-        if names := self._state.list_non_finite(tensors):
-            origin = tracer.find_origin(tensors[names[0]])
+        if spoiled := self._find_spoiled():
+            name, tensor = spoiled
+            origin = tracer.find_origin(tensor)
             afters = self._training.step.afters[update]
             is_after = origin is not None and any(method in origin.callers for method in afters)
-            fault = _describe(names[0], [], origin, is_gradient=False)
+            fault = _describe(name, [], origin, is_gradient=False)
             self.found = {"fault": fault, "update": update, "is_after": is_after}
         return result
+
+    def _find_spoiled(self) -> tuple[str, Tensor] | None:
+        averages = {name + AVERAGE: tensor for name, tensor in self._training.optimizers.averages.items()}
+        tensors = self._state.mutable | self._state.capture().tensors | averages
+        return next(((name, tensors[name]) for name in self._state.list_non_finite(tensors)), None)
 
 
 def _create_tracer(training: Training, state: State, rows: Mapping[str, Any], seconds: float) -> Tracer:

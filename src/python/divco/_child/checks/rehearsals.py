@@ -64,9 +64,9 @@ class Rehearsals:
 
     @contextlib.contextmanager
     def experiment(self) -> Iterator[None]:
-        """Undoes and mutes a block that computes updates, but applies none. Only an inexact step needs a copy."""
+        """Undoes and mutes a block that computes updates, but applies none. Exact updates need no copy."""
         step = self.training.step
-        is_exact = self.training.is_exact
+        is_exact = self.training.is_exact and not step.iteration
         savepoint = Savepoint(step, self.carried.take_snapshot) if is_exact else self.save()
         versions = [weight._version for weight in step.trained.values()]
         try:

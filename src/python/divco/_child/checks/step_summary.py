@@ -7,7 +7,7 @@ from torch import Tensor, nn
 from torch.optim.lr_scheduler import OneCycleLR
 
 from divco._child.training.losses import Outcome
-from divco._child.training.step import CONSTANT, FIRST, SUMMED, find_attribute, is_inside
+from divco._child.training.step import CONSTANT, FIRST, SUMMED, Step, find_attribute, is_inside
 from divco._child.training.updates import Training
 from divco._core.errors import format_names
 from divco._core.frozen import Frozen
@@ -40,6 +40,8 @@ class Summary:
     def describe(self, training: Training) -> list[str]:
         """Returns lines about the updates, the user's optimizers, the frozen networks and the buffers."""
         step = training.step
+        if step.iteration:
+            return _describe_iteration(training, step.iteration)
         lines = [_describe_update(training, name, outcome) for name, outcome in self.outcomes.items()]
         for entry in training.optimizers.entries:
             if entry.network is None:
@@ -64,7 +66,10 @@ class Summary:
 
     def list_warnings(self, training: Training, steps: int, group_users: list[str]) -> list[str]:
         """`group_users` are the lines that have asked for a process group."""
-        warnings = [*self._warnings, *self._check_weights(training), *_check_lightning(training.step.module)]
+        warnings = list(self._warnings)
+        if not training.step.iteration:  # an iteration decides by itself what trains when
+            warnings += self._check_weights(training)
+        warnings += _check_lightning(training.step)
         warnings += _check_frozen(training)
         warnings += _check_schedulers(training, steps)
         if unused := training.losses.list_unused_weights():
@@ -130,6 +135,19 @@ def _check_frozen(training: Training) -> Iterator[str]:
 
 def _lacks_bf16(device: str) -> bool:
     return device == "cuda" and torch.cuda.get_device_capability() < (8, 0)
+
+
+def _describe_iteration(training: Training, name: str) -> list[str]:
+    step = training.step
+    saved = []
+    for entry in training.optimizers.entries:
+        kinds = [type(one).__name__ for one in (entry.optimizer, *entry.schedulers)]
+        saved.append(f"the {' and '.join(kinds)} of {entry.name}")
+    saved += [f"a {type(scaler).__name__}" for scaler in training.optimizers.scalers]
+    return [
+        f"the iteration {name} trains {format_names(step.networks)}; only its own code moves its schedulers",
+        f"checkpoints hold {', '.join(['the weights', 'pending gradients', *saved, *step.declared.paths])}",
+    ]
 
 
 def _describe_update(training: Training, name: str, outcome: Outcome) -> str:
@@ -205,23 +223,26 @@ def _find_lightning_base(layer: nn.Module) -> type | None:
     return next((kind for kind in type(layer).__mro__ if kind.__name__ == "LightningModule"), None)
 
 
-def _check_lightning(module: nn.Module) -> Iterator[str]:
+def _check_lightning(step: Step) -> Iterator[str]:
+    module = step.module
     for layer in module.modules():
         kinds = type(layer).__mro__
         base = _find_lightning_base(layer)
         if base is None:
             continue
         own = {name for kind in kinds[: kinds.index(base)] for name in vars(kind)}
-        if stopped := [name for name in _LIGHTNING_CLOCK if name not in own]:
+        has_trainer = vars(layer).get("_trainer") is not None
+        if stopped := [name for name in _LIGHTNING_CLOCK if name not in own and not has_trainer]:
             yield (
                 f"{type(layer).__name__} is a LightningModule without a Trainer, so {' and '.join(stopped)} stay 0; "
                 'use batch["step"]'
             )
         hooks = [name for name in sorted(own) if name.startswith(("on_", "configure_")) and hasattr(base, name)]
-        if hasattr(module, "create_optimizers") and "configure_optimizers" in hooks:
+        if (step.iteration or hasattr(module, "create_optimizers")) and "configure_optimizers" in hooks:
             hooks.remove("configure_optimizers")
+        callers = step.iteration or "an update, from a method with @divco.after, or from create_optimizers"
         if hooks:
             yield (
                 f"divco doesn't call Lightning's {format_names(hooks)} of {type(layer).__name__}; "
-                "call them from an update, from a method with @divco.after, or from create_optimizers"
+                f"call them from {callers}"
             )

@@ -51,6 +51,7 @@ class Pause:
         if self._has_begun:
             self._savepoint.restore()
         self._has_begun = True
+        self._step.prepare(None)
         for change in self._carried.list_changes(kept) if self._carried else []:
             if not object_graph.is_memo(change.holder):  # nothing could fill it again
                 change.undo()

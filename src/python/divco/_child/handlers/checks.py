@@ -111,7 +111,7 @@ class Checks(messages.ChecksRole):
 
     def watch_state(self) -> None:
         if self.trainer.watch is None:
-            self.trainer.watch = StateWatch(self.trainer.training, self.state)
+            self.trainer.watch = StateWatch(self.trainer.training, self.state, self.rehearsals)
 
     def read_watched_state(self) -> messages.WatchedState:
         return require(self.trainer.watch, after="watch_state").found

@@ -137,7 +137,7 @@ class Trainer(messages.TrainingRole):
                 training.optimizers.end_step(computed.step, decays)
             return record
 
-        record = self.watch.run(computed.update, change_state) if self.watch else change_state()
+        record = self.watch.run(computed, change_state) if self.watch else change_state()
         self.latest.record = record
         self._device.check()
         if self._device.is_gpu:

@@ -93,9 +93,7 @@ class BufferChanges:
         """Calls a method that follows an update, and keeps what it assigns to buffers."""
         with torch.no_grad():
             getattr(self._step.module, method)(step)
-            for buffer in self._step.buffers.values():
-                if (value := buffer.take()) is not buffer.tensor:
-                    buffer.tensor.copy_(value)
+        self._step.keep_assigned_buffers()
 
     def _travels_whole(self, buffer: Buffer) -> bool:
         return buffer.rule == FIRST or self._step.shards == 1

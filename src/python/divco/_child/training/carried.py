@@ -45,9 +45,10 @@ class Carried:
         entries = training.optimizers.entries
         self._optimizers: dict[str, object] = {f"the optimizer of {one.name}": one.optimizer for one in entries}
         self._optimizers |= {f"the schedulers of {one.name}": one.schedulers for one in entries}
+        self._optimizers["the scalers"] = training.optimizers.scalers
         self._roots = {ROOT: step.module, **self._optimizers}
         self._custom_optimizers = {id(vars(one.optimizer)) for one in entries if not one.is_plain}
-        self._steppers = [one for entry in entries for one in (entry.optimizer, *entry.schedulers)]
+        self._steppers = training.optimizers.list_objects()
         steppers = set(map(id, self._steppers))
         self._reaches_optimizers = any(id(one) in steppers for _, one in object_graph.walk({ROOT: step.module}))
         self._trained = steppers | set(map(id, [*step.module.modules(), *step.tensors.values()]))

@@ -7,14 +7,13 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-import torch
 from torch import Tensor, nn
 
 from divco import steps
 from divco._bundle import bundle
 from divco._child.process.backend_flags import Switches
 from divco._child.training import object_graph
-from divco._child.training.seeds import Generators
+from divco._child.training.seeds import Generators, seed_construction
 from divco._core import messages
 from divco._core.errors import (
     MissingError,
@@ -55,9 +54,7 @@ def create_module(
 ) -> tuple[nn.Module, Any]:
     """Returns the user's module, and its data if the trial needs them."""
     steps.trial_numbers.update(numbers)
-    Generators().seed(seed, "construction")
-    if device == "cuda":
-        torch.cuda.manual_seed(seed)  # takes effect when CUDA starts
+    seed_construction(seed, device)
     module = source.create(arguments)
     if not isinstance(module, nn.Module):
         raise StepError(f"step: expected a torch.nn.Module, found {module!r:.60}")

@@ -3,7 +3,7 @@
 import dataclasses
 import math
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import torch
@@ -11,7 +11,7 @@ from torch import Tensor
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
 from divco._child.training import object_graph
-from divco._child.training.optimizers import Entry
+from divco._child.training.optimizers import Entry, sum_factors
 from divco._child.training.step import Step
 
 _PLATEAU_PROGRESS = ("best", "num_bad_epochs", "cooldown_counter", "last_epoch")
@@ -50,7 +50,8 @@ def count_on(entry: Entry, step: Step, first_rates: list[float], source: SourceS
     if is_unchanged and (source.is_fork or all(are_plateaus)):
         _load(entry, source)
         return True
-    if entry.schedulers and not _replay(entry, step, source):
+    replay = _replay_calls if step.iteration else _replay
+    if entry.schedulers and not replay(entry, step, source):
         return False
     follows_training = any(are_plateaus) or not entry.schedulers
     if source.is_fork and follows_training and len(first_rates) == len(source.first_rates):
@@ -102,13 +103,14 @@ def _replay(entry: Entry, step: Step, source: SourceSchedule) -> bool:
     restart(entry, int(old_start))
     steps = range(max(entry.start, int(old_start)), source.step)
     restore = _save_schedulers(entry, step)
-    factors = [entry.factor, *_advance(entry, steps)]
+    factors = [entry.factor, *_advance(entry, steps, entry.advance)]
     if not steps or len(factors) <= len(steps):
         counts_on = False
     elif source.is_fork:
         counts_on = True
     else:
-        counts_on = math.isclose(entry.schedule[1].item(), old_sum) and not _has_decayed(entry, step, source, factors)
+        is_alike = math.isclose(entry.schedule[1].item(), old_sum)
+        counts_on = is_alike and not _has_decayed(entry, step, source.step, factors, entry.advance)
 
     entry.epoch_losses.copy_(epoch_losses)
     if not counts_on:
@@ -116,7 +118,36 @@ def _replay(entry: Entry, step: Step, source: SourceSchedule) -> bool:
     return counts_on
 
 
-def _has_decayed(entry: Entry, step: Step, source: SourceSchedule, factors: list[float]) -> bool:
+def _replay_calls(entry: Entry, step: Step, source: SourceSchedule) -> bool:
+    """Like `_replay`, but only the schedulers' own counts tell how often an iteration has moved them."""
+    counts = {
+        scheduler: state["last_epoch"]
+        for scheduler, state in zip(entry.schedulers, source.schedulers)
+        if "last_epoch" in state and not isinstance(scheduler, ReduceLROnPlateau)
+    }
+    calls = max(counts.values(), default=0)
+
+    def move(call: int) -> None:
+        """Each count is reached with the last call. An outer scheduler moves its inner ones."""
+        for scheduler, count in counts.items():
+            if scheduler.last_epoch <= call - calls + count and not _is_inner(scheduler, counts):
+                scheduler.step()
+
+    restore = _save_schedulers(entry, step)
+    factors = [entry.factor, *_advance(entry, range(calls), move)]
+    is_alike = math.isclose(entry.factor, sum_factors(source.groups))
+    if len(factors) > calls and (source.is_fork or (is_alike and not _has_decayed(entry, step, calls, factors, move))):
+        return True
+    restore()
+    return False
+
+
+def _is_inner(scheduler: object, schedulers: Iterable[object]) -> bool:
+    parts = [part for one in schedulers for part in (*vars(one).values(), *getattr(one, "_schedulers", ()))]
+    return any(part is scheduler for part in parts)
+
+
+def _has_decayed(entry: Entry, step: Step, now: int, factors: list[float], move: Callable[[int], None]) -> bool:
     """Returns True if the rate has fallen, and wouldn't fall further in as many steps again. A cosine would rise.
 
     `factors` are those from the schedulers' first step to their present one.
@@ -125,19 +156,19 @@ def _has_decayed(entry: Entry, step: Step, source: SourceSchedule, factors: list
     if present >= max(factors):
         return False
     restore = _save_schedulers(entry, step)
-    later = range(source.step, source.step + len(factors))
-    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, later))
+    later = range(now, now + len(factors))
+    falls = any(factor < present * (1 - 1e-9) for factor in _advance(entry, later, move))
     restore()
     return not falls
 
 
-def _advance(entry: Entry, steps: range) -> Iterator[float]:
+def _advance(entry: Entry, steps: range, move: Callable[[int], None]) -> Iterator[float]:
     """Moves the schedulers without training, and yields each new factor. Stops early if they have a last step."""
     for step in steps:
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore", UserWarning)  # about a scheduler that steps before its optimizer
-                entry.advance(step)
+                move(step)
         except (ArithmeticError, LookupError, ValueError):
             return
         yield entry.factor

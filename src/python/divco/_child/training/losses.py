@@ -104,8 +104,15 @@ class Losses:
         return Outcome(returned, detached, trained, backpropagated, None if loss is None else loss.detach(), count)
 
     def _read_defaults(self) -> dict[str, str]:
-        weights = getattr(self._step.module, "weights", None)
+        weights = None if self._step.iteration else getattr(self._step.module, "weights", None)
         return {str(name): repr(value) for name, value in weights.items()} if isinstance(weights, Mapping) else {}
+
+
+@torch.no_grad()
+def read_reported(iteration: str, result: Any) -> Outcome:
+    """Returns the result of an iteration, whose terms are only for curves."""
+    means = {term: _average(value) for term, value in _name_terms(iteration, result).items()}
+    return Outcome({}, means, [], [], means.get(iteration))
 
 
 @contextlib.contextmanager

@@ -9,13 +9,15 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.amp import GradScaler
 from torch.optim import Optimizer
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
+from divco._child.training import loop_objects
 from divco._child.training.gradient_sums import as_real
 from divco._child.training.loss_scaling import LossScale
 from divco._child.training.schedulers import Returned, flatten
-from divco._child.training.step import Step
+from divco._child.training.step import Step, group_by_network
 from divco._core import messages
 from divco._core.errors import StepError, UpdateError, format_names
 
@@ -30,6 +32,14 @@ _STEPS_BETWEEN_WAITS = 100
 
 
 @dataclasses.dataclass
+class Part:
+    """An optimizer's weights in one network, and the position of the first group with any of them."""
+
+    weights: list[Tensor]
+    group: int
+
+
+@dataclasses.dataclass
 class Entry:
     """An optimizer with its schedulers.
 
@@ -40,7 +50,8 @@ class Entry:
         start: The step of its first update.
         schedule: The step from which its schedulers count, and the sum of their factors so far. By these, a later
             stage sees whether it has the same schedule.
-        intervals: For each scheduler, see `Returned.interval`.
+        intervals: For each scheduler, see `Returned.interval`. Empty if an iteration moves them itself.
+        parts: By their networks. Only for an iteration.
         epoch_losses: The sum and the number of this epoch's losses, for a ReduceLROnPlateau that counts epochs.
         count_epochs: Returns the number of epochs that are complete after so many steps.
     """
@@ -52,6 +63,7 @@ class Entry:
     start: int
     schedulers: list[Any] = dataclasses.field(default_factory=list)
     intervals: list[str | None] = dataclasses.field(default_factory=list)
+    parts: dict[str, Part] = dataclasses.field(default_factory=dict)
     count_epochs: Callable[[int], int] = dataclasses.field(init=False)
 
     def __post_init__(self) -> None:
@@ -86,7 +98,7 @@ class Entry:
     @property
     def factor(self) -> float:
         """The sum of the factors by which the schedulers now multiply the first rate of each group."""
-        return sum(float(one.get("lr") or 0) / float(one.get("initial_lr") or 1) for one in self.optimizer.param_groups)
+        return sum_factors(self.optimizer.param_groups)
 
     def observe(self, loss: Tensor) -> None:
         """Gives an update's loss to each ReduceLROnPlateau, or keeps it for the epoch's end."""
@@ -101,7 +113,7 @@ class Entry:
 
     def advance(self, step: int) -> None:
         """Moves the schedulers past a step, which is counted from 0."""
-        if self.schedulers:
+        if self.intervals:
             self.schedule[1] += self.factor
         for scheduler, interval in zip(self.schedulers, self.intervals):
             if interval != "epoch" and not isinstance(scheduler, ReduceLROnPlateau):
@@ -146,6 +158,8 @@ class Optimizers:
         self._names = {id(parameter): name for name, parameter in step.parameters.items()}
         self._clips: dict[str, float] = {}
         self.entries: list[Entry] = []
+        self.scalers: list[GradScaler] = []
+        """Those of an iteration."""
         self.averages: dict[str, Tensor] = {}
         """The average of each weight that has one, by the weight's name."""
         self._holds: dict[str, Tensor] = {}
@@ -158,10 +172,27 @@ class Optimizers:
         self.scales = {update: LossScale(step.device) for update in step.updates if is_fp16}
 
         create = getattr(step.module, "create_optimizers", None)
-        if create is not None:
-            self._add_own(list(flatten(create())))
+        returned = [] if create is None else list(flatten(create()))
+        if step.iteration:
+            self._add_found(returned)
+        else:
+            self._add_own(returned)
         owned = {name for entry in self.entries for name in entry.weights}
-        self.own_networks = [network for network, weights in step.networks.items() if owned & weights.keys()]
+        self.own_networks = [name for name, own in step.networks.items() if step.iteration or owned & own.keys()]
+
+    def list_objects(self) -> list[object]:
+        """Returns the optimizers, schedulers and scalers, all of which checkpoints hold."""
+        return [*(one for entry in self.entries for one in (entry.optimizer, *entry.schedulers)), *self.scalers]
+
+    @contextlib.contextmanager
+    def keeping_groups(self) -> Iterator[None]:
+        """Makes `load_state_dict` fill the old `param_groups`. An iteration or a wrapper may refer to those."""
+        before = [(entry.optimizer, entry.optimizer.param_groups) for entry in self.entries if self._step.iteration]
+        yield
+        for optimizer, groups in before:
+            for old, new in zip(groups, optimizer.param_groups):
+                old.update(new)
+            optimizer.param_groups = groups
 
     def configure(self, settings: Mapping[str, messages.OptimizerSettings], count_epochs: Callable[[int], int]) -> None:
         """Takes the server's settings for each network, and `Entry.count_epochs`."""
@@ -260,7 +291,7 @@ class Optimizers:
         """
         for entry in self.entries:
             if any(self._step.parameters[name].grad is not None for name in entry.weights):
-                with _skipping(entry.optimizer, is_skipped):
+                with skipping(entry.optimizer, is_skipped):
                     if entry.network is None:
                         entry.optimizer.step()
                     else:
@@ -326,6 +357,28 @@ class Optimizers:
             if entry.is_schedule_free:
                 optimizer.train()
 
+    def _add_found(self, returned: list[Returned]) -> None:
+        found, self.scalers = loop_objects.find(self._step, returned)
+        optimizers = {id(one.optimizer): one.optimizer for one in found}.values()
+        scheduled = {id(one.scheduler): one for one in found if one.scheduler is not None}.values()
+        optimized = [[self._names[id(weight)] for weight in loop_objects.list_weights(one)] for one in optimizers]
+        self._step.derive_networks(optimized)
+        for optimizer in optimizers:
+            entry = self._add(optimizer, network=None)
+            entry.schedulers = [one.scheduler for one in scheduled if one.optimizer is optimizer]
+            groups = {id(weight): at for at, group in enumerate(optimizer.param_groups) for weight in group["params"]}
+            for network, names in group_by_network(entry.weights, optimized).items():
+                weights = [self._step.parameters[name] for name in names]
+                entry.parts[network] = Part(weights, groups[id(weights[0])])
+            if entry.is_schedule_free:
+                optimizer.train()
+
+        # Adagrad creates its state at once, before the step has its device. Loading moves that.
+        with self.keeping_groups():
+            for optimizer in optimizers:
+                if optimizer.state and self._step.device != "cpu":
+                    optimizer.load_state_dict(optimizer.state_dict())
+
     def _add_adam(self, network: str, settings: messages.OptimizerSettings) -> None:
         weights = self._step.networks[network]
         for entry in self.entries:
@@ -367,6 +420,10 @@ class Optimizers:
         return self.entries[-1]
 
 
+def sum_factors(groups: list[dict[str, Any]]) -> float:
+    return sum(float(group.get("lr") or 0) / float(group.get("initial_lr") or 1) for group in groups)
+
+
 def _check(optimizer: Optimizer) -> None:
     name = type(optimizer).__name__
     closure = inspect.signature(optimizer.step).parameters.get("closure")
@@ -379,7 +436,7 @@ def _check(optimizer: Optimizer) -> None:
 
 
 @contextlib.contextmanager
-def _skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]:
+def skipping(optimizer: Optimizer, is_skipped: Tensor | None) -> Iterator[None]:
     """Lets a fused optimizer skip its step on the device, as torch.amp.GradScaler does."""
     if is_skipped is None:
         yield

@@ -43,6 +43,15 @@ class Generators:
             digest = hashlib.blake2b(repr((path, address)).encode(), digest_size=8).digest()
             _seed(generator, int.from_bytes(digest, "little"))
 
+    def seed_iteration(self, seed: int, step: int, shard: int) -> None:
+        self.seed(seed, step, "iteration", shard)
+
+
+def seed_construction(seed: int, device: str) -> None:
+    Generators().seed(seed, "construction")
+    if device == "cuda":
+        torch.cuda.manual_seed(seed)  # takes effect when CUDA starts
+
 
 def _is_generator(value: object) -> bool:
     return issubclass(type(value), object_graph.GENERATORS) and type(value) is not random.SystemRandom

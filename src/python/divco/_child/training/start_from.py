@@ -11,8 +11,18 @@ from torch import Tensor
 
 from divco._child.training import constants, serialization
 from divco._child.training.continued_schedules import SourceSchedule, count_on, restart
+from divco._child.training.leftovers import GRADIENTS
 from divco._child.training.optimizers import AVERAGE, Entry
-from divco._child.training.state import TREE, State, StoredFile, is_equal, list_kinds, load_optimizer, read_tree
+from divco._child.training.state import (
+    ITERATION,
+    TREE,
+    State,
+    StoredFile,
+    is_equal,
+    list_kinds,
+    load_optimizer,
+    read_tree,
+)
 from divco._child.training.step import Step, find_attribute
 from divco._core import messages, tensors
 from divco._state import merging
@@ -65,12 +75,14 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
     tree = _read_source_tree(state, optimizer)
     chosen = constants.choose(state.step, state.constructor, [optimizer, weights], tree)
     taken = {name: rows for name, rows in source.taken.items() if name not in chosen.own}
-    with torch.no_grad():
+    with torch.no_grad(), state.optimizers.keeping_groups():
         for name in chosen.own.keys() & state.step.tensors.keys():
             state.overwrite(name, state.step.tensors[name], chosen.own[name])
         _take_tensors(state, weights, taken)
         restarted = _take_optimizers(state, optimizer, tree, source)
         whole = {name for name, rows in taken.items() if rows is None}
+        if ITERATION in tree and state.step.iteration:
+            _take_leftovers(state, serialization.decode(tree[ITERATION], optimizer.read, state.step.device), whole)
         new_state = state.shards.start_from(tree, functools.partial(_read_declared, optimizer, chosen), whole)
 
     live = constants.list_tensors(state.step)
@@ -112,6 +124,16 @@ def _take_tensors(state: State, weights: StoredFile, taken: Mapping[str, message
         average.copy_(live[name])
         if name in taken and name + AVERAGE in weights:
             average.copy_(_merge(average, weights.read(name + AVERAGE), taken[name]))
+
+
+def _take_leftovers(state: State, stored: dict[str, Any], whole: set[str]) -> None:
+    """A pending gradient only fits a weight that's taken as a whole, and that still trains."""
+    weights = {name: weight for name, weight in state.step.parameters.items() if name in whole}
+    gradients = {}
+    for name, gradient in stored[GRADIENTS].items():
+        if name in weights and (weights[name].requires_grad or name in stored["requires_grad"]):
+            gradients[name] = gradient.to(weights[name].dtype) if isinstance(gradient, Tensor) else gradient
+    state.take_leftovers(stored | {GRADIENTS: gradients})
 
 
 def _take_optimizers(state: State, optimizer: StoredFile, tree: Mapping[str, Any], source: Source) -> list[str]:

@@ -15,6 +15,7 @@ from torch import Tensor
 
 from divco._child.training import finite, serialization
 from divco._child.training.construction import Constructor
+from divco._child.training.leftovers import GRADIENTS
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
@@ -24,6 +25,8 @@ from divco._state import descriptions
 from divco._state.captured import Captured
 
 TREE = "state.json"
+ITERATION = "+iteration"
+"""The key of an iteration's leftovers and scalers. It also begins their tensors' names, as no attribute can."""
 
 FROZEN_BYTES = 64 << 20
 """The room that a checkpoint has for tensors that the training hasn't changed."""
@@ -94,7 +97,7 @@ class State:
         self._attributes = descriptions.describe(step.module)
 
         watched = {name: buffer.tensor for name, buffer in step.buffers.items() if buffer.rule != CONSTANT}
-        may_change_all = any(step.afters.values()) or not constructor.is_exact
+        may_change_all = step.iteration or any(step.afters.values()) or not constructor.is_exact
         self.mutable = step.tensors if may_change_all else step.trained | watched
         self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
         self._first_grades = finite.read_grades(self.mutable | shards.capture_others().tensors | self.capture().tensors)
@@ -119,8 +122,14 @@ class State:
         return [name for name in names if now[name] == self.initial[name]]
 
     def list_non_finite(self, stored: Mapping[str, Tensor]) -> list[str]:
-        """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one."""
-        changing = {name: tensor for name, tensor in stored.items() if name not in self._fixed}
+        """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one.
+
+        Pending gradients don't count. Each skip leaves such values there, and no optimizer will apply them.
+        """
+        pending = f"{ITERATION}.{GRADIENTS}."
+        changing = {
+            name: one for name, one in stored.items() if name not in self._fixed and not name.startswith(pending)
+        }
         grades = finite.read_grades(changing).items()
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
 
@@ -150,6 +159,9 @@ class State:
         optimizers = {entry.name: _encode_optimizer(entry, encoder) for entry in self._optimizers.entries}
         controls = self._optimizers.controls
         tree = {"optimizers": optimizers, "declared": declared.tree, "controls": list(controls)}
+        if self._step.leftovers:
+            scalers = [scaler.state_dict() for scaler in self._optimizers.scalers]
+            tree[ITERATION] = encoder.encode({**self._step.leftovers.capture(), "scalers": scalers}, ITERATION)
         return Captured(tree, declared.tensors | encoder.tensors | controls)
 
     def install(self, tree: Mapping[str, Any], read: Any) -> None:
@@ -158,12 +170,15 @@ class State:
         def decode(value: Any) -> Any:
             return serialization.decode(value, read, self._step.device)
 
-        for entry in self._optimizers.entries:
-            stored = tree["optimizers"][entry.name]
-            states = {name: decode(state) for name, state in stored["state"].items()}
-            load_optimizer(entry, self._step, decode(stored["rest"]), states)
-            for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"])):
-                scheduler.load_state_dict(state)
+        with self._optimizers.keeping_groups():
+            for entry in self._optimizers.entries:
+                stored = tree["optimizers"][entry.name]
+                states = {name: decode(state) for name, state in stored["state"].items()}
+                load_optimizer(entry, self._step, decode(stored["rest"]), states)
+                for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"])):
+                    scheduler.load_state_dict(state)
+        if ITERATION in tree:
+            self.take_leftovers(decode(tree[ITERATION]))
         declared = self._step.declared
         declared.install(declared.select(tree["declared"]), read)
         self.take_controls(tree, read)
@@ -195,6 +210,13 @@ class State:
             average.copy_(weights.read(name + AVERAGE))
         self.install(tree, optimizer.read)
         self.shards.load_others(tree, optimizer.read)
+
+    def take_leftovers(self, stored: Mapping[str, Any]) -> None:
+        """Takes the decoded `ITERATION` of a tree. Scalers keep the arguments that the step has given them."""
+        if self._step.leftovers:
+            self._step.leftovers.install(stored)
+        for scaler, state in zip(self._optimizers.scalers, stored["scalers"]):
+            scaler.load_state_dict(scaler.state_dict() | {key: state[key] for key in ("scale", "_growth_tracker")})
 
     def take_controls(self, tree: Mapping[str, Any], read: Any) -> None:
         for name, control in self._optimizers.controls.items():
@@ -228,7 +250,8 @@ class State:
         stored = tree.get("creation", {}).get("hyperparameters", {})
         for name, own in self.creation["hyperparameters"].items():
             if stored.get(name, own) != own:
-                raise ChangedError(f"create_optimizers gives {name} as {own:.60} instead of {stored[name]!s:.60}")
+                creator = "the step" if self._step.iteration else "create_optimizers"
+                raise ChangedError(f"{creator} gives {name} as {own:.60} instead of {stored[name]!s:.60}")
 
 
 def _describe_creation(step: Step, optimizers: Optimizers, constructor: Constructor) -> Creation:
@@ -315,7 +338,7 @@ def _encode_optimizer(entry: Entry, encoder: serialization.Encoder) -> dict[str,
     if entry.network is not None:
         groups = [group | {"lr": 0.0} for group in groups]  # the server gives each update its rate
     rest = _sort(saved) | {"state": _sort(states), "param_groups": groups}
-    schedulers = [_drop_functions(scheduler.state_dict()) for scheduler in entry.schedulers]
+    schedulers = [_read_scheduler(scheduler, entry) for scheduler in entry.schedulers]
     learned = [
         [key for key, value in group.items() if key not in ("params", "lr") and not is_equal(value, first.get(key))]
         for group, first in zip(groups, entry.first_groups)
@@ -338,9 +361,11 @@ def is_equal(one: Any, other: Any) -> bool:
     return not isinstance(one, Tensor) and not isinstance(other, Tensor) and repr(one) == repr(other)
 
 
-def _drop_functions(state: Mapping[str, Any]) -> dict[str, Any]:
-    """A new scheduler has the same functions, and pickle alone could store them."""
-    return {key: value for key, value in _sort(state).items() if not callable(value)}
+def _read_scheduler(scheduler: Any, entry: Entry) -> dict[str, Any]:
+    """Leaves out functions, which a new scheduler has too, and inner schedulers that are saved by themselves."""
+    saved = set(map(id, entry.schedulers))
+    state = _sort(scheduler.state_dict())
+    return {key: value for key, value in state.items() if not callable(value) and id(value) not in saved}
 
 
 def load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:

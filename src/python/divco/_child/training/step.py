@@ -8,11 +8,12 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from divco._child.training.leftovers import Leftovers
 from divco._core import messages, tensors
 from divco._core.errors import StepError, UpdateError, format_names
 from divco._state.declared import DeclaredState
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
-from divco.steps import After, Update
+from divco.steps import After, Iteration, Update
 
 FIRST = "first"
 SUMMED = "summed"
@@ -72,11 +73,13 @@ class Step:
 
     Attributes:
         updates: The updates by the names of their methods, in the order in which they run.
+        iteration: The name of the method with @divco.iteration, which is then the only update. Otherwise None.
         afters: The names of the methods that follow each update.
         parameters, buffers: By their names in checkpoints. A tensor with several names has the one in a network.
         networks: The trained weights of each network that an update names.
         unnamed: The weights that the user hasn't frozen, but that no update names.
         declared: The state outside the module's tensors. It exists after `declare_state`.
+        leftovers: None unless the step has an iteration.
     """
 
     declared: DeclaredState
@@ -88,24 +91,50 @@ class Step:
         self.shards = shards
         self.autocast_type = _AUTOCAST_TYPES.get(precision)
         self.updates, self.afters = self._list_methods()
+        self.iteration = self._find_iteration()
+        self.leftovers: Leftovers | None = None
         self._refuse_lazy_tensors()
         module.to(device)
 
         trained = list(dict.fromkeys(network for update in self.updates.values() for network in update.networks))
         self.parameters = _name(module.named_parameters(remove_duplicate=False), trained)
-        self.networks = {network: self._list_weights(network) for network in trained}
+        self.buffers = self._list_buffers(trained)
+        self._set_networks({network: self._list_weights(network) for network in trained})
+
+    def _set_networks(self, networks: dict[str, dict[str, Tensor]]) -> None:
+        self.networks = networks
         self.trained = {name: weight for weights in self.networks.values() for name, weight in weights.items()}
         self.unnamed = {name for name, weight in self.parameters.items() if weight.requires_grad} - self.trained.keys()
-        self.buffers = self._list_buffers(trained)
         self._frozen = {name: weight for name, weight in self.parameters.items() if name not in self.trained}
         self._flags: dict[str | None, list[tuple[Tensor, bool]]] = {None: self._choose_flags(self.trained)}
         self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}
-        self.prepare(None)
+        if not self.iteration:
+            self.prepare(None)
 
     @property
     def tensors(self) -> dict[str, Tensor]:
         """All parameters, and the buffers that belong to the state."""
         return self.parameters | {name: buffer.tensor for name, buffer in self.buffers.items()}
+
+    def derive_networks(self, optimized: list[list[str]]) -> None:
+        """Gives an iteration its networks, from the names of each optimizer's weights. Without any, all count."""
+        networks: dict[str, dict[str, Tensor]] = {}
+        for names in optimized or [list(self.parameters)]:
+            thawed = {name for name in names if self.parameters[name].requires_grad} or set(names)
+            for network, own in group_by_network(names, optimized).items():
+                networks.setdefault(network, {}).update({name: self.parameters[name] for name in own if name in thawed})
+        if not networks:
+            raise StepError(f"{self.name} has no weights; assign its networks to self in __init__")
+        self.updates = {name: dataclasses.replace(one, networks=tuple(networks)) for name, one in self.updates.items()}
+        self._set_networks(networks)
+        self.leftovers = Leftovers(self.module, self.parameters)
+
+    def keep_assigned_buffers(self) -> None:
+        """Copies what the user's code has assigned to buffers into their own tensors. One may have got another's."""
+        taken = [(buffer.tensor, buffer.take()) for buffer in self.buffers.values()]
+        assigned = [(tensor, value.clone()) for tensor, value in taken if value is not tensor]
+        for tensor, value in assigned:
+            tensor.detach().copy_(value)
 
     def declare_state(self, optimizers: list[object]) -> None:
         """Call it after create_optimizers, which may assign attributes too, with its optimizers and schedulers."""
@@ -118,7 +147,10 @@ class Step:
         return {name: weight for network in networks for name, weight in self.networks[network].items()}
 
     def prepare(self, update: str | None) -> None:
-        """Lets only the weights of an update require gradients, or those of all updates. Removes all gradients."""
+        """Lets only the weights of an update require gradients, or those of all updates. Removes all gradients.
+
+        An iteration gets the flags of its construction, so this discards a part of its state.
+        """
         for parameter, is_trained in self._flags[update]:
             parameter.grad = None
             if parameter.requires_grad != is_trained:
@@ -157,6 +189,8 @@ class Step:
 
     def check_flags(self, method: str) -> None:
         """Raises StepError if a method that follows an update has frozen or thawed weights, which wouldn't last."""
+        if self.iteration:
+            return
         if changed := [name for name, one in self.parameters.items() if one.requires_grad != (name in self.trained)]:
             raise StepError(
                 f"{method} changes requires_grad of {format_names(changed)}, but each update starts with the flags "
@@ -165,6 +199,8 @@ class Step:
             )
 
     def _choose_flags(self, trained: Mapping[str, Tensor]) -> list[tuple[Tensor, bool]]:
+        if self.iteration:
+            return [(parameter, parameter.requires_grad) for parameter in self.parameters.values()]
         return [(parameter, name in trained) for name, parameter in self.parameters.items()]
 
     def _list_methods(self) -> tuple[dict[str, Update], dict[str, list[str]]]:
@@ -179,11 +215,23 @@ class Step:
         updates = {name: mark for name, mark in present.items() if isinstance(mark, Update)}
         afters = {name: mark.update for name, mark in present.items() if isinstance(mark, After)}
         if not updates:
-            raise StepError(f'{self.name} has no update; mark a method with @divco.update("G"), to train self.G')
+            raise StepError(
+                f'{self.name} has no update; mark a method with @divco.update("G"), to train self.G, '
+                "or the body of your own loop with @divco.iteration"
+            )
         for name, update in afters.items():
             if update not in declared:
                 raise StepError(f"{self.name}.{name}: {update!r} is no update; use one of {', '.join(updates)}")
         return updates, {update: [name for name in afters if afters[name] == update] for update in updates}
+
+    def _find_iteration(self) -> str | None:
+        iteration = next((name for name, mark in self.updates.items() if isinstance(mark, Iteration)), None)
+        if iteration and (others := [name for name in self.updates if name != iteration]):
+            raise StepError(
+                f"{self.name}.{iteration} is a whole iteration, so nothing else can train beside it; "
+                f"remove the mark from {format_names(others)}, and call that from {iteration}"
+            )
+        return iteration
 
     def _refuse_lazy_tensors(self) -> None:
         for name, tensor in [*self.module.named_parameters(), *self.module.named_buffers()]:
@@ -238,6 +286,24 @@ class Step:
 def find_attribute(name: str) -> str:
     """Returns the attribute of the step that a tensor belongs to."""
     return name.partition(".")[0]
+
+
+def group_by_network(names: list[str], optimized: list[list[str]]) -> dict[str, list[str]]:
+    """Groups one optimizer's weights by the step's attributes, or by their parts that have an optimizer of their own.
+
+    So a module with a whole GAN has networks such as gan.generator. `optimized` has the weights of all optimizers.
+    """
+    groups: dict[str, list[str]] = {}
+    for name in names:
+        groups.setdefault(find_attribute(name), []).append(name)
+    others = {name for weights in optimized for name in weights} - set(names)
+    shared = set(map(find_attribute, others))
+
+    def choose(attribute: str) -> str:
+        parts = {".".join(name.split(".")[:2]) for name in groups[attribute]}
+        return parts.pop() if attribute in shared and len(parts) == 1 else attribute
+
+    return {choose(attribute): own for attribute, own in groups.items()}
 
 
 def is_inside(name: str, network: str) -> bool:

@@ -34,6 +34,7 @@ class Record:
     norms: Mapping[str, Tensor | float]
     rates: Mapping[str, Tensor | float]
     loss_scale: Tensor | float | None
+    optimizer_steps: list[dict[str, Any]] | None = None
 
     def describe(self) -> messages.ChildRecord:
         """Returns the record for the server. A GPU waits for each tensor that it still has."""
@@ -45,6 +46,7 @@ class Record:
             "norms": _to_floats(self.norms),
             "rates": _to_floats(self.rates),
             "loss_scale": None if self.loss_scale is None else float(self.loss_scale),
+            "optimizer_steps": read_numbers(self.optimizer_steps),
         }
 
 
@@ -61,7 +63,8 @@ class Places:
     """The places of an update in a vector: its loss, its gradients, its count, and the changes of the buffers."""
 
     def __init__(self, step: Step, update: str, buffers: BufferChanges):
-        weights = step.list_weights(update)
+        has_sum = not step.iteration or step.shards > 1
+        weights = step.list_weights(update) if has_sum else {}
         self.layout = Layout()
         self.loss = self.layout.add(torch.empty(()))
         self.start = self.layout.length
@@ -74,8 +77,9 @@ class Places:
         self.networks = {
             network: self.layout.find_ranges(by_name[name] for name in step.networks[network])
             for network in step.updates[update].networks
+            if has_sum
         }
-        self.buffers = buffers.reserve(self.layout)
+        self.buffers = buffers.reserve(self.layout) if has_sum else []
 
 
 @dataclasses.dataclass
@@ -211,12 +215,15 @@ class Training:
         self.optimizers.clip(update, norms)
         self.optimizers.step(rates, views[places.loss], is_skipped)
         self.step.prepare(None)
-        for method in self.step.afters[update]:
+        self.call_afters(computed, shards)
+        return record
+
+    def call_afters(self, computed: Computed, shards: int) -> None:
+        for method in self.step.afters[computed.update]:
             with self.states.sharing(method, is_rehearsal=shards < self.step.shards):
                 self.buffers.call_after(method, create_number(computed.step))
             self.switches.check(method)
             self.step.check_flags(method)
-        return record
 
     def _can_skip_on_device(self, computed: Computed) -> bool:
         if self.step.afters[computed.update]:
@@ -289,5 +296,6 @@ class Training:
 def refuse_write(update: str, tensor: str) -> StepError:
     return StepError(
         f"{update} writes to {tensor}, so the weights would depend on the number of workers. Leave optimizer.step() to "
-        f'divco, move other changes into __init__ or a method with @divco.after("{update}"), or set exact: false'
+        f'divco, move other changes into __init__ or a method with @divco.after("{update}"), or set exact: false. '
+        "A method that calls its optimizers itself needs @divco.iteration"
     )

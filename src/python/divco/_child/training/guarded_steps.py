@@ -1,0 +1,116 @@
+"""Measures the gradient at each step of an iteration's optimizers, and skips a step whose gradient isn't finite."""
+
+import functools
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.amp.grad_scaler import GradScaler, OptState
+
+from divco._child.training.loop_objects import list_weights
+from divco._child.training.optimizers import Entry, skipping
+from divco._child.training.step_calls import StepCall
+from divco._child.training.updates import Record
+from divco._core.errors import StepError
+
+
+class GuardedSteps:
+    """The optimizers' steps in one iteration. It copies no gradient, and changes none unless it has a `clip`."""
+
+    def __init__(self, clip: float | None):
+        self._clip = clip
+        self._norms: dict[str, dict[str, Tensor]] = {}
+        """For each network, the latest norm of the part that each optimizer has."""
+        self._rates: dict[str, Tensor | float] = {}
+        self._steps: list[dict[str, Any]] = []
+        self._scale: Tensor | None = None
+
+    def __call__(self, call: StepCall) -> object:
+        self._note_rates(call.entry)
+        if call.scaler:
+            return self._run_scaled(call, call.scaler)
+        return self._run_closure(call) if call.has_closure else self._run(call)
+
+    def create_record(self, curves: Mapping[str, Tensor]) -> Record:
+        return Record(
+            has_bad_gradient=False,
+            has_bad_buffers=False,
+            has_overflowed=False,
+            losses=[{"curves": curves, "count": 1.0}],
+            norms={name: functools.reduce(torch.hypot, parts.values()) for name, parts in self._norms.items()},
+            rates=self._rates,
+            loss_scale=self._scale,
+            optimizer_steps=self._steps,
+        )
+
+    def _run(self, call: StepCall) -> object:
+        """A GPU waits for the norm, as it does in GradScaler, unless the optimizer is a fused Adam."""
+        entry = call.entry
+        norms = self._measure(entry)
+        if not norms:
+            return call.run()
+        total = sum(norms[1:], norms[0])
+        self._clip_gradients(entry)
+        if total.is_cuda and entry.can_skip_on_device:
+            is_bad = ~(total < math.inf)
+            self._note_step(entry, is_bad)
+            with skipping(entry.optimizer, is_bad):
+                return call.run()
+        is_finite = math.isfinite(total.item())
+        self._note_step(entry, not is_finite)
+        return call.run() if is_finite else None
+
+    def _run_scaled(self, call: StepCall, scaler: GradScaler) -> object:
+        """The scaler itself skips. That's an ordinary overflow as long as it scales the loss up."""
+        state = scaler._per_optimizer_states[id(call.entry.optimizer)]
+        if self._clip is not None and state["stage"] is OptState.READY:
+            scaler.unscale_(call.entry.optimizer)
+        self._clip_gradients(call.entry)
+        result = call.run()
+        self._measure(call.entry)
+        if scaler._scale is not None and state["found_inf_per_device"]:
+            self._scale = scaler._scale.clone()
+            is_bad = sum(state["found_inf_per_device"].values()) > 0
+            self._note_step(call.entry, is_bad, has_overflowed=is_bad & (self._scale > 1))
+        return result
+
+    def _run_closure(self, call: StepCall) -> object:
+        """The gradient only arises inside the optimizer, so nothing can be skipped."""
+        if self._clip is not None:
+            raise StepError(f"clip= can't reach the gradient of {call.entry.name}; clip in its closure instead")
+        result = call.run()
+        self._measure(call.entry)
+        self._note_step(call.entry, is_skipped=False)
+        return result
+
+    def _clip_gradients(self, entry: Entry) -> None:
+        if self._clip is not None:
+            torch.nn.utils.clip_grad_norm_(list_weights(entry.optimizer), self._clip)
+
+    def _measure(self, entry: Entry) -> list[Tensor]:
+        """Notes and returns the norm for each of an optimizer's networks that has a gradient."""
+        norms = []
+        for network, part in entry.parts.items():
+            if gradients := [gradient for weight in part.weights if (gradient := weight.grad) is not None]:
+                norms.append(_measure_norm(gradients))
+                self._norms.setdefault(network, {})[entry.name] = norms[-1]
+        return norms
+
+    def _note_rates(self, entry: Entry) -> None:
+        for network, part in entry.parts.items():
+            rate = entry.optimizer.param_groups[part.group].get("lr")
+            if rate is not None:
+                self._rates.setdefault(network, rate.clone() if isinstance(rate, Tensor) else float(rate))
+
+    def _note_step(self, entry: Entry, is_skipped: Tensor | bool, has_overflowed: Tensor | bool = False) -> None:
+        self._steps.append({"networks": list(entry.parts), "is_skipped": is_skipped, "has_overflowed": has_overflowed})
+
+
+@torch.no_grad()
+def _measure_norm(gradients: Sequence[Tensor]) -> Tensor:
+    dense = [gradient.coalesce().values() if gradient.is_sparse else gradient for gradient in gradients]
+    has_fp16 = any(gradient.dtype is torch.float16 for gradient in dense)
+    norms = torch._foreach_norm(dense, 2, dtype=torch.float32 if has_fp16 else None)
+    return torch.linalg.vector_norm(torch.stack(norms))

@@ -1,0 +1,63 @@
+"""Runs a method with @divco.iteration on one shard, as it's written."""
+
+import dataclasses
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+import torch
+
+from divco._child.process import interruption
+from divco._child.training.guarded_steps import GuardedSteps
+from divco._child.training.losses import Outcome, read_reported
+from divco._child.training.shard_states import StateChanges
+from divco._child.training.step_calls import OnStep, StepCalls
+from divco._child.training.updates import Computed, Record, Training
+from divco._core import messages
+from divco._core.batch import create_batch
+
+
+@dataclasses.dataclass(kw_only=True)
+class Prepared(Computed):
+    """An iteration that has its rows, but hasn't run."""
+
+    rows: Mapping[str, Any]
+    observe: Callable[[Outcome], None]
+
+
+@dataclasses.dataclass
+class DirectIteration(Training):
+    """The user's code runs in `apply`, because it changes the state. A failure there loses that state."""
+
+    def __post_init__(self) -> None:
+        [self.name] = self.step.updates
+        self._calls = StepCalls(self.step, self.optimizers)
+
+    def compute(
+        self,
+        step: int,
+        update: str,
+        nodes: Sequence[messages.SumOrder],
+        read_rows: Callable[[int], Mapping[str, Any]],
+        observe: Callable[[Outcome], None] = lambda _: None,
+    ) -> Computed:
+        """Only reads the rows. So the steps before a row that can't be read are still saved."""
+        return Prepared(step, update, set(), StateChanges([]), rows=read_rows(0), observe=observe)
+
+    def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> Record:
+        assert isinstance(computed, Prepared)
+        steps = GuardedSteps(self.step.updates[self.name].clip)
+        outcome = self.call(computed.step, 0, computed.rows, steps)
+        self.step.keep_assigned_buffers()
+        computed.observe(outcome)
+        if self.step.afters[self.name]:
+            self.generators.seed(self.seed, computed.step, self.name, "apply")
+            self.call_afters(computed, shards)
+        return steps.create_record(self.losses.list_curves(self.name, outcome))
+
+    def call(self, step: int, shard: int, rows: Mapping[str, Any], on_step: OnStep) -> Outcome:
+        """Calls the user's method. `on_step` decides what each step of an optimizer does."""
+        self.generators.seed_iteration(self.seed, step, shard)
+        with torch.enable_grad(), self._calls.intercepting(on_step), interruption.allowed():
+            result = getattr(self.step.module, self.name)(create_batch(rows, step))
+        self.switches.check(self.name)
+        return read_reported(self.name, result)

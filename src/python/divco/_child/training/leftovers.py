@@ -1,0 +1,52 @@
+"""The state that an iteration leaves on the module beside its values: gradients, `requires_grad` and modes."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+GRADIENTS = "gradients"
+"""The start of the names of pending gradients in checkpoints."""
+
+
+class Leftovers:
+    """Create it when the step is constructed. Flags and modes are stored only where they have changed since."""
+
+    def __init__(self, module: nn.Module, parameters: Mapping[str, Tensor]):
+        self._weights = [(name, weight, weight.requires_grad) for name, weight in parameters.items()]
+        self._layers = [(path, layer, layer.training) for path, layer in module.named_modules()]
+
+    def capture(self) -> dict[str, dict[str, Any]]:
+        """Returns the leftovers by their kinds, with the live gradients.
+
+        Nothing shows whether a later iteration adds to a gradient or clears it, so all of them count.
+        """
+        return {
+            GRADIENTS: {name: _pack(weight.grad) for name, weight, _ in self._weights if weight.grad is not None},
+            "requires_grad": {
+                name: not first for name, weight, first in self._weights if weight.requires_grad != first
+            },
+            "training": {path: not first for path, layer, first in self._layers if layer.training != first},
+        }
+
+    def install(self, captured: Mapping[str, Mapping[str, Any]]) -> None:
+        """Reverses `capture`."""
+        for name, weight, first in self._weights:
+            weight.grad = _unpack(captured[GRADIENTS].get(name), weight)
+            weight.requires_grad_(captured["requires_grad"].get(name, first))
+        for path, layer, first in self._layers:
+            mode = captured["training"].get(path, first)
+            if layer.training != mode:
+                layer.training = mode
+
+
+def _pack(gradient: Tensor) -> Tensor | list[Any]:
+    return [gradient._indices(), gradient._values(), gradient.is_coalesced()] if gradient.is_sparse else gradient
+
+
+def _unpack(packed: Tensor | list[Any] | None, weight: Tensor) -> Tensor | None:
+    if not isinstance(packed, list):
+        return packed
+    indices, values, is_coalesced = packed
+    return torch.sparse_coo_tensor(indices, values, weight.shape, check_invariants=True, is_coalesced=is_coalesced)
