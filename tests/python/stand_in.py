@@ -4,6 +4,7 @@ Its learning rates are constant, and the rows come from the step's Dataset in th
 """
 
 import contextlib
+import functools
 import json
 import mmap
 import os
@@ -164,11 +165,13 @@ class Trial:
     def train(self, until: int, audits: Collection[int] = ()) -> "Trial":
         """Trains up to a step. Audits the state before each step in `audits`."""
         while self.step < until:
-            if self.step in audits:
-                self.audit()
             due = self.list_due()
-            for update in due:
-                self.run(update, self.list_decays() if update is due[-1] else None)
+            may_train = self.shards == 1 and due == self.list_started()
+            if self.step in audits and (records := self.send_audit(may_train)["records"]):
+                self.records += records
+            else:
+                for update in due:
+                    self.run(update, self.list_decays() if update is due[-1] else None)
             self.step += 1
         return self
 
@@ -178,14 +181,17 @@ class Trial:
 
     def audit(self) -> messages.StateProof | None:
         """Like `prove`, but raises StepError if the audit fails."""
-        result = self.rehearse(self.children[-1].worker.checks.audit)
+        return self.send_audit(may_train=False)["proof"]
+
+    def send_audit(self, may_train: bool) -> messages.AuditResult:
+        result = self.rehearse(functools.partial(self.children[-1].worker.checks.audit, may_train=may_train))
         self.remark = result["carried"]["remark"] if result["carried"] else None
         if result["failure"]:
             raise StepError(result["failure"])
-        return result["proof"]
+        return result
 
     def rehearse(self, method: Callable[..., Answer]) -> Answer:
-        updates = [self.plan(update, self.step) for update in self.updates if update["start"] <= self.step]
+        updates = [self.plan(update, self.step) for update in self.list_started()]
         return send(method, updates=updates, decays=self.list_decays(), batch=self.find_batch(0))
 
     def measure(self, checkpoint: list[dict[str, Tensor]] | None = None) -> dict[str, str | float]:
@@ -263,6 +269,9 @@ class Trial:
     def plan(self, update: messages.UpdateDefinition, step: int) -> messages.RehearsedUpdate:
         rates = {network: self.settings[network]["lr"] for network in update["networks"]}
         return {"name": update["name"], "step": step, "rates": rates}
+
+    def list_started(self) -> list[messages.UpdateDefinition]:
+        return [one for one in self.updates if one["start"] <= self.step]
 
     def list_due(self) -> list[messages.UpdateDefinition]:
         return [one for one in self.updates if self.step in range(one["start"], self.step + 1, one["every"])]

@@ -12,6 +12,7 @@ import torch
 from assertions import assert_mentions
 from composed_steps import Meter, find_line, paste
 from divco._core.errors import StepError
+from hidden_steps import LateCounter
 from ordinary_steps import Base
 from stand_in import Trial
 from torch import nn
@@ -283,11 +284,13 @@ class TestRemarks:
     def test_the_printed_line_silences_the_remark(self, case):
         remark = train(case).remark
         assert find_line(remark) == case.line
+        assert train(case, shards=1).remark == remark
         assert train(paste(case, remark)).remark is None
 
     @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch, SetsItsMode, Teacher])
-    def test_scratch_values_caches_and_saved_state_get_none(self, case):
-        assert train(case).remark is None
+    @pytest.mark.parametrize("shards", [1, 2])
+    def test_scratch_values_caches_and_saved_state_get_none(self, case, shards):
+        assert train(case, shards=shards).remark is None
 
     def test_the_first_audit_after_a_change_names_it(self):
         trial = Trial(EpochEnd).train(4, AUDITS)
@@ -443,8 +446,13 @@ class TestMeasuring:
 
 @pytest.mark.long
 class TestProgram:
-    def run(self, step, steps):
-        return divco.run(step=step, steps=steps, batch_size=8, shards={"data": 2}, resources={"workers": 2})
+    def run(self, step, steps, shards=2):
+        return divco.run(step=step, steps=steps, batch_size=8, shards={"data": shards}, resources={"workers": shards})
+
+    def test_one_shard_keeps_the_steps_before_a_failed_audit(self, folder):
+        with pytest.raises(RuntimeError, match="step 16.*step.calls"):
+            self.run(LateCounter, 20, shards=1)
+        assert [path.name[:11] for path in folder.glob("results/*/trials/0/checkpoints/step-*")] == ["step-000016"]
 
     def test_one_remark_reaches_the_user_the_results_and_the_loaded_step(self, capsys):
         trial = self.run(OwnAverage, 6)[0]

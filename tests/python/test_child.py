@@ -50,7 +50,7 @@ def assert_refused(create, *words):
 @pytest.mark.usefixtures("unchecked_rows")
 class TestOrdinaryCode:
     def test_one_shard_trains_as_a_plain_loop(self, case, precision):
-        trial = Trial(case, shards=1, precision=precision).train(6, audits=[2])
+        trial = Trial(case, shards=1, precision=precision).train(6, audits=[0, 2])
         assert_as_in_pytorch(trial, case, precision=precision)
         assert bool(trial.remark) == hasattr(case, "line"), trial.remark
         if trial.remark:
@@ -66,10 +66,19 @@ class TestHiddenState:
     def test_it_is_refused_by_name(self, case):
         assert_refused(case, case.named)
 
+    @pytest.mark.parametrize(
+        "case", [one for one in hidden_steps.CASES if one is not hidden_steps.ClearedAfterEachUpdate]
+    )
+    def test_so_it_is_with_one_shard_unless_it_only_passes_between_shards(self, case):
+        with pytest.raises(StepError) as raised:
+            Trial(case, shards=1).train(17, [*AUDITS, 16])
+        assert_mentions(raised.value, case.named)
+
+    @pytest.mark.parametrize("shards", [1, 2])
     @pytest.mark.parametrize("case", hidden_steps.RARE_CASES)
-    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self, case):
+    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self, case, shards):
         with pytest.raises(StepError, match=case.named):
-            Trial(case).train(20, audits=range(20))
+            Trial(case, shards).train(20, audits=range(20))
 
     def test_an_inexact_trial_may_write_to_its_weights(self):
         Trial(hidden_steps.NormalisesWeights, is_exact=False).train(2)

@@ -155,7 +155,7 @@ public sealed class PythonReplica : Replica
     internal override IStepRunner OpenSteps(TrainingRun run) =>
         new PythonStepRunner(_state, run.Communicator, run.Route);
 
-    internal override void Audit(CancellationToken abort) => _state.Audit(abort);
+    internal override void Audit(CancellationToken abort) => _state.Audit(mayTrain: false, abort);
 
     internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
 

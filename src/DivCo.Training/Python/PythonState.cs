@@ -196,8 +196,9 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
-    /// <exception cref="ChildException">It wouldn't. The message names the cause.</exception>
-    public void Audit(CancellationToken abort)
+    /// <param name="mayTrain">See <see cref="ChecksRole.Audit.MayTrain"/>. If the child does, <see cref="Step"/> advances.</param>
+    /// <exception cref="ChildException">It wouldn't. The message names the cause, and the state is the same as before.</exception>
+    public void Audit(bool mayTrain, CancellationToken abort)
     {
         if (!_isAudited || _proof is not null)
         {
@@ -205,8 +206,9 @@ internal sealed class PythonState : IDisposable
         }
 
         var plan = Schedule.PlanRehearsal(Step, IsLast);
-        var request = new ChecksRole.Audit(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0));
+        var request = new ChecksRole.Audit(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0), mayTrain);
         using var loan = Python.Borrow(abort);
+        ReadPendingRecords();
         var result = Python.Child.Call(request);
         Python.Note(result.Carried);
         if (result.Failure is { } failure)
@@ -216,6 +218,17 @@ internal sealed class PythonState : IDisposable
         }
 
         _proof = result.Proof ?? throw Python.Child.Reject("its audit has neither a proof nor a failure");
+        if (result.Records is not { } records)
+        {
+            return;
+        }
+
+        if (!mayTrain || records.Count != plan.Updates.Count)
+        {
+            throw Python.Child.Reject($"its audit has trained {records.Count} updates that weren't due");
+        }
+
+        records.ForEach(record => Commit(shards: null, record));
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>

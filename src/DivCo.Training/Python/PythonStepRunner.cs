@@ -57,7 +57,11 @@ internal sealed class PythonStepRunner : IStepRunner
         var step = _state.Step;
         if (_state.Next == 0 && _state.Schedule.IsAudited(step, _state.Batches.StepsPerEpoch))
         {
-            _state.Audit(abort);
+            _state.Audit(mayTrain: !_shares && _state.Schedule.IsRehearsedWhole(step, _state.Config.DataShards), abort);
+            if (_state.Step > step)
+            {
+                return stopRequested();
+            }
         }
 
         var batches = _shards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));

@@ -58,6 +58,10 @@ internal sealed class PythonStepSchedule(
         || step == stepsPerEpoch
         || definition.Updates.Any(update => step == update.Start || int.IsPow2(step - update.Start));
 
+    /// <summary>Returns true if the rehearsal of a step computes just what the step does, so that an audit can keep it.</summary>
+    public bool IsRehearsedWhole(int step, int shards) =>
+        shards == 1 && definition.Updates.All(update => update.Start > step || update.IsDue(step));
+
     /// <summary>Returns the rehearsal that finds the step's terms: all updates, each as in its first step.</summary>
     public IReadOnlyList<RehearsedUpdate> PlanProbe() =>
         [.. definition.Updates.Select(update => Rehearse(update, update.Start))];

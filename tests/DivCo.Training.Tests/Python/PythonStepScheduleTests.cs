@@ -55,6 +55,17 @@ public sealed class PythonStepScheduleTests
             Enumerable.Range(0, Steps).Where(step => Create(new()).IsAudited(step, stepsPerEpoch: 21))
         );
 
+    [Theory]
+    [InlineData(8, 1, true)]
+    [InlineData(8, 2, false)]
+    [InlineData(12, 1, false)]
+    [InlineData(14, 1, true)]
+    public void An_audit_can_only_train_a_step_with_one_shard_and_all_started_updates(
+        int step,
+        int shards,
+        bool isWhole
+    ) => Assert.Equal(isWhole, Create(new()).IsRehearsedWhole(step, shards));
+
     [Fact]
     public void A_rehearsal_has_the_updates_that_have_started_and_never_goes_beyond_the_last_step()
     {

@@ -1,6 +1,6 @@
 namespace DivCo.Training.Children;
 
-/// <summary>The messages that try a step, and leave its state as it is. <c>divco/_child/handlers/checks.py</c> answers them.</summary>
+/// <summary>The messages that try a step. Only an audit may keep what it has computed. <c>divco/_child/handlers/checks.py</c> answers them.</summary>
 internal static class ChecksRole
 {
     /// <summary>Rehearses each update once, before the training. The child learns the names of the terms from it.</summary>
@@ -17,10 +17,12 @@ internal static class ChecksRole
     ) : ChildRequest<StateProof>, IKeepsStateOnFailure;
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
+    /// <param name="MayTrain">True if the rehearsal is the whole next step, and the child should keep it unless it finds something.</param>
     public sealed record Audit(
         IReadOnlyList<RehearsedUpdate> Updates,
         IReadOnlyDictionary<string, double>? Decays,
-        TrainingBatch Batch
+        TrainingBatch Batch,
+        bool MayTrain
     ) : ChildRequest<AuditResult>, IKeepsStateOnFailure;
 
     /// <summary>Computes one shard of an update, and looks for values that aren't finite.</summary>
@@ -49,7 +51,13 @@ internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, strin
 /// <param name="Proof">Null if the audit has failed. The state is intact even then.</param>
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
 /// <param name="Carried">Null if the child has found none so far.</param>
-internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried);
+/// <param name="Records">The numbers of each update, if the child has trained the step. Null if its state is the same as before.</param>
+internal sealed record AuditResult(
+    StateProof? Proof,
+    string? Failure,
+    CarriedState? Carried,
+    List<ChildRecord>? Records
+);
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
 /// <param name="Terms">The terms with a gradient, by update.</param>

@@ -129,10 +129,33 @@ class CarriedState(TypedDict):
     remark: str
 
 
+class ShardLosses(TypedDict):
+    curves: dict[str, float]
+    count: float
+
+
+class OptimizerStep(TypedDict):
+    networks: list[str]
+    is_skipped: bool
+    has_overflowed: bool
+
+
+class ChildRecord(TypedDict):
+    has_bad_gradient: bool
+    has_bad_buffers: bool
+    has_overflowed: bool
+    losses: list[ShardLosses]
+    norms: dict[str, float]
+    rates: dict[str, float]
+    loss_scale: float | None
+    optimizer_steps: list[OptimizerStep] | None
+
+
 class AuditResult(TypedDict):
     proof: StateProof | None
     failure: str | None
     carried: CarriedState | None
+    records: list[ChildRecord] | None
 
 
 FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state", "initial"]
@@ -185,6 +208,7 @@ class ChecksRole(Protocol):
         updates: list[RehearsedUpdate],
         decays: dict[str, float] | None,
         batch: TrainingBatch,
+        may_train: bool,
     ) -> AuditResult: ...
 
     def examine(
@@ -636,28 +660,6 @@ class StateRole(Protocol):
     ) -> StartedState: ...
 
     def write_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
-
-
-class ShardLosses(TypedDict):
-    curves: dict[str, float]
-    count: float
-
-
-class OptimizerStep(TypedDict):
-    networks: list[str]
-    is_skipped: bool
-    has_overflowed: bool
-
-
-class ChildRecord(TypedDict):
-    has_bad_gradient: bool
-    has_bad_buffers: bool
-    has_overflowed: bool
-    losses: list[ShardLosses]
-    norms: dict[str, float]
-    rates: dict[str, float]
-    loss_scale: float | None
-    optimizer_steps: list[OptimizerStep] | None
 
 
 class AppliedUpdate(TypedDict):

@@ -1,6 +1,7 @@
 """Tensors as bytes: in files that the child shares with other processes, and in checksums."""
 
 import ctypes
+import functools
 import hashlib
 import itertools
 import os
@@ -73,11 +74,16 @@ def place(form: messages.TensorForm, offset: int) -> messages.TensorEntry:
 
 def add_named(found: dict[str, Tensor], path: str, tensor: Tensor) -> str:
     """Adds a tensor under a new name that a file accepts, and returns that name."""
-    name = urllib.parse.quote(path, safe="+'")[:_LONGEST_PATH]
+    name = _quote(path)
     while name in found:
         name += "'"
     found[name] = tensor
     return name
+
+
+@functools.lru_cache(maxsize=1 << 14)
+def _quote(path: str) -> str:
+    return urllib.parse.quote(path, safe="+'")[:_LONGEST_PATH]
 
 
 def is_expanded(tensor: Tensor) -> bool:
@@ -184,7 +190,9 @@ def flatten(tensor: Tensor) -> Tensor:
 def _condense(tensor: Tensor) -> Tensor:
     """Arranges a tensor's words in a table, and returns the sums of its rows and columns with the remaining bytes."""
     if hasattr(tensor, "__tensor_flatten__"):  # a quantized weight that wraps plain tensors
-        return torch.cat([_condense(getattr(tensor, name)) for name in tensor.__tensor_flatten__()[0]])
+        return torch.cat([flatten(_condense(getattr(tensor, name))) for name in tensor.__tensor_flatten__()[0]])
+    if _is_plain_on_host(tensor) and tensor.nbytes <= 16 * _COLUMNS:
+        return tensor
     data = flatten(tensor.dequantize() if tensor.is_quantized else tensor)
     whole = len(data) - len(data) % (8 * _COLUMNS)
     if whole <= 16 * _COLUMNS:
@@ -193,6 +201,12 @@ def _condense(tensor: Tensor) -> Tensor:
     table = aligned[:whole].view(torch.int64).view(-1, _COLUMNS)
     sums = torch.cat([table.sum(0), table.sum(1)])
     return torch.cat([sums.view(torch.uint8), data[whole:]])
+
+
+def _is_plain_on_host(tensor: Tensor) -> bool:
+    """Returns True if the tensor's memory has the bytes of `flatten`."""
+    is_dense = tensor.is_cpu and is_storable("", tensor) and tensor.is_contiguous()
+    return is_dense and not tensor.is_conj() and not tensor.is_neg()
 
 
 def call_by_type(operator: Callable[..., None], targets: list[Tensor], sources: list[Tensor]) -> None:

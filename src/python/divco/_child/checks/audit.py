@@ -2,6 +2,9 @@
 
 Different bits fail the audit. Otherwise it compares the Python objects: scratch attributes and caches become equal in
 both rehearsals, and whatever stays different is carried from step to step.
+
+With one shard, this child's rehearsal computes just what the real step would. So if the audit finds nothing, it may
+keep that rehearsal as the step.
 """
 
 import contextlib
@@ -16,6 +19,7 @@ from divco._child.training import object_graph
 from divco._child.training.attributes import Attribute, Content, create_attribute
 from divco._child.training.carried import find_needed
 from divco._child.training.losses import Outcome
+from divco._child.training.updates import Record, download_records
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 
@@ -35,6 +39,7 @@ class _Result:
     proof: messages.StateProof | None = None
     error: Exception | None = None
     last_call: Call | None = None
+    records: list[Record] = dataclasses.field(default_factory=list)
     curves: dict[tuple[str, str], str] = dataclasses.field(default_factory=dict)
     contents: dict[Attribute, list[Content]] = dataclasses.field(default_factory=dict)
     rewound: list[object_graph.Change] = dataclasses.field(default_factory=list)
@@ -49,33 +54,66 @@ class Audit:
         self._device = device
         self._plan = dataclasses.replace(plan, checks_writes=False)
         self._repeating = dataclasses.replace(self._plan, repeats=rehearsals.training.step.shards > 1)
+        self._checking = dataclasses.replace(self._repeating, checks_writes=True)
         self._savepoint = rehearsals.save()
 
-    def run(self) -> messages.StateProof:
-        """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits."""
-        carried = self._carried
-        self._rehearsals.training.losses.check_defaults()
-        with muting():
-            suspects = carried.list_suspects(carried.list_changes())
-            old = self._rehearse(dataclasses.replace(self._repeating, checks_writes=True), watched=suspects)
-            if old.error:
-                raise old.error
-            new = self._rehearse(self._plan, kept=[], watched=suspects)
-            carried.name(carried.list_irreversible())
-            if old.proof is None or (new.proof != old.proof and not self._name_log(old, new)):
-                raise self._explain(old, new)
-            unequal = [one for one in suspects if not _become_equal(old.contents[one], new.contents[one])]
-            carried.name(self._find_carried(unequal, kept=[]))
-            carried.name(self._find_cycling([one for one in carried.list_suspects(new.rewound) if one not in suspects]))
-            if new.proof and new.curves != old.curves:
-                carried.name(self._find_logged(old, new))
+    def run(self, may_train: bool, expected: messages.StateProof | None) -> messages.AuditResult:
+        """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits.
 
-        if changed := carried.state.list_changed_constants():
+        Args:
+            may_train: True if the plan is the whole next step. After an exception, the state is the old one anyway.
+            expected: A new child's proof of this step, if it's known already.
+        """
+        self._rehearsals.training.losses.check_defaults()
+        changes = self._carried.list_changes()
+        suspects = self._carried.list_suspects(changes)
+
+        # A new child empties a functools.cache for good, so this child must then come first.
+        if may_train and not any(object_graph.is_memo(change.holder) for change in changes):
+            return self._train(suspects, None if suspects else expected)
+        with muting():
+            return self._judge(self._rehearse(self._checking, watched=suspects), None, suspects)
+
+    def _train(self, suspects: list[Attribute], expected: messages.StateProof | None) -> messages.AuditResult:
+        """Runs the step as a new child, and then as this one. Only undoes that if there is something to look into."""
+        with muting():
+            new = None if expected else self._rehearse(self._plan, kept=[], watched=suspects)
+        with muting() as output:
+            with contextlib.ExitStack() as undo:
+                undo.callback(self._savepoint.restore)
+                old = self._run_step(self._checking, watched=suspects)
+                if old.proof and (_are_alike(old, new) if new else old.proof == expected):
+                    self._carried.name(self._carried.list_irreversible())
+                    result = self._conclude(old.proof, [one.describe() for one in download_records(old.records)])
+                    output.release()
+                    undo.pop_all()
+                    return result
+            return self._judge(old, new, suspects)
+
+    def _judge(self, old: _Result, new: _Result | None, suspects: list[Attribute]) -> messages.AuditResult:
+        """Looks into all that differs between this child and a new one. `new` is None if that hasn't rehearsed yet."""
+        carried = self._carried
+        if old.error:
+            raise old.error
+        new = new or self._rehearse(self._plan, kept=[], watched=suspects)
+        carried.name(carried.list_irreversible())
+        if old.proof is None or (new.proof != old.proof and not self._name_log(old, new)):
+            raise self._explain(old, new)
+        carried.name(self._find_carried(_list_unequal(old, new), kept=[]))
+        carried.name(self._find_cycling([one for one in carried.list_suspects(new.rewound) if one not in suspects]))
+        if new.proof and new.curves != old.curves:
+            carried.name(self._find_logged(old, new))
+        return self._conclude(old.proof, records=None)
+
+    def _conclude(self, proof: messages.StateProof, records: list[messages.ChildRecord] | None) -> messages.AuditResult:
+        if changed := self._carried.state.list_changed_constants():
             raise StepError(
                 f"an update writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
                 "@divco.after, list a buffer in summed or per_shard, or set exact: false"
             )
-        return old.proof
+        carried = self._carried.describe()
+        self._device.check()  # while the step can still be undone
+        return {"proof": proof, "failure": None, "carried": carried, "records": records}
 
     def _rehearse(
         self,
@@ -85,7 +123,21 @@ class Audit:
         is_renewed_once: bool = False,
         stale: Collection[Attribute] = (),
     ) -> _Result:
-        """Rehearses a step.
+        """Calls `_run_step`, and undoes it."""
+        try:
+            return self._run_step(plan, kept, watched, is_renewed_once, stale)
+        finally:
+            self._savepoint.restore()
+
+    def _run_step(
+        self,
+        plan: Plan,
+        kept: Collection[Attribute] | None = None,
+        watched: Collection[Attribute] = (),
+        is_renewed_once: bool = False,
+        stale: Collection[Attribute] = (),
+    ) -> _Result:
+        """Runs a step on one shard.
 
         Args:
             kept: None to be this child. Otherwise each call gets a new child, which only takes over these attributes.
@@ -121,7 +173,7 @@ class Audit:
                 look()
 
         try:
-            result.proof = self._rehearsals.run(plan, self._savepoint, observe, surround)
+            result.proof, result.records = self._rehearsals.run(plan, observe, surround)
         except Exception as error:
             if isinstance(error, (StepError, OSError)) or self._device.explain(error):
                 raise
@@ -254,6 +306,14 @@ class Audit:
             suspects += more
             result = self._rehearse(self._repeating, suspects)
         return find_needed(suspects, lambda kept: self._rehearse(self._repeating, kept).proof == old.proof)
+
+
+def _are_alike(old: _Result, new: _Result) -> bool:
+    return old.proof == new.proof and old.curves == new.curves and not _list_unequal(old, new)
+
+
+def _list_unequal(old: _Result, new: _Result) -> list[Attribute]:
+    return [one for one in old.contents if not _become_equal(old.contents[one], new.contents[one])]
 
 
 def _become_equal(old: list[Content], new: list[Content]) -> bool:

@@ -8,6 +8,7 @@ import collections
 import contextlib
 import dataclasses
 import io
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -16,9 +17,12 @@ from divco._child.training.carried import Carried
 from divco._child.training.losses import Outcome
 from divco._child.training.object_graph import TensorCopy, is_writable
 from divco._child.training.savepoint import Savepoint
-from divco._child.training.updates import Computed, Training, refuse_write
+from divco._child.training.updates import Computed, Record, Training, refuse_write
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError
+
+_MOST_HELD_WRITES = 100_000
+_WRITES_BEFORE_ERROR = 200
 
 
 @dataclasses.dataclass(frozen=True)
@@ -70,17 +74,28 @@ class Rehearsals:
         savepoint = Savepoint(step, self.carried.take_snapshot) if is_exact else self.save()
         versions = [weight._version for weight in step.trained.values()]
         try:
-            with contextlib.redirect_stdout(_Muted()):
+            with contextlib.redirect_stdout(MutedOutput()):
                 yield
         finally:
             if is_exact and versions != [weight._version for weight in step.trained.values()]:
                 raise LostStateError("an update wrote to a weight while a skip was examined")
             savepoint.restore()
 
-    def rehearse(self, plan: Plan, observe: Observe = lambda *_: None) -> messages.StateProof:
-        """Returns checksums of the rows, of each update's gradients, and of the state after the step."""
+    def rehearse(
+        self, plan: Plan, observe: Observe = lambda *_: None, surround: Surround = lambda _: contextlib.nullcontext()
+    ) -> messages.StateProof:
+        """Returns checksums of the rows, of each update's gradients, and of the state after the step.
+
+        Args:
+            surround: Returns a context for each call of the user's code.
+        """
         with muting():
-            return self.run(plan, self.save(), observe, lambda _: contextlib.nullcontext())
+            savepoint = self.save()
+            try:
+                proof, _ = self.run(plan, observe, surround)
+            finally:
+                savepoint.restore()
+        return proof
 
     def save(self) -> Savepoint:
         """Returns a savepoint with all that a step may change."""
@@ -92,8 +107,8 @@ class Rehearsals:
         originals = [(copy, state.initial[name]) for name, copy in self._originals.items()]
         return Savepoint(self.training.step, self.carried.take_snapshot, written, originals)
 
-    def run(self, plan: Plan, savepoint: Savepoint, observe: Observe, surround: Surround) -> messages.StateProof:
-        """Like `rehearse`, with a context around each call. Returns to the savepoint afterwards."""
+    def run(self, plan: Plan, observe: Observe, surround: Surround) -> tuple[messages.StateProof, list[Record]]:
+        """Like `rehearse`, but undoes nothing. If the trial has one shard, that's a real step."""
         training = self.training
 
         def compute(step: int, call: Call) -> Computed:
@@ -101,23 +116,21 @@ class Rehearsals:
                 name = call.update
                 return training.compute(step, name, [0], lambda _: plan.read_rows(), lambda one: observe(name, one))
 
-        try:
-            rows = checksum_batch(plan.read_rows())
-            updates = {}
-            for update in plan.updates:
-                name = update["name"]
-                with self._refusing_writes(name, plan.checks_writes):
-                    computed = compute(update["step"], Call(name))
-                    if plan.repeats:
-                        computed = compute(update["step"], Call(name, is_repeated=True))
-                updates[name] = self._checksum_update(computed)
-                with surround(Call(name, is_applying=True)):
-                    training.apply(computed, 1, computed.unreached, update["rates"])
-            if plan.decays is not None:
-                training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
-            return {"rows": rows, "updates": updates, "state": self._checksum_state()}
-        finally:
-            savepoint.restore()
+        rows = checksum_batch(plan.read_rows())
+        updates = {}
+        records = []
+        for update in plan.updates:
+            name = update["name"]
+            with self._refusing_writes(name, plan.checks_writes):
+                computed = compute(update["step"], Call(name))
+                if plan.repeats:
+                    computed = compute(update["step"], Call(name, is_repeated=True))
+            updates[name] = self._checksum_update(computed)
+            with surround(Call(name, is_applying=True)):
+                records.append(training.apply(computed, 1, computed.unreached, update["rates"]))
+        if plan.decays is not None:
+            training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
+        return {"rows": rows, "updates": updates, "state": self._checksum_state()}, records
 
     def _checksum_update(self, computed: Computed) -> str:
         training = self.training
@@ -153,23 +166,34 @@ class Rehearsals:
                 raise refuse_write(update, name)
 
 
-@contextlib.contextmanager
-def muting() -> Iterator[None]:
-    """Mutes prints, which would show a step twice."""
-    muted = _Muted()
-    try:
-        with contextlib.redirect_stdout(muted):
-            yield
-    except Exception as error:
-        if not isinstance(error, StepError):  # no real step will follow, and the user may be debugging
-            print("".join(muted.last), end="")
-        raise
+class MutedOutput(io.TextIOBase):
+    """Takes the place of the standard output, and holds the latest prints back."""
 
-
-class _Muted(io.TextIOBase):
     def __init__(self) -> None:
-        self.last: collections.deque[str] = collections.deque(maxlen=200)
+        self.held: collections.deque[str] = collections.deque(maxlen=_MOST_HELD_WRITES)
+        self._target = sys.stdout
+        self._is_released = False
 
     def write(self, text: str) -> int:
-        self.last.append(text)
+        if self._is_released:
+            return self._target.write(text)
+        self.held.append(text)
         return len(text)
+
+    def release(self) -> None:
+        """Prints what it holds, and all that follows: a logger may have kept this stream."""
+        self._is_released = True
+        self.write("".join(self.held))
+
+
+@contextlib.contextmanager
+def muting() -> Iterator[MutedOutput]:
+    """Mutes prints, which would show a step twice."""
+    muted = MutedOutput()
+    try:
+        with contextlib.redirect_stdout(muted):
+            yield muted
+    except Exception as error:
+        if not isinstance(error, StepError):  # no real step will follow, and the user may be debugging
+            print("".join(list(muted.held)[-_WRITES_BEFORE_ERROR:]), end="")
+        raise

@@ -1,7 +1,9 @@
-"""Answers the messages that try a step, and leave its state as it is: see ChecksRole.cs."""
+"""Answers the messages that try a step: see ChecksRole.cs."""
 
+import contextlib
 import dataclasses
-from collections.abc import Mapping
+import functools
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
@@ -12,7 +14,7 @@ from divco._child.checks import process_group
 from divco._child.checks.audit import Audit
 from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
-from divco._child.checks.rehearsals import Plan, Rehearsals
+from divco._child.checks.rehearsals import Call, Plan, Rehearsals
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
@@ -27,6 +29,7 @@ class Checks(messages.ChecksRole):
 
     Attributes:
         group_users: The lines that have asked for a process group while the step was constructed.
+        first_proof: The proof of the probe, if that can stand for the new child in the audit of the first step.
     """
 
     trainer: Trainer
@@ -35,6 +38,7 @@ class Checks(messages.ChecksRole):
     bundle: Bundle
     device: Device
     group_users: list[str]
+    first_proof: messages.StateProof | None = None
 
     def probe(
         self, *, updates: list[messages.RehearsedUpdate], batch: messages.TrainingBatch, steps: int
@@ -42,15 +46,24 @@ class Checks(messages.ChecksRole):
         summary = Summary()
         training = self.trainer.training
         row: list[messages.TensorForm] = []
+        is_first_step = all(update["step"] == 0 for update in updates)
+        is_new_child = is_first_step and training.step.shards == 1
 
         def read() -> dict[str, Any]:
             found = self.trainer.batches.read(batch)
             row[:] = _describe_row(found)
             return found
 
+        @contextlib.contextmanager
+        def surround(_: Call) -> Iterator[None]:
+            nonlocal is_new_child
+            is_new_child = is_new_child and self.rehearsals.carried.is_as_constructed()
+            yield
+
         with process_group.watch() as group_users, self.bundle.reads.watch_variables():
-            plan = Plan(updates, None, read)
-            proof = self.rehearsals.rehearse(plan, lambda update, outcome: summary.observe(training, update, outcome))
+            plan = Plan(updates, {} if is_first_step else None, read)
+            proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
+        self.first_proof = proof if is_new_child else None
         self.device.check()
         training.losses.learn_names(summary.outcomes)
         warnings = summary.list_warnings(training, steps, self.group_users + group_users)
@@ -75,18 +88,28 @@ class Checks(messages.ChecksRole):
             return self.rehearsals.rehearse(Plan(updates, decays, lambda: self.trainer.batches.read(batch)))
 
     def audit(
-        self, *, updates: list[messages.RehearsedUpdate], decays: dict[str, float] | None, batch: messages.TrainingBatch
+        self,
+        *,
+        updates: list[messages.RehearsedUpdate],
+        decays: dict[str, float] | None,
+        batch: messages.TrainingBatch,
+        may_train: bool,
     ) -> messages.AuditResult:
+        step = updates[0]["step"]
+        expected = self.first_proof if step == 0 else None
+        may_train = may_train and not self.trainer.watch  # that only traces the trainer's updates
+        if may_train:
+            self.trainer.training.optimizers.check_rates(step)
         plan = Plan(updates, decays, lambda: self.trainer.batches.read(batch))
         try:
             self.trainer.batches.audit(batch)
             with self.device.checking():
-                proof = Audit(self.rehearsals, plan, self.device).run()
+                return Audit(self.rehearsals, plan, self.device).run(may_train, expected)
         except StepError as error:
             if type(error) is not StepError:  # a fault of a row or of this machine
                 raise
-            return {"proof": None, "failure": str(error), "carried": self.rehearsals.carried.describe()}
-        return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe()}
+            carried = self.rehearsals.carried.describe()
+            return {"proof": None, "failure": str(error), "carried": carried, "records": None}
 
     def examine(
         self, *, step: int, update: str, shard: int, batch: messages.TrainingBatch, redraw: int, seconds: float | None

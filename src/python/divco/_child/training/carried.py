@@ -74,13 +74,19 @@ class Carried:
 
     def list_changes(self, kept: Collection[Attribute] = ()) -> list[Change]:
         """Returns the changes since the constructor, except those of `kept` and of the state's tensors."""
-        saved = object_graph.list_storages(self.state.capture().tensors.values())
+        changes = self._first.list_changes()
+        has_tensors = any(isinstance(change.holder, Tensor) for change in changes)
+        saved = object_graph.list_storages(self.state.capture().tensors.values() if has_tensors else [])
 
         def is_kept(change: Change) -> bool:
             is_saved = isinstance(change.holder, Tensor) and object_graph.list_storages([change.holder]) <= saved
             return is_saved or any(attribute.covers(change.name) for attribute in kept)
 
-        return [change for change in self._first.list_changes() if not is_kept(change)]
+        return [change for change in changes if not is_kept(change)]
+
+    def is_as_constructed(self) -> bool:
+        """Returns True if no Python object has changed, apart from the optimizers' state."""
+        return all(one.name in self._optimizers for one in self.find_attributes(self.list_changes()))
 
     def find_attributes(self, changes: Iterable[Change]) -> list[Attribute]:
         return list(dict.fromkeys(map(self._find_attribute, changes)))

@@ -94,7 +94,7 @@ def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
     if issubclass(kind, (*GENERATORS, *ARRAYS)):
         return []
     if issubclass(kind, dict):
-        return _name_parts(path, dict.items(value))
+        return _name_parts(path, dict.items(value)) if dict.__len__(value) else []
     if issubclass(kind, (list, tuple, collections.deque)):
         return _name_parts(path, enumerate(value))
     if issubclass(kind, types.ModuleType):
@@ -283,7 +283,7 @@ class Snapshot:
 
     def list_changes(self) -> list[Change]:
         arrays = [change for change, old, new in zip(self._arrays, self._stamps, self._stamp_arrays()) if old != new]
-        return [change for copy in self._copies for change in copy.compare()] + arrays
+        return [change for copy in self._copies if copy.may_differ() for change in copy.compare()] + arrays
 
     def restore(self) -> None:
         """Undoes all changes. It writes to nothing else, so frozen dictionaries and the like stay unharmed."""
@@ -387,6 +387,10 @@ def _is_same(old: object, new: object) -> bool:
     return old is new or (type(old) is type(new) and type(old) in _ATOMS and old == new)
 
 
+def _are_identical(old: Collection[object], new: Collection[object]) -> bool:
+    return len(old) == len(new) and all(map(operator.is_, old, new))
+
+
 class _Copy:
     """The values of one object by their keys. An object with a single value has the key ""."""
 
@@ -403,6 +407,13 @@ class _Copy:
 
     def is_same(self, old: Any, new: Any) -> bool:
         return _is_same(old, new)
+
+    def may_differ(self) -> bool:
+        """Returns False for most unchanged objects, and is much faster than `compare`."""
+        now = self.read()
+        if not now:  # each layer has a dozen empty tables
+            return bool(self.old)
+        return not (_are_identical(self.old, now) and _are_identical(self.old.values(), now.values()))
 
     def compare(self) -> Iterator[Change]:
         now = self.read()
@@ -492,6 +503,9 @@ class _CellCopy(_Copy):
 class _SequenceCopy(_Copy):
     def read(self) -> dict[str, object]:
         return {"": list(self.holder)}
+
+    def may_differ(self) -> bool:
+        return not _are_identical(self.old[""], list(self.holder))
 
     def is_same(self, old: list[object], new: list[object]) -> bool:
         return len(old) == len(new) and all(map(_is_same, old, new))
