@@ -25,7 +25,7 @@ internal static class HistoryCommand
             terminal.Out.WriteLine(string.Join(',', ["step", "at", .. names]));
         }
 
-        foreach (var report in reports)
+        foreach (var report in reports.OrderBy(report => report.Step))
         {
             var values = names.Select(name => report.Metrics.TryGetValue(name, out var value) ? $",{value:R}" : ",");
             terminal.WriteResult(report, $"{report.Step},{report.At?.ToDateTimeOffset():O}{string.Concat(values)}");

@@ -12,6 +12,7 @@ namespace DivCo.Cluster.Trials;
 internal sealed class TrialEnvironment(
     TrialId id,
     TrialFolders folders,
+    TrialMetrics metrics,
     SweepClaim? claim,
     ReuseSearch? earlier,
     IGrainFactory grains,
@@ -19,7 +20,7 @@ internal sealed class TrialEnvironment(
     TimeProvider time
 )
 {
-    private readonly WorkerRoster _workers = new(grains, silos, time);
+    private readonly WorkerRoster _workers = new(metrics, grains, silos, time);
     private readonly CheckpointScan _scan = new(folders, time, claim);
     private readonly string _trial = id.ToString();
     private LeaseExtension? _extension;

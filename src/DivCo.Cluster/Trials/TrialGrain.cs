@@ -203,7 +203,7 @@ internal sealed class TrialGrain(
         _metrics?.Close();
         _metrics = await TrialMetrics.Open(_id, folders.Metrics, time, claim);
         _reuseSearch = _reuseIndex is null ? null : new ReuseSearch(_id, _reuseIndex, GrainFactory, time, log);
-        _environment = new TrialEnvironment(_id, folders, claim, _reuseSearch, GrainFactory, silos, time);
+        _environment = new TrialEnvironment(_id, folders, _metrics, claim, _reuseSearch, GrainFactory, silos, time);
         _lastDecision = null;
         _isIndexed = false;
         _differs = false;

@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using DivCo.Protocol;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Sampling;
@@ -10,7 +12,7 @@ namespace DivCo.Training.Evaluation;
 /// everything is computed in fixed batches. So the same weights always get the same values.
 /// </summary>
 /// <param name="heldOut">Null if there are no held-out rows.</param>
-internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, CancellationToken abort)
+internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepMemo? memo, CancellationToken abort)
 {
     /// <summary>More classes would get too few real images each to be recognised.</summary>
     private const int MostClasses = 32;
@@ -19,7 +21,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
 
     private static readonly DatasetMemo<Reference> _shared = new();
 
-    /// <summary>The descriptions of a Python step's child. Other trials never get them, because its code could have changed them.</summary>
+    /// <summary>The descriptions of a Python step's child. Other trials only get them through <see cref="DescribeReal"/>.</summary>
     private readonly Dictionary<string, Reference> _own = [];
 
     /// <summary>Returns the reason why <c>fit_gap</c> can't be measured, as far as the probe shows it. Null if there is none.</summary>
@@ -247,11 +249,43 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             var rows = isByClass
                 ? data.ChooseByClass(most, MostClasses)
                 : RealImages.Choose(data.CountDifferent(name), most, seed: 0);
-
-            // Other workers may have these descriptions already.
-            var images = Describe(sampler.Alone, comparison, comparison.ReadReal(name, rows));
+            var images = DescribeReal(sampler, comparison, comparison.ReadReal(name, rows));
             return new(rows, images, comparison.Fit == FitKind.Label ? FindLabels(data, rows) : null);
         }
+    }
+
+    /// <summary>Describes real images without the other workers, which may have them already. Batches that the sweep knows aren't computed again.</summary>
+    /// <remarks>
+    /// A step's code and settings may change the kernels of its child. So each trial computes the first batch of each size itself, and only
+    /// shares the others with trials that got the same bits for it.
+    /// </remarks>
+    public ImageDescription[] DescribeReal(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
+    {
+        if (memo is null || sampler.Features.IsSharedByTrials)
+        {
+            return Describe(sampler.Alone, comparison, images);
+        }
+
+        Dictionary<int, Digest> proofs = [];
+        return [.. images.Chunk(comparison.CountBatch(MostDescribed)).SelectMany(FindOrDescribe)];
+
+        ImageDescription[] FindOrDescribe(float[][] batch)
+        {
+            if (!proofs.TryGetValue(batch.Length, out var proof))
+            {
+                var first = Describe(sampler.Alone, comparison, batch);
+                proofs[batch.Length] = Hash(first.SelectMany(image => new[] { image.Features, image.Layout }));
+                return first;
+            }
+
+            var key = Digest.Of($"{comparison.Form} {sampler.Features.HardwareClass} {proof} {Hash(batch)}");
+            var described = memo.Find<ImageDescription[]>(key) ?? Describe(sampler.Alone, comparison, batch);
+            memo.Add(key, described, described.Sum(image => image.Bytes));
+            return described;
+        }
+
+        static Digest Hash(IEnumerable<float[]> arrays) =>
+            Digest.Of(string.Concat(arrays.Select(values => Digest.Of(MemoryMarshal.AsBytes(values.AsSpan())))));
     }
 
     public ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)

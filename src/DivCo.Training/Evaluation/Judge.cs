@@ -15,11 +15,12 @@ namespace DivCo.Training.Evaluation;
 /// The training of a Python step waits while its sampler is in use. So the methods only make the samples, and return a function for the rest.
 /// </remarks>
 /// <param name="heldOut">Null if there are no held-out rows. Training rows then take their place.</param>
-public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToken abort)
+/// <param name="memo">Keeps the features of real images for other judges. Null to keep them only for this one.</param>
+public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToken abort, SweepMemo? memo = null)
 {
     private const int MostOwnMetricRows = 16;
 
-    private readonly DistanceJudge _distance = new(training, heldOut, abort);
+    private readonly DistanceJudge _distance = new(training, heldOut, memo, abort);
     private readonly MeasureJudge _measures = new(heldOut ?? training, heldOut is not null);
     private readonly DataRows _rows = heldOut ?? training;
     private ScatterPlot? _plot;

@@ -309,7 +309,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             var images = byRow.SelectMany(row =>
                 Cut(plan.Rule.Data, plan.Read(row.Key.Index, leader, row.Key.Size).Read(), name, row)
             );
-            var described = distance.Describe(plan.Sampler.Alone, comparison, images);
+            var described = distance.DescribeReal(plan.Sampler, comparison, images);
             reference = _references[key] = new(
                 [.. windows.Select(window => window.Row.Index)],
                 described,

@@ -62,43 +62,26 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
         Func<WrittenCheckpoint, CancellationToken, Figures> compute
     ) => Enqueue(sampled, checkpoint => WriteEvaluation(checkpoint, compute(checkpoint, _leaving.Token)));
 
-    /// <summary>Writes the picture of the current state, and returns the metrics of its samples. Call it on the training thread, before any job.</summary>
-    /// <param name="finish">Null if there are no samples.</param>
-    public IReadOnlyDictionary<string, double> SampleStart(FinishSamples? finish)
-    {
-        var start = Stopwatch.GetTimestamp();
-        if (finish is null)
-        {
-            return new Dictionary<string, double>();
-        }
-
-        var (png, sets) = run.Replica.ComputeResult(finish.Invoke);
-        var metrics = Write(() =>
-        {
-            WritePicture(PicturePath(run.Replica.Step), png);
-            return MetricSet.Merge(sets);
-        });
-        Waited += Stopwatch.GetElapsedTime(start);
-        return metrics;
-    }
-
-    /// <summary>Reports the result of <see cref="SampleStart"/>, unless there are no metrics.</summary>
-    /// <param name="evaluate">Computes more metrics, on the thread of this class. Null if there are none.</param>
-    public void ReportStart(IReadOnlyDictionary<string, double> sampled, Func<CancellationToken, Figures>? evaluate)
-    {
-        var step = run.Replica.Step;
+    /// <summary>Writes the picture of the trial's start, and reports its metrics if it has any.</summary>
+    /// <param name="compute">Runs on the thread of this class.</param>
+    public void ReportStart(int step, Func<CancellationToken, StartResult> compute) =>
         _thread.Enqueue(() =>
         {
-            var evaluated = evaluate is null
-                ? []
-                : run.Replica.ComputeResult(() => evaluate(_leaving.Token).Metrics.ToList());
-            var metrics = sampled.UnionBy(evaluated, metric => metric.Key).ToDictionary();
-            if (metrics.Count > 0)
+            var start = compute(_leaving.Token);
+            var report = Write(() =>
             {
-                run.StartMeasured!(new StepReport(step, metrics));
+                if (start.Png is { } png)
+                {
+                    WritePicture(PicturePath(step), png);
+                }
+
+                return new StepReport(step, start.Metrics);
+            });
+            if (report.Metrics.Count > 0)
+            {
+                run.StartMeasured!(report);
             }
         });
-    }
 
     /// <summary>Waits until at most <paramref name="unfinished"/> jobs are left. There is no timeout: large networks need minutes on a CPU.</summary>
     public void Wait(int unfinished, CancellationToken abort) => Wait(unfinished, Timeout.InfiniteTimeSpan, abort);

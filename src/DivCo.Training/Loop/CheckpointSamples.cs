@@ -25,32 +25,38 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
         run.Replica.UseSampler(checkpoint, Judge.Example, sampler => Make(sampler, checkpoint.Manifest.Step), cancel);
 
     /// <summary>Makes the samples of the current state, after all earlier results. All ranks must call it between the same two steps.</summary>
-    /// <param name="needsOutputs">True to return null for a Python step that has no method <c>sample</c>.</param>
     /// <returns>A function that only rank 0 may use.</returns>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public FinishSamples? MakeTogether(PauseExchange exchange, bool needsOutputs)
+    public FinishSamples? MakeTogether(PauseExchange exchange)
     {
         exchange.WaitForResults(unfinished: 0, cancel);
-        return run.Replica.UseSampler(checkpoint: null, Judge.Example, Share, cancel);
+        return run.Replica.UseSampler(checkpoint: null, Judge.Example, Use, cancel);
 
-        FinishSamples? Share(Sampler own)
-        {
-            var isShared = run.Communicator.Size > 1 && HaveSameInputs(own.Probe, exchange);
-            if (needsOutputs && !own.Probe.HasSample)
-            {
-                return null;
-            }
+        FinishSamples? Use(Sampler own) => Share(own, exchange) is { } sampler ? Make(sampler, run.Replica.Step) : null;
+    }
 
-            if (isShared)
-            {
-                return Make(new SharedSampler(own, run, exchange), run.Replica.Step);
-            }
+    /// <summary>Like <see cref="MakeTogether"/>, for the trial's start. Returns null for a Python step that has no method <c>sample</c>.</summary>
+    public FinishSamples? MakeStartTogether(PauseExchange exchange, int step)
+    {
+        exchange.WaitForResults(unfinished: 0, cancel);
+        return run.Replica.UseStartSampler(Judge.Example, Use, cancel);
 
-            return IsFirst ? Make(own, run.Replica.Step) : null;
-        }
+        FinishSamples? Use(Sampler own) =>
+            Share(own, exchange) is { Probe.HasSample: true } sampler ? Make(sampler, step) : null;
     }
 
     public void Dispose() => _ownMetrics?.Dispose();
+
+    /// <summary>Returns the sampler for this rank's part of the samples. Null if rank 0 makes all of them instead.</summary>
+    private Sampler? Share(Sampler own, PauseExchange exchange)
+    {
+        if (run.Communicator.Size > 1 && HaveSameInputs(own.Probe, exchange))
+        {
+            return new SharedSampler(own, run, exchange);
+        }
+
+        return IsFirst ? own : null;
+    }
 
     /// <summary>Returns true if all ranks would make the same calls. A machine that has the training data may still lack held-out rows.</summary>
     private bool HaveSameInputs(SampleProbe probe, PauseExchange exchange)
@@ -68,7 +74,7 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
     private Judge OpenJudge()
     {
         var (training, heldOut) = run.Replica.OpenRows(run.GetHeldOut(cancel));
-        return new Judge(training, heldOut, cancel) { Megapixels = run.Replica.Config.HeldOutMegapixels };
+        return new Judge(training, heldOut, cancel, run.Memo) { Megapixels = run.Replica.Config.HeldOutMegapixels };
     }
 
     private FinishSamples Make(Sampler sampler, int step)

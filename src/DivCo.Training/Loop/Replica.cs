@@ -68,6 +68,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
 
+    /// <summary>The step after which a kept start is measured at the latest. It's the first one after which the training reads its losses.</summary>
+    public int StartKeptUntil => Math.Min(SkipLimit.CheckEvery, Math.Min(config.ReportEvery, config.CheckpointEvery));
+
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;
 
@@ -200,9 +203,13 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         IsInexact = trailer.IsInexact;
     }
 
+    /// <summary>Keeps the state if it's untrained, and if it can still be measured after some steps. Returns true if the replica has a kept start.</summary>
+    public virtual bool TryKeepStart() => false;
+
     public void Dispose()
     {
         EndResults();
+        DropStart();
         FreeDevice();
         GC.SuppressFinalize(this);
     }
@@ -281,6 +288,15 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         Func<Sampler, T> use,
         CancellationToken abort
     );
+
+    /// <summary>Like <see cref="UseSampler"/>, with the kept start. Without one, the current state is the start.</summary>
+    internal virtual T UseStartSampler<T>(DataRow example, Func<Sampler, T> use, CancellationToken abort) =>
+        UseSampler(checkpoint: null, example, use, abort);
+
+    /// <summary>Describes all that <see cref="UseStartSampler"/> depends on, besides the settings, the hardware and the <see cref="Dataset"/>.</summary>
+    internal virtual string IdentifyStart() => Sha256();
+
+    internal virtual void DropStart() { }
 
     /// <summary>Computes a result of a checkpoint on a background thread.</summary>
     internal virtual T ComputeResult<T>(Func<T> compute) => compute();

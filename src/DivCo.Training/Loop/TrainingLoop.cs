@@ -4,7 +4,6 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Loop;
 
@@ -117,15 +116,8 @@ public static class TrainingLoop
         var metrics = new ReportedMetrics(config.BatchSize, () => replica.History.ListMetrics());
         var stop = false;
         var end = Math.Min(run.EndsAfter ?? config.Steps, config.Steps);
-        if (
-            run.StartMeasured is not null
-            && replica.IsBetweenSteps
-            && replica.Step == StartFields.GetFirstStep(config.Spec)
-        )
-        {
-            MeasureStart(results, samples, exchange, replica.Updates > 0 ? evaluation.Value : null, abort);
-        }
-
+        var start = new StartMeasurement(run, results, samples, exchange, abort);
+        start.Begin(evaluation);
         if (isFirst)
         {
             replica.Explainer.Begin(replica);
@@ -192,6 +184,7 @@ public static class TrainingLoop
             {
                 // Check before writing a checkpoint: a wrong one would replace a good one.
                 RankComparison.Check(run, exchange, hasDiverged: divergence is not null, comparesStates: isCheckpoint);
+                start.CatchUp();
             }
 
             if (divergence is not null && !isFirst)
@@ -254,7 +247,7 @@ public static class TrainingLoop
             var isEvaluated = evaluation.Value?.IsDue(replica.Step, isLast) == true;
 
             // A single rank makes its samples in the background.
-            var made = run.Communicator.Size > 1 ? samples.MakeTogether(exchange, needsOutputs: false) : null;
+            var made = run.Communicator.Size > 1 ? samples.MakeTogether(exchange) : null;
             var sampled = results?.AddSamples(saved!, made);
             if (isEvaluated)
             {
@@ -273,24 +266,6 @@ public static class TrainingLoop
                 results!.ReportWithoutSamples(recorder!.Save(metrics.Latest, abort));
             }
         }
-    }
-
-    /// <summary>Gives the trial's initial state the picture and the metrics of a checkpoint, so that users see whether the training improves it.</summary>
-    /// <param name="results">Null on all ranks but 0.</param>
-    /// <param name="evaluation">Null to leave out its metrics.</param>
-    private static void MeasureStart(
-        CheckpointResults? results,
-        CheckpointSamples samples,
-        PauseExchange exchange,
-        ShardedEvaluation? evaluation,
-        CancellationToken abort
-    )
-    {
-        var made = samples.MakeTogether(exchange, needsOutputs: true);
-        var sampled = results?.SampleStart(made);
-        var evaluate = evaluation?.Prepare(abort);
-        results?.ReportStart(sampled!, evaluate);
-        exchange.WaitForResults(unfinished: 0, abort);
     }
 
     /// <summary>

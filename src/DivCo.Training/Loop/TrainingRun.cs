@@ -83,9 +83,15 @@ public sealed record TrainingRun
     public required Action<StepReport> Report { get; init; }
 
     /// <summary>
-    /// Called on rank 0 with the metrics of the trial's initial weights, before any <see cref="Report"/>. Null on all ranks to leave them unmeasured.
+    /// Called on rank 0 with the metrics of the trial's initial weights, before those of any checkpoint. Null on all ranks to leave them unmeasured.
     /// </summary>
     public Action<StepReport>? StartMeasured { get; init; }
+
+    /// <summary>True if the trial has recorded the metrics that an earlier run gave to <see cref="StartMeasured"/>.</summary>
+    public bool HasStartMetrics { get; init; }
+
+    /// <summary>Null to share no results with other trials.</summary>
+    public SweepMemo? Memo { get; init; }
 
     /// <summary>
     /// Called on rank 0 for each skipped update that counts, on the training thread. Must not block. A later run may report a skip again.

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
@@ -17,6 +18,9 @@ public sealed class PythonReplica : Replica
 {
     private readonly ChildHost _host;
     private PythonState _state;
+
+    /// <summary>Null unless the untrained state is kept.</summary>
+    private KeptStart? _start;
 
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses each update once.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
@@ -137,6 +141,19 @@ public sealed class PythonReplica : Replica
         }
     }
 
+    public override bool TryKeepStart()
+    {
+        if (_start is null && _state.IsInitial && PromisesEqualBits && !Config.Spec.HasOrigin)
+        {
+            // The files leave out large frozen tensors, so nothing may change those in the meantime.
+            var frozen = _state.ListFrozen();
+            var isComplete = !frozen.Keys.Except(Files.Weights.Entries.Select(entry => entry.Name)).Any();
+            _start = isComplete || ResultsBacklog > 0 ? new(frozen, Files.Share(), Sha256()) : null;
+        }
+
+        return _start is not null;
+    }
+
     public override string Sha256() => _state.Files.Sha256(Updates);
 
     /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> before the training. The state stays the same.</summary>
@@ -234,9 +251,32 @@ public sealed class PythonReplica : Replica
     )
     {
         using var files = checkpoint is null
-            ? PythonStepCheckpoint.Share(_state)
+            ? PythonStepCheckpoint.Share(Step, _state.ListFrozen(), Files)
             : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
         return PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use);
+    }
+
+    internal override T UseStartSampler<T>(DataRow example, Func<Sampler, T> use, CancellationToken abort)
+    {
+        if (_start is null)
+        {
+            return base.UseStartSampler(example, use, abort);
+        }
+
+        using var files = PythonStepCheckpoint.Share(step: 0, _start.Frozen, _start.Files);
+        return PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use);
+    }
+
+    internal override string IdentifyStart()
+    {
+        object?[] causes = [_start?.Sha256 ?? Sha256(), Inputs, _state.Definition.Rows, Versions];
+        return JsonSerializer.Serialize(causes, ChildRequest.Json);
+    }
+
+    internal override void DropStart()
+    {
+        _start?.Files.Dispose();
+        _start = null;
     }
 
     private protected override void ResetTensors()
@@ -259,6 +299,12 @@ public sealed class PythonReplica : Replica
         var folder = Path.GetFullPath(path, checkpoints.Root);
         var outline = PythonStepOutline.Read(folder, manifest);
         using var files = StateFiles.Read(folder, manifest);
+
+        // Changed code may create other initial weights than this training had.
+        if (Inputs.Except(outline.Inputs).Any(input => input.Kind == ObservationKind.State))
+        {
+            DropStart();
+        }
 
         // A child that has trained further may have changed tensors that this checkpoint leaves out.
         ResetTensors();
@@ -354,6 +400,8 @@ public sealed class PythonReplica : Replica
             ? $"each update sees the whole batch of {rows}"
             : $"each update sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
     }
+
+    private sealed record KeptStart(IReadOnlyDictionary<string, string> Frozen, StateFiles Files, string Sha256);
 
     private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
     {

@@ -41,6 +41,25 @@ public sealed class MetricsReaderTests : IDisposable
     }
 
     [Fact]
+    public async Task A_late_start_is_recorded_once_and_outlasts_a_return_to_an_earlier_step()
+    {
+        var metrics = await TrialMetrics.Open(new("t", 0), Path, TimeProvider.System);
+        foreach (var step in new[] { 10, 0, 0, 20 })
+        {
+            await metrics.AddLosses(1, [(step, new() { ["error"] = step })]);
+        }
+
+        metrics.Close();
+        var reader = new MetricsReader(Path, afterStep: 0);
+        Assert.Equal("10 0 20", await Read(reader));
+
+        var file = new MetricsFile(Path);
+        await file.TruncateAfter(5);
+        Assert.Equal("", await Read(reader));
+        Assert.Equal(0, (await file.ReadLatest()).Start!["error"]);
+    }
+
+    [Fact]
     public async Task Lines_that_are_longer_than_a_buffer_and_half_written_ones_are_read_when_they_are_whole()
     {
         var reader = new MetricsReader(Path, afterStep: 0);

@@ -54,7 +54,7 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
                     FileShare.ReadWrite | FileShare.Delete
                 );
                 var begin = RandomAccess.GetLength(file) - TailBytes;
-                if (begin > 0 && ReadFirstLine(file) is { Kind: LineKind.Start } start)
+                if (begin > 0 && FindStart(file) is { } start)
                 {
                     latest.Add(start);
                 }
@@ -133,11 +133,20 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
         _isOwn = false;
     }
 
-    private static MetricsLine? ReadFirstLine(SafeFileHandle file)
+    /// <summary>Returns the line of the start, which may follow the first losses. Null if there is none.</summary>
+    private static MetricsLine? FindStart(SafeFileHandle file)
     {
         var bytes = new byte[MaxLineBytes];
-        var end = bytes.AsSpan(0, RandomAccess.Read(file, bytes, 0)).IndexOf(LineFeed);
-        return end < 0 ? null : MetricsLine.Parse(bytes.AsSpan(0, end));
+        ReadOnlySpan<byte> head = bytes.AsSpan(0, RandomAccess.Read(file, bytes, 0));
+        foreach (var line in head.Split(LineFeed))
+        {
+            if (MetricsLine.Parse(head[line]) is { Kind: LineKind.Start } start)
+            {
+                return start;
+            }
+        }
+
+        return null;
     }
 
     private static void ReplaceWithCopy(string path, int lastStep)

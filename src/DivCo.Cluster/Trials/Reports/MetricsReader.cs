@@ -16,6 +16,7 @@ internal sealed class MetricsReader(string path, int afterStep)
     /// <summary>For each metric, the last step whose value was returned.</summary>
     private Dictionary<string, int> _read = [];
 
+    private bool _hasReadStart;
     private long _end;
     private byte[] _last = [];
 
@@ -24,6 +25,7 @@ internal sealed class MetricsReader(string path, int afterStep)
         new(path, afterStep)
         {
             _read = new(_read),
+            _hasReadStart = _hasReadStart,
             _end = _end,
             _last = _last,
         };
@@ -75,7 +77,9 @@ internal sealed class MetricsReader(string path, int afterStep)
 
     private bool IsNew(MetricsLine line)
     {
-        var isNew = false;
+        // Later values may have overtaken it.
+        var isNew = line.Kind == LineKind.Start && !_hasReadStart;
+        _hasReadStart |= isNew;
         foreach (
             var name in line.Metrics.Keys.Where(name => !_read.TryGetValue(name, out var step) || line.Step > step)
         )

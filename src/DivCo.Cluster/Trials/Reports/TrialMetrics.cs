@@ -49,7 +49,7 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     public void BumpRevision() => Revision = Math.Max(Revision + 1, time.GetUtcNow().ToUnixTimeMilliseconds());
 
     /// <summary>Adds losses, except those that metrics.jsonl already has. The losses must be ordered by step.</summary>
-    /// <param name="firstStep">The step at which the trial begins. A report of that step has the metrics of its start.</param>
+    /// <param name="firstStep">The step at which the trial begins. A report of that step has the metrics of its start, and may come late.</param>
     public async Task AddLosses(
         uint epoch,
         IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses,
@@ -59,7 +59,7 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
         await RequireClaim();
         foreach (var (step, metrics) in losses)
         {
-            if (step == firstStep && _latest is { Start: null, Step: 0 })
+            if (step == firstStep && _latest.Start is null)
             {
                 await Add(epoch, step, LineKind.Start, metrics);
             }

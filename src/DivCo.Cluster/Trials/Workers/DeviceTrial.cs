@@ -133,8 +133,17 @@ internal abstract class DeviceTrial<TReplica>(
         base.Dispose();
     }
 
-    protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort) =>
-        source.Member is null ? Load(source, epoch, abort) : Receive(source, epoch, abort);
+    protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
+    {
+        var replica = GetOrCreateReplica(abort);
+        var step = source.Commit.Updates / Tasks.UpdatesPerStep(Ticket.Trial);
+        if (!Latest.HasStartMetrics && step <= replica.StartKeptUntil)
+        {
+            replica.TryKeepStart();
+        }
+
+        return source.Member is null ? Load(replica, source, epoch) : Receive(replica, source, epoch, abort);
+    }
 
     /// <summary>
     /// Trains the trial. If the training diverges, all ranks learn of it. Rank 0 reports
@@ -166,6 +175,8 @@ internal abstract class DeviceTrial<TReplica>(
                 }
             },
             StartMeasured = measuresStart ? reports.EnqueueStep : null,
+            HasStartMetrics = Latest.HasStartMetrics,
+            Memo = new($"{TrialId.Parse(Ticket.TrialId).Sweep} {Ticket.Identity}"),
             Skipped = report =>
             {
                 var skip = SkipList.ToMessage(report);
@@ -385,9 +396,8 @@ internal abstract class DeviceTrial<TReplica>(
         _roomMeasuredAt = Time.GetTimestamp();
     }
 
-    private DeviceExit Receive(QuorumSource source, uint epoch, CancellationToken abort)
+    private DeviceExit Receive(TReplica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
-        var replica = GetOrCreateReplica(abort);
         var member = source.Member!;
         using var state = Hub.FetchState(
             Ticket.TrialId,
@@ -415,9 +425,8 @@ internal abstract class DeviceTrial<TReplica>(
         return new DeviceExit(QuorumExit.Received, Held, $"received {source}");
     }
 
-    private DeviceExit Load(QuorumSource source, uint epoch, CancellationToken abort)
+    private DeviceExit Load(TReplica replica, QuorumSource source, uint epoch)
     {
-        var replica = GetOrCreateReplica(abort);
         if (Ticket.Resources.Elastic is null)
         {
             CheckMemory(replica.Config, Assignment!.Members.Count(member => member.Silo == options.Name));

@@ -50,16 +50,6 @@ internal sealed class PythonTrial(
 
     protected override bool HasRescuedState => Replica?.IsParked == true;
 
-    /// <summary>True until the trial has completed or reused a step. An exception is then most likely a mistake that the user waits for.</summary>
-    private bool IsInFirstStep
-    {
-        get
-        {
-            var hasTrained = Held is not null && Replica?.Step > StartFields.GetFirstStep(Ticket.Trial);
-            return Assignment!.Source.Commit.Epoch == 0 && !hasTrained && !Latest.HasRetried;
-        }
-    }
-
     private string Place => Owner.Gpu is { } gpu ? $"cuda:{gpu.Number} of {Options.Name}" : Owner.Device.Id;
 
     public override void Preload(CancellationToken cancel)
@@ -210,7 +200,7 @@ internal sealed class PythonTrial(
 
         switch (failure)
         {
-            case ChildException { Fault: ChildFault.Raised } when IsInFirstStep:
+            case ChildException { Fault: ChildFault.Raised } raised when IsAtStart(raised):
             case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, Explain(failure));
             case ChildException { Fault: ChildFault.Shortage }:
@@ -230,6 +220,14 @@ internal sealed class PythonTrial(
 
     private static string Explain(Exception failure) =>
         failure is ChildException { IsBadRow: true } badRow ? PythonStepData.DescribeBadRow(badRow) : failure.Message;
+
+    /// <summary>Returns true for an exception in the trial's first step, or in the metrics of its start. That's most likely a mistake that the user waits for.</summary>
+    private bool IsAtStart(ChildException failure)
+    {
+        var step = failure.MeasuredStep ?? Replica?.Step;
+        var hasTrained = Held is not null && step > StartFields.GetFirstStep(Ticket.Trial);
+        return Assignment!.Source.Commit.Epoch == 0 && !hasTrained && !Latest.HasRetried;
+    }
 
     private ChildFailure Describe(Exception failure, string cause) =>
         new(Assignment!.Epoch, Math.Max(Updates, Assignment.Source.Commit.Updates), cause)

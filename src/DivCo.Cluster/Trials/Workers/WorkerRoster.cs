@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Trials;
 /// The workers on a trial's devices. Requests go to all of them at once, each with a deadline. A worker that doesn't
 /// answer counts as missing and gets no other request until it answers. So a worker that hangs doesn't delay the others.
 /// </summary>
-internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, TimeProvider time)
+internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, ActiveSilos silos, TimeProvider time)
 {
     private static readonly TimeSpan _deadline = TimeSpan.FromSeconds(1);
 
@@ -74,7 +74,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
         );
     }
 
-    private static WorkerTicket Ticket(string trialId, TrialState state) =>
+    private WorkerTicket Ticket(string trialId, TrialState state) =>
         new(
             trialId,
             state.Order!.TrialHash,
@@ -86,6 +86,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
             Hangs = state.Faults.Hangs,
             UnmeasuredUntil = state.Retries.UnmeasuredUntil,
             HasRetried = state.Retries.Last is not null,
+            HasStartMetrics = metrics.Start is not null,
             Stop = state.Order.Stop,
             Inexact = state.Order.Inexact,
             Trace = state.Trace,

@@ -12,6 +12,8 @@ internal sealed record ImageDescription(float[] Features, float[] Layout, float[
 {
     public const int ThumbnailSide = 16;
 
+    public int Bytes => sizeof(float) * (Features.Length + Layout.Length + Thumbnail.Length);
+
     /// <summary>
     /// Returns true if images of a data set get the <see cref="Torch.PhotoFeatures"/>, and false if they get the <see cref="Torch.FixedFilters"/>. The synthetic
     /// sets have only plain shapes, which the filters describe at a fraction of the cost.

@@ -23,13 +23,9 @@ internal sealed record PythonStepCheckpoint(
             () => TensorFile.Read(folder, CheckpointReader.OptimizerFile, manifest)
         );
 
-    /// <summary>Returns the current state of a training. It must not change before the result is disposed.</summary>
-    public static PythonStepCheckpoint Share(PythonState state)
-    {
-        var frozen = state.ListFrozen();
-        var files = state.Files;
-        return new(state.Step, frozen, files.Weights.Share(), files.Optimizer.Share);
-    }
+    /// <summary>Returns a state in memory. Its files must stay open until the result is disposed.</summary>
+    public static PythonStepCheckpoint Share(int step, IReadOnlyDictionary<string, string> frozen, StateFiles files) =>
+        new(step, frozen, files.Weights.Share(), files.Optimizer.Share);
 
     public void Dispose() => Weights.Dispose();
 }
