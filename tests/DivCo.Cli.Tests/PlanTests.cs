@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Spec;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
@@ -104,12 +105,12 @@ public sealed class PlanTests : IDisposable
         var spec = new SweepSpec { Trial = new() { BatchSize = 64 } };
         var open = DeviceAssignment.Complete(spec);
         Assert.Equal(2, DeviceAssignment.CountUsable(open, devices: 2));
-        Assert.Null(DeviceAssignment.ExplainIdle(open, devices: 4));
-        Assert.Mentions(DeviceAssignment.ExplainIdle(open, devices: 8), "4", "8", "trial.shards.data");
+        Assert.Null(DeviceAssignment.ExplainIdle(open, [DeviceChoice.Cpu(4)]));
+        Assert.Mentions(DeviceAssignment.ExplainIdle(open, [DeviceChoice.Cpu(8)]), "4", "8", "trial.shards.data: 8");
 
         spec.Resources = new() { Workers = 1 };
         Assert.Equal(1, DeviceAssignment.CountUsable(DeviceAssignment.Complete(spec), devices: 8));
-        Assert.Null(DeviceAssignment.ExplainIdle(DeviceAssignment.Complete(spec), devices: 8));
+        Assert.Null(DeviceAssignment.ExplainIdle(DeviceAssignment.Complete(spec), [DeviceChoice.Cuda([0, 1])]));
     }
 
     [Theory]

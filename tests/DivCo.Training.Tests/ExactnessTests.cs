@@ -117,6 +117,18 @@ public sealed class ExactnessTests
     }
 
     [Fact]
+    public void Threads_change_the_state_and_do_so_equally_on_any_number_of_workers()
+    {
+        var single = TestTrials.Config(2, 2) with { Steps = 3 };
+        var config = single with { Threads = 3 };
+        var before = Train(single, 1);
+        var alone = Train(config, 1);
+        Assert.NotEqual(before, alone);
+        Assert.Equal(alone, Train(config with { CheckpointEvery = 1 }, 3));
+        Assert.Equal(before, Train(single, 1));
+    }
+
+    [Fact]
     public void The_seed_decides_the_state()
     {
         var config = TestTrials.Config() with { Steps = 1 };

@@ -57,6 +57,7 @@ public sealed class FieldLimitTests
             "batch_size=1024",
             Train
         ),
+        ["threads"] = ("trial.threads", "", Train),
         ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
         ["width"] = (
             "trial.model.width trial.model.image_size trial.model.latent_dim",
@@ -84,7 +85,15 @@ public sealed class FieldLimitTests
     /// <summary>Fields that must stay below <c>steps</c>, and have the same limit.</summary>
     private static readonly string[] _belowSteps = ["trial.optimizer.decay_from", "early_terminate.min_steps"];
 
-    private static readonly string[] _expensive = ["images", "channels", "batch", "data shards", "negatives"];
+    private static readonly string[] _expensive =
+    [
+        "images",
+        "channels",
+        "batch",
+        "data shards",
+        "threads",
+        "negatives",
+    ];
 
     public static TheoryData<string> CheapCases => [.. _cases.Keys.Except(_expensive)];
 

@@ -70,6 +70,7 @@ class Child:
         device: messages.ChildDevice,
         arguments: dict[str, Any] | None = None,
         seed: int = 0,
+        threads: int = 1,
     ):
         self.worker = Worker()
         reads = Reads(os.getcwd())
@@ -89,6 +90,7 @@ class Child:
                 numbers={},
                 seed=seed,
                 shards=shards,
+                threads=threads,
                 precision=precision,
                 is_exact=is_exact,
                 device=device,
@@ -146,13 +148,16 @@ class Trial:
         device: messages.ChildDevice = "cpu",
         arguments: dict[str, Any] | None = None,
         seed: int = 0,
+        threads: int = 1,
     ):
         self.shards = shards
         self.step = 0
         self.remark: str | None = None
         self.records: list[messages.ChildRecord] = []
         self.changed_bytes: list[int] = []
-        self.children = [Child(create, shards, precision, is_exact, device, arguments, seed) for _ in range(workers)]
+        self.children = [
+            Child(create, shards, precision, is_exact, device, arguments, seed, threads) for _ in range(workers)
+        ]
         self.worker = self.children[0].worker
         self.updates = self.children[0].opened["updates"]
         self.settings = self.children[0].settings

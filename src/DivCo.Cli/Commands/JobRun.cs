@@ -161,16 +161,19 @@ internal sealed class JobRun(
         var complete = DeviceAssignment.Complete(chosen.Spec);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);
-        RunCommand.CheckDevices(complete, shares.Sum(share => share.Count), $"job {job.Id}");
+        RunCommand.CheckCores(complete, shares);
+        RunCommand.CheckDevices(complete, shares, $"job {job.Id}");
         var places = shares.Select((share, rank) => $"{NameOf(rank)} on {notes[rank].Host} with {share}");
         terminal.WriteInfo($"starting {string.Join(", ", places)}; results in {Display.FormatPath(results.Path)}");
-        var devices = shares.Sum(share => share.Count);
-        if (DeviceAssignment.ExplainIdle(complete, devices) is { } idle)
+        if (DeviceAssignment.ExplainIdle(complete, shares) is { } idle)
         {
             terminal.WriteInfo(idle);
         }
 
-        var mostWorkers = Math.Min(devices, DeviceAssignment.CountMostWorkers(complete));
+        var mostWorkers = Math.Min(
+            DeviceAssignment.CountFitting(complete, shares),
+            DeviceAssignment.CountMostWorkers(complete)
+        );
         if (FindSlowLayout(notes.Select(note => note.Host).Zip(shares), mostWorkers) is { } slow)
         {
             terminal.WriteInfo($"warning: {slow}");
@@ -214,7 +217,7 @@ internal sealed class JobRun(
         {
             foreach (var task in folder.Tasks.Skip(1).Where(task => task.IsGone && lost.Add(task.Rank)))
             {
-                var left = shares.Where((_, rank) => !lost.Contains(rank)).Sum(share => share.Count);
+                var left = DeviceAssignment.CountFitting(complete, shares.Where((_, rank) => !lost.Contains(rank)));
                 terminal.WriteInfo($"{task.Describe()}; devices left: {left}, and a trial needs {needed}");
                 if (left < needed)
                 {

@@ -178,7 +178,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             terminal.WriteInfo(instructions);
         }
 
-        if (DeviceAssignment.ExplainIdle(planned, machine.Count) is { } idle)
+        if (DeviceAssignment.ExplainIdle(planned, choice.IsDefinite ? devices : [machine]) is { } idle)
         {
             terminal.WriteInfo(idle);
         }
@@ -337,7 +337,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         return DeviceAssignment.Assign(
             machine,
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),
-            processes
+            processes,
+            WorkerCount.FindMostThreads(complete)
         );
     }
 
@@ -355,8 +356,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// <exception cref="CommandException">There are too few devices, or another run has the results folder.</exception>
     private void CheckMachine(SweepSpec complete, DeviceChoice machine, int processes)
     {
+        CheckCores(complete, [machine]);
         var devices = AssignDevices(complete, machine, processes);
-        CheckDevices(complete, devices.Sum(each => each.Count), $"--processes {processes} --devices {devices[0]}");
+        CheckDevices(complete, devices, $"--processes {processes} --devices {devices[0]}");
         ResultsFolder.ThrowIfUsed(arguments.GetValue(Arguments.Results)!);
     }
 
@@ -381,13 +383,25 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             ? word
             : $"'{word.Replace("'", "'\\''", StringComparison.Ordinal)}'";
 
-    public static void CheckDevices(SweepSpec complete, int available, string source)
+    /// <exception cref="CommandException">No server has the cores for the threads of a worker.</exception>
+    public static void CheckCores(SweepSpec spec, IReadOnlyList<DeviceChoice> servers)
     {
+        if (DeviceAssignment.ExplainMissingCores(spec, servers) is { } missing)
+        {
+            throw new CommandException(ExitCode.Usage, missing);
+        }
+    }
+
+    public static void CheckDevices(SweepSpec complete, IReadOnlyList<DeviceChoice> servers, string source)
+    {
+        var available = DeviceAssignment.CountFitting(complete, servers);
         if (available < complete.Resources.Workers)
         {
+            var threads = WorkerCount.FindMostThreads(complete);
+            var unit = threads == 1 ? "devices" : $"groups of {threads} cores (trial.threads)";
             throw new CommandException(
                 ExitCode.Usage,
-                $"resources.workers: a trial needs {complete.Resources.Workers} devices, but {source} gives {available}; "
+                $"resources.workers: a trial needs {complete.Resources.Workers} {unit}, but {source} gives {available}; "
                     + "use more devices or processes, or fewer --workers"
             );
         }

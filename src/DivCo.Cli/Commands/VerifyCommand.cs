@@ -32,6 +32,11 @@ internal static class VerifyCommand
         var counts = arguments.GetValue(VerifyArguments.Workers) is { Length: > 0 } given
             ? given
             : VerifyPlan.DefaultWorkerCounts(spec);
+        if (WorkerCount.SuggestMoreShards(SweepDefaults.Apply(spec), workers: 2) is { } shards)
+        {
+            terminal.WriteInfo($"one shard allows only one worker; to compare several, set {shards}");
+        }
+
         var kill = arguments.GetValue(VerifyArguments.Kill);
         var processes = arguments.GetValue(VerifyArguments.Processes);
         var steps = VerifyPlan.Steps(spec, arguments.GetValue(VerifyArguments.Steps));
@@ -47,6 +52,7 @@ internal static class VerifyCommand
             terminal,
             cancel
         );
+        RunCommand.CheckCores(spec, [machine]);
         if (machine.Gpus.Count == 0)
         {
             CpuInstructions.Select(hardwareClass: null); // as in a new divco run

@@ -27,36 +27,86 @@ internal static class DeviceAssignment
     /// <param name="devices">Number of devices that the machine has.</param>
     public static int CountUsable(SweepSpec spec, int devices)
     {
-        var workers = Math.Max(spec.Resources.Workers, Math.Min(CountMostWorkers(spec), devices));
-        return CountUsable(workers, Math.Min(spec.Limits.MaxConcurrent, TrialCount.Maximum(spec)), devices);
+        var threads = WorkerCount.FindMostThreads(spec);
+        var fitting = devices / threads;
+        var workers = Math.Max(spec.Resources.Workers, Math.Min(CountMostWorkers(spec), fitting));
+        return Math.Min(CountUsable(workers, CountConcurrent(spec), fitting) * threads, DeviceChoice.MaxDevices);
     }
 
     /// <param name="spec">Output of <see cref="Complete"/>.</param>
     public static int CountMostWorkers(SweepSpec spec) =>
         WorkerCount.FindMost(spec.Resources, WorkerCount.FindWidest(spec));
 
-    /// <summary>Returns why growing trials can't use all devices. Null if they can, or if the user has set the workers.</summary>
-    /// <param name="spec">Output of <see cref="Complete"/>.</param>
-    public static string? ExplainIdle(SweepSpec spec, int devices)
+    /// <summary>Returns the number of a sweep's workers that fit on servers with these devices.</summary>
+    public static int CountFitting(SweepSpec spec, IEnumerable<DeviceChoice> servers)
     {
-        var usable = CountUsable(spec, devices);
-        if (spec.Resources is not { Grow: true, Elastic: null } || usable >= Math.Min(devices, DeviceChoice.MaxDevices))
+        var threads = WorkerCount.FindMostThreads(spec);
+        return servers.Sum(server => threads == 1 ? server.Count : server.Threads / threads);
+    }
+
+    /// <summary>Returns why no server has the cores for a worker's threads, with the fix. Null if one has.</summary>
+    public static string? ExplainMissingCores(SweepSpec spec, IReadOnlyList<DeviceChoice> servers)
+    {
+        var threads = WorkerCount.FindMostThreads(spec);
+        var cores = servers.Max(server => server.Threads);
+        if (threads == 1 || threads <= cores)
         {
             return null;
         }
 
-        var trials = TrialCount.Maximum(spec);
-        var limit = WorkerCount.ExplainLimit(spec, devices / Math.Min(spec.Limits.MaxConcurrent, trials));
-        var other = spec.Limits.MaxConcurrent < trials ? ", or raise limits.max_concurrent" : "";
-        return $"using at most {usable} of {devices} devices, because {limit}{other}";
+        return servers.All(server => server.Gpus.Count > 0)
+            ? $"trial.threads: {threads} is only for CPUs, but this sweep would train on GPUs; remove it, or use devices=\"cpu\" (--devices cpu)"
+            : $"trial.threads: a worker needs {threads} cores of one server, but gets at most {cores}; use fewer threads, which changes the weights, "
+                + $"or devices=\"cpu:{threads}\" (--devices cpu:{threads}), which is slow if the machine has fewer cores";
+    }
+
+    /// <summary>Returns how many devices a sweep uses, and the settings that would use more. Null if there are no such settings.</summary>
+    /// <param name="spec">Output of <see cref="Complete"/>.</param>
+    public static string? ExplainIdle(SweepSpec spec, IReadOnlyList<DeviceChoice> servers)
+    {
+        var devices = servers.Sum(server => server.Count);
+        var usable = CountUsable(spec, devices);
+        if (usable >= Math.Min(devices, DeviceChoice.MaxDevices))
+        {
+            return null;
+        }
+
+        List<string> settings = [];
+        var trials = CountConcurrent(spec);
+        var cores = servers.Min(server => server.Threads);
+        var workersOfServer = (((long)trials * CountMostWorkers(spec)) + servers.Count - 1) / servers.Count;
+        if (cores / workersOfServer > WorkerCount.FindMostThreads(spec))
+        {
+            settings.Add($"trial.threads: {cores / workersOfServer}");
+        }
+
+        // If the user has set the workers, more shards wouldn't bring more.
+        var workersOfTrial = (CountFitting(spec, servers) + trials - 1) / trials;
+        if (
+            spec.Resources is { Grow: true, Elastic: null }
+            && WorkerCount.SuggestMoreShards(spec, workersOfTrial) is { } shards
+        )
+        {
+            settings.Add(shards);
+        }
+
+        var kind = cores > 0 ? "cores" : "devices";
+        var other = trials < TrialCount.Maximum(spec) ? "raise limits.max_concurrent, or " : "";
+        return settings.Count == 0
+            ? null
+            : $"using at most {usable} of {devices} {kind}; to use more, {other}set {string.Join(" or ", settings)}, which changes the weights";
     }
 
     /// <summary>
     /// Gives each process the same number of devices, so that all processes together have at least <paramref name="count"/>. Processes only share a
     /// GPU if the machine has too few.
     /// </summary>
-    public static IReadOnlyList<DeviceChoice> Assign(DeviceChoice machine, int count, int processes) =>
-        Assign(machine, Enumerable.Repeat(Math.Max(1, (count + processes - 1) / processes), processes));
+    /// <param name="threads">The devices that one worker takes. They stay in one process.</param>
+    public static IReadOnlyList<DeviceChoice> Assign(DeviceChoice machine, int count, int processes, int threads = 1)
+    {
+        var workers = Math.Max(1, ((count / threads) + processes - 1) / processes);
+        return Assign(machine, Enumerable.Repeat(workers * threads, processes));
+    }
 
     /// <param name="machine">The devices to divide.</param>
     /// <param name="counts">Number of devices for each process.</param>
@@ -72,4 +122,6 @@ internal static class DeviceAssignment
 
         return assigned;
     }
+
+    private static int CountConcurrent(SweepSpec spec) => Math.Min(spec.Limits.MaxConcurrent, TrialCount.Maximum(spec));
 }

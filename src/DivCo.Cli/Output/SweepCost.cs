@@ -27,12 +27,14 @@ internal sealed record SweepCost(
     {
         var trials = SweepEstimate.CountPlannedTrials(spec);
         var workers = spec.Resources.Workers;
+        var threads = WorkerCount.FindMostThreads(spec);
+        var fitting = devices / threads;
         var steps = Steps(spec);
-        var atOnce = Math.Min(Math.Min(devices / workers, spec.Limits.MaxConcurrent), trials);
+        var atOnce = Math.Min(Math.Min(fitting / workers, spec.Limits.MaxConcurrent), trials);
         if (spec.Resources.Grow)
         {
             var widest = WorkerCount.FindWidest(spec);
-            var offered = Math.Min(devices / atOnce, WorkerCount.FindMost(spec.Resources, widest));
+            var offered = Math.Min(fitting / atOnce, WorkerCount.FindMost(spec.Resources, widest));
             workers = Math.Max(workers, WorkerCount.RoundDown(offered, widest));
         }
 
@@ -64,10 +66,10 @@ internal sealed record SweepCost(
         return new SweepCost(
             trials,
             atOnce,
-            atOnce * workers,
+            atOnce * workers * threads,
             share,
             Time(wall),
-            Time(used),
+            Time(used * threads),
             trials * (spec.Trial.Checkpoint.KeepLast + spec.Trial.Checkpoint.KeepBest),
             grounds
         );

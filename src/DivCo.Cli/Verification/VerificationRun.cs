@@ -5,6 +5,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Verification;
@@ -56,7 +57,7 @@ internal sealed class VerificationRun(
     )
     {
         var options = DeviceAssignment
-            .Assign(machine, stage.Devices)
+            .Assign(machine, stage.Devices.Select(workers => workers * WorkerCount.FindMostThreads(spec)))
             .Select(
                 (devices, i) =>
                     new LocalServerOptions(executable, $"silo-{i}", folder, $"{devices}")

@@ -39,6 +39,12 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>
     public long TakenBytes { get; init; }
 
+    /// <summary>Number of CPU devices that the silo has. 0 for a GPU.</summary>
+    public int SiloCores { get; init; }
+
+    /// <summary>Returns true if the device can serve a worker with so many threads.</summary>
+    public bool Fits(int threads) => threads == 1 || threads <= SiloCores;
+
     /// <summary>Returns the hardware class for a runtime. Empty if the device lacks it.</summary>
     public string GetClass(TrialRuntime runtime) => runtime == TrialRuntime.Python ? StepHardwareClass : HardwareClass;
 

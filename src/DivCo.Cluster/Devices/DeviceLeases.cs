@@ -31,6 +31,7 @@ internal static class DeviceLeases
         }
 
         var requester = waiting.FirstOrDefault(waiter => waiter.TrialId == trialId) ?? new WaitingTrial(trialId, min);
+        var threads = requester.Threads;
         var usable = FindUsable(state, announced);
         var sizes = CountByClass(usable);
         var classes = requester.FindClasses(usable, sizes);
@@ -43,17 +44,17 @@ internal static class DeviceLeases
 
         // A trial further ahead claims every device that it can use.
         var open = requester
-            .Needs.FindSuitable(usable, min, requester.Runtime)
+            .Needs.FindSuitable(usable, min, requester.Runtime, threads)
             .Where(device => classes.Contains(device.GetClass(requester.Runtime)))
             .ToList();
         foreach (var ahead in waiting.TakeWhile(waiter => waiter.TrialId != trialId))
         {
             var claimed = open.RemoveAll(ahead.FindClaims(usable, sizes).Contains);
-            if (claimed > 0 && CountByClass(open, requester.Runtime).Values.All(size => size < min))
+            if (claimed > 0 && CountByClass(open, requester.Runtime, threads).Values.All(size => size < min))
             {
                 return new LeaseDecision(
                     null,
-                    $"waiting for {Count(min, "free ")}; {ahead.TrialId} comes first, because it {ahead.ExplainPlaceBefore(requester)}"
+                    $"waiting for {Count(min, threads, "free ")}; {ahead.TrialId} comes first, because it {ahead.ExplainPlaceBefore(requester)}"
                 );
             }
         }
@@ -69,8 +70,8 @@ internal static class DeviceLeases
         var free = classes
             .Select(name => open.Where(device => device.GetClass(requester.Runtime) == name))
             .Select(all => FindFree(state, ExclusiveLeases.FindAllowed(state, all, trialId, requester.IsExclusive)))
-            .Where(devices => devices.Count >= min)
-            .MinBy(devices => (-Math.Min(devices.Count, wanted), devices.Count));
+            .Where(devices => CoreGroups.Count(devices, threads) >= min)
+            .MinBy(devices => (-Math.Min(CoreGroups.Count(devices, threads), wanted), devices.Count));
         if (free is null)
         {
             if (requester.IsExclusive)
@@ -78,7 +79,7 @@ internal static class DeviceLeases
                 return new LeaseDecision(null, ExclusiveLeases.Waiting);
             }
 
-            var leased = state.Leases.Values.Sum(lease => lease.Devices.Count);
+            var leased = state.Leases.Values.Sum(lease => lease.ListHeld().Count());
             var names = state.Leases.Values.Select(lease =>
                 lease.TrialId + (lease.IsExclusive ? " (must run alone)" : "")
             );
@@ -87,19 +88,20 @@ internal static class DeviceLeases
             var ofClass = requester.HardwareClass is not null && hasSeveral ? " of its hardware class" : "";
             return new LeaseDecision(
                 null,
-                $"waiting for {Count(min, "free ")}{ofClass}; {leased} of {usable.Count} {CountText.Verb(leased, "is", "are")} in use by {holders}"
+                $"waiting for {Count(min, threads, "free ")}{ofClass}; {leased} of {usable.Count} {CountText.Verb(leased, "is", "are")} in use by {holders}"
             );
         }
 
-        var chosen = Choose(free, wanted);
-        var lease = new Lease(trialId, state.LastToken + 1, chosen)
+        var empty = new Lease(trialId, state.LastToken + 1, [])
         {
             Min = min,
+            Threads = threads,
             IsExclusive = requester.IsExclusive,
             Runtime = requester.Runtime,
             UnfitProcesses = requester.Needs.UnfitProcesses,
         };
-        return new LeaseDecision(lease, $"leased {string.Join(", ", chosen.Select(device => device.Id))}");
+        var lease = CoreGroups.AddWorkers(empty, free, wanted);
+        return new LeaseDecision(lease, $"leased {string.Join(", ", lease.ListHeld())}");
     }
 
     /// <summary>
@@ -171,11 +173,17 @@ internal static class DeviceLeases
         return [.. announced.Where(device => device.SetAside is null || leased.Contains(device))];
     }
 
-    /// <summary>Counts the devices that can train one kind of trial, by their hardware class for it.</summary>
+    /// <summary>Counts the workers of one kind of trial that fit on these devices, by their hardware class for it.</summary>
     public static Dictionary<string, int> CountByClass(
         IEnumerable<Device> devices,
-        TrialRuntime runtime = TrialRuntime.Libtorch
-    ) => devices.CountBy(device => device.GetClass(runtime)).Where(size => size.Key != "").ToDictionary();
+        TrialRuntime runtime = TrialRuntime.Libtorch,
+        int threads = 1
+    ) =>
+        CoreGroups
+            .ListWorkers(devices, threads)
+            .CountBy(device => device.GetClass(runtime))
+            .Where(size => size.Key != "")
+            .ToDictionary();
 
     /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
     public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
@@ -203,10 +211,10 @@ internal static class DeviceLeases
     )
     {
         var suitable = waiter.FindSuitable(usable);
-        var sizes = CountByClass(suitable, waiter.Runtime);
+        var sizes = CountByClass(suitable, waiter.Runtime, waiter.Threads);
         var absent = announced
             .Except(suitable)
-            .Where(device => !waiter.Needs.IsUnfit(device))
+            .Where(device => device.Fits(waiter.Threads) && !waiter.Needs.IsUnfit(device))
             .FirstOrDefault(device =>
                 device.IsUntested
                 || waiter.HardwareClass is null
@@ -216,6 +224,7 @@ internal static class DeviceLeases
         {
             null when waiter.Runtime == TrialRuntime.Libtorch && ExplainWithoutLibtorch(announced) is { } limit =>
                 $"; {limit}",
+            null when waiter.Threads > 1 => $"; {ExplainThreads(waiter.Threads, announced)}",
             null => "",
             { SetAside: { } reason } => $"; {absent.Id} is set aside: {reason}",
             _ =>
@@ -231,7 +240,7 @@ internal static class DeviceLeases
             : ("the same", sizes.Values.DefaultIfEmpty().Max());
         return new LeaseDecision(
             null,
-            $"waiting for {Count(waiter.Min, "")} of {which} hardware class; the cluster has {count}{why}"
+            $"waiting for {Count(waiter.Min, waiter.Threads, "")} of {which} hardware class; the cluster has {count}{why}"
         )
         {
             HasProblem = true,
@@ -239,9 +248,23 @@ internal static class DeviceLeases
         };
     }
 
-    /// <summary>Returns words such as "a free device" or "3 free devices".</summary>
-    private static string Count(int devices, string kind) =>
-        devices == 1 ? $"a {kind}device" : $"{devices} {kind}devices";
+    private static string ExplainThreads(int threads, IEnumerable<Device> announced)
+    {
+        var most = announced.Select(device => device.SiloCores).DefaultIfEmpty().Max();
+        var supply = most == 0 ? "no server has any" : $"the largest server has {most}";
+        return $"with trial.threads: {threads}, each worker needs as many CPU devices of one server, and {supply}; "
+            + $"start a server with --devices cpu:{threads}, or use fewer threads";
+    }
+
+    /// <summary>Returns words such as "a free device", "3 free devices" or "a free group of 4 cores".</summary>
+    private static string Count(int workers, int threads, string kind) =>
+        (workers, threads) switch
+        {
+            (1, 1) => $"a {kind}device",
+            (_, 1) => $"{workers} {kind}devices",
+            (1, _) => $"a {kind}group of {threads} cores",
+            _ => $"{workers} {kind}groups of {threads} cores",
+        };
 
     /// <summary>Returns the waiting trials whose sweep hasn't reached its maximum number of concurrent trials.</summary>
     public static IReadOnlyList<WaitingTrial> FindEligible(DevicePoolState state, IReadOnlyList<WaitingTrial> waiting)
@@ -258,14 +281,14 @@ internal static class DeviceLeases
     public static int CountWanted(DevicePoolState state, IReadOnlyList<WaitingTrial> waiting)
     {
         var leasesBySweep = CountLeasesBySweep(state);
-        var wanted = state.Leases.Values.Sum(lease => Math.Max(lease.Devices.Count, lease.Min));
+        var wanted = state.Leases.Values.Sum(lease => Math.Max(lease.Devices.Count, lease.Min) * lease.Threads);
         foreach (var waiter in waiting)
         {
             var others = leasesBySweep.GetValueOrDefault(waiter.Sweep);
             if (others < waiter.MaxConcurrent)
             {
                 leasesBySweep[waiter.Sweep] = others + 1;
-                wanted += waiter.Min;
+                wanted += waiter.Min * waiter.Threads;
             }
         }
 
@@ -275,7 +298,7 @@ internal static class DeviceLeases
     /// <summary>Returns the devices that no trial leases.</summary>
     public static List<Device> FindFree(DevicePoolState state, IEnumerable<Device> devices)
     {
-        var leased = state.Leases.Values.SelectMany(lease => lease.Devices).Select(device => device.Id).ToHashSet();
+        var leased = state.Leases.Values.SelectMany(lease => lease.ListHeld()).ToHashSet();
         return [.. devices.Where(device => !leased.Contains(device.Id))];
     }
 
@@ -341,6 +364,7 @@ internal static class DeviceLeases
             return Release(state, trialId, token);
         }
 
-        return rest.Count == lease.Devices.Count ? state : Grant(state, lease with { Devices = rest });
+        List<LeasedCore> cores = [.. lease.Cores.Where(core => !deviceIds.Contains(core.WorkerId))];
+        return rest.Count == lease.Devices.Count ? state : Grant(state, lease with { Devices = rest, Cores = cores });
     }
 }

@@ -26,19 +26,20 @@ public sealed record DeviceNeeds
     internal IReadOnlyCollection<Device> FindSuitable(
         IReadOnlyCollection<Device> devices,
         int min,
-        TrialRuntime runtime
+        TrialRuntime runtime,
+        int threads
     )
     {
-        if (AreNone)
+        if (AreNone && threads == 1)
         {
             return devices;
         }
 
         var roomy = devices
-            .Where(device => !IsUnfit(device))
+            .Where(device => device.Fits(threads) && !IsUnfit(device))
             .Where(device => device.TakenBytes == 0 || device.MemoryBytes - device.TakenBytes >= RoomBytes)
             .ToList();
-        var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)), runtime);
+        var others = DeviceLeases.CountByClass(roomy.Where(device => !Suspects.Contains(device.Id)), runtime, threads);
         return roomy.FindAll(device =>
             !Suspects.Contains(device.Id) || others.GetValueOrDefault(device.GetClass(runtime)) < min
         );

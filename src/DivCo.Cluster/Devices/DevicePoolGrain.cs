@@ -206,11 +206,7 @@ internal sealed class DevicePoolGrain(
 
         foreach (var lease in granted)
         {
-            log.LogInformation(
-                "{Trial} leases {Devices}",
-                lease.TrialId,
-                string.Join(", ", lease.Devices.Select(device => device.Id))
-            );
+            log.LogInformation("{Trial} leases {Devices}", lease.TrialId, string.Join(", ", lease.ListHeld()));
             ClusterTelemetry.RecordQueueTime(_liveness.WaitOf(lease.TrialId));
             _liveness.Renew(lease.TrialId);
             GrainFactory.GetGrain<ILeaseHolder>(lease.TrialId).Notify().Ignore();

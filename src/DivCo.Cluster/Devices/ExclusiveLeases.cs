@@ -62,7 +62,8 @@ internal static class ExclusiveLeases
         }
 
         var leased = state.Leases.Values.SelectMany(held => held.Devices).CountBy(device => device.Silo).ToDictionary();
-        var cleared = suitable
+        var cleared = CoreGroups
+            .ListWorkers(suitable, first.Threads)
             .Select(device => device.Silo)
             .OrderBy(leased.GetValueOrDefault)
             .ThenBy(silo => silo, StringComparer.Ordinal)

@@ -48,7 +48,7 @@ public sealed record DeviceUse(Device Device, string? TrialId)
     internal static IReadOnlyList<DeviceUse> List(DevicePoolState state, IEnumerable<Device> devices)
     {
         var users = state
-            .Leases.Values.SelectMany(lease => lease.Devices.Select(device => (device.Id, lease.TrialId)))
+            .Leases.Values.SelectMany(lease => lease.ListHeld().Select(id => (id, lease.TrialId)))
             .ToDictionary();
         return
         [

@@ -32,7 +32,7 @@ internal static class LeaseGrowth
         var hardware = held.GetClass();
         var usable = DeviceLeases.FindUsable(state, announced);
         needs ??= DeviceNeeds.None;
-        var suitable = needs.FindSuitable(usable, held.Min, held.Runtime);
+        var suitable = needs.FindSuitable(usable, held.Min, held.Runtime, held.Threads);
         var all = suitable
             .Union(usable.Intersect(held.Devices))
             .Where(device => device.GetClass(held.Runtime) == hardware)
@@ -69,7 +69,7 @@ internal static class LeaseGrowth
         if (lease.IsShort)
         {
             var needed = lease.Min - devices.Count;
-            if (spare.Count >= needed)
+            if (CountWorkers(spare) >= needed)
             {
                 return Grow(needed);
             }
@@ -78,10 +78,12 @@ internal static class LeaseGrowth
 
             // A trial with too few devices gives them up if another trial can use them. Otherwise, two trials that each hold some of the
             // devices they need would wait for each other forever.
-            var cannotReachMin = all.Count < lease.Min && (waiter is not null || older is not null);
+            var cannotReachMin = CountWorkers(all) < lease.Min && (waiter is not null || older is not null);
             if (
-                all.Count < lease.Min
-                && DeviceLeases.CountByClass(usable, held.Runtime).Values.Any(size => size >= lease.Min)
+                CountWorkers(all) < lease.Min
+                && DeviceLeases
+                    .CountByClass(usable.Where(device => device.Fits(held.Threads)), held.Runtime, held.Threads)
+                    .Values.Any(size => size >= lease.Min)
             )
             {
                 // Back in the queue, the trial can take the other class, or ask its user.
@@ -94,7 +96,7 @@ internal static class LeaseGrowth
             }
 
             var supply = $"{free.Count} of {all.Count} {CountText.Verb(free.Count, "is", "are")} free";
-            return Keep($"waiting for {CountText.Format(needed, "more device")}; {supply}");
+            return Keep($"waiting for {CountText.Format(needed * lease.Threads, "more device")}; {supply}");
         }
 
         var claimant = $"{older?.TrialId}, which has lost devices";
@@ -104,17 +106,20 @@ internal static class LeaseGrowth
             claimant = $"{other.TrialId}, which is waiting";
         }
 
-        var offer = FindRecall(state, usable, others, lease) ?? new DeviceOffer(devices.Count + spare.Count);
-        if (devices.Count >= max || free.Count == 0)
+        var further = CountWorkers(spare);
+        var offer = FindRecall(state, usable, others, lease) ?? new DeviceOffer(devices.Count + further);
+        if (devices.Count >= max || CountWorkers(free) == 0)
         {
             return Keep("keeps its devices") with { Offer = offer };
         }
 
         var extension =
-            spare.Count == 0
+            further == 0
                 ? Keep($"keeps its devices; the free ones are for {claimant}")
-                : Grow(Math.Min(max - devices.Count, spare.Count));
+                : Grow(Math.Min(max - devices.Count, further));
         return extension with { Offer = offer };
+
+        int CountWorkers(List<Device> some) => CoreGroups.Count(some, held.Threads);
 
         LeaseExtension Keep(string reason) => new(lease, lost, Yield: false, reason);
 
@@ -123,18 +128,9 @@ internal static class LeaseGrowth
 
         LeaseExtension Grow(int count)
         {
-            var added = DeviceLeases.Choose(spare, count);
-            var grown = lease with
-            {
-                Token = state.LastToken + 1,
-                Devices = [.. lease.Devices.Concat(added).OrderBy(device => device.Id, StringComparer.Ordinal)],
-            };
-            return new(
-                grown,
-                lost,
-                Yield: false,
-                $"also leased {string.Join(", ", added.Select(device => device.Id))}"
-            );
+            var grown = CoreGroups.AddWorkers(lease, spare, count) with { Token = state.LastToken + 1 };
+            var added = grown.ListHeld().Except(lease.ListHeld());
+            return new(grown, lost, Yield: false, $"also leased {string.Join(", ", added)}");
         }
     }
 
@@ -154,19 +150,35 @@ internal static class LeaseGrowth
         var sizes = DeviceLeases.CountByClass(usable);
         var refills =
             from other in ListShortLeases(state, usable)
-            select new Demand(other.TrialId, other.Min - other.Devices.Count, [.. usable.Where(other.CanUse)]);
-        var starts = waiting.Select(other => new Demand(other.TrialId, other.Min, other.FindClaims(usable, sizes)));
+            select new Demand(
+                other.TrialId,
+                other.Min - other.Devices.Count,
+                other.Threads,
+                [.. usable.Where(other.CanUse)]
+            );
+        var starts = waiting.Select(other => new Demand(
+            other.TrialId,
+            other.Min,
+            other.Threads,
+            other.FindClaims(usable, sizes)
+        ));
         var allowed = ExclusiveLeases.FindAllowed(state, usable, lease.TrialId, exclusive: false);
         var free = DeviceLeases.FindFree(state, allowed);
         var kept = lease.Devices.Count;
         string? waiter = null;
         foreach (var demand in refills.Concat(starts).TakeWhile(_ => kept > lease.Min))
         {
-            var served = free.Where(demand.Claims.Contains).Take(demand.Count).ToList();
-            free.RemoveAll(served.Contains);
-            if (served.Count < demand.Count && demand.Claims.Overlaps(lease.Devices))
+            var groups = CoreGroups
+                .Form(free.Where(demand.Claims.Contains), demand.Threads)
+                .Take(demand.Count)
+                .ToList();
+            free.RemoveAll(groups.SelectMany(group => group).Contains);
+            if (groups.Count < demand.Count && demand.Claims.Overlaps(lease.Devices))
             {
-                kept -= demand.Count - served.Count;
+                // Single free cores may complete a group. If they are on the wrong silos, the next renewal recalls more.
+                var single = free.RemoveAll(demand.Claims.Contains);
+                var missing = Math.Max(1, ((demand.Count - groups.Count) * demand.Threads) - single);
+                kept -= (missing + lease.Threads - 1) / lease.Threads;
                 waiter ??= demand.TrialId;
             }
         }
@@ -178,10 +190,12 @@ internal static class LeaseGrowth
     public static List<Lease> ListShortLeases(DevicePoolState state, IReadOnlyCollection<Device> announced) =>
         [
             .. state
-                .Leases.Values.Where(lease => lease.IsShort && lease.Min <= announced.Count(lease.CanUse))
+                .Leases.Values.Where(lease =>
+                    lease.IsShort && lease.Min <= CoreGroups.Count(announced.Where(lease.CanUse), lease.Threads)
+                )
                 .OrderBy(lease => lease.First),
         ];
 
-    /// <summary>The number of devices that a trial lacks, and those that it could use.</summary>
-    private sealed record Demand(string TrialId, int Count, HashSet<Device> Claims);
+    /// <summary>The number of workers that a trial lacks, and the devices that it could use.</summary>
+    private sealed record Demand(string TrialId, int Count, int Threads, HashSet<Device> Claims);
 }

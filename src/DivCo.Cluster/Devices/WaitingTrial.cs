@@ -10,6 +10,9 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     /// <summary>The largest number of devices that the trial can use.</summary>
     public int Max { get; init; } = Min;
 
+    /// <summary>Number of threads of each worker. With several, each device of the request stands for one of the <see cref="CoreGroups"/>.</summary>
+    public int Threads { get; init; } = 1;
+
     /// <summary>Maximum number of trials of the same sweep that may have devices at the same time.</summary>
     public int MaxConcurrent { get; init; } = int.MaxValue;
 
@@ -37,9 +40,9 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
     public List<string> FindClasses(IReadOnlyCollection<Device> usable, IReadOnlyDictionary<string, int> sizes)
     {
         sizes =
-            Needs.AreNone && Runtime == TrialRuntime.Libtorch
+            Needs.AreNone && Runtime == TrialRuntime.Libtorch && Threads == 1
                 ? sizes
-                : DeviceLeases.CountByClass(FindSuitable(usable), Runtime);
+                : DeviceLeases.CountByClass(FindSuitable(usable), Runtime, Threads);
         if (HardwareClass is { } own && sizes.GetValueOrDefault(own) >= Min)
         {
             return [own];
@@ -72,11 +75,13 @@ public sealed record WaitingTrial(string TrialId, int Min, int Priority = 0)
 
     /// <summary>Returns the devices that the trial needn't stay away from.</summary>
     public IReadOnlyCollection<Device> FindSuitable(IReadOnlyCollection<Device> usable) =>
-        Needs.FindSuitable(usable, Min, Runtime);
+        Needs.FindSuitable(usable, Min, Runtime, Threads);
 
     /// <summary>Returns true if a lease that the trial got for an earlier request also serves this one.</summary>
     public bool IsServedBy(Lease lease) =>
-        lease.Min == Min && (HardwareClass is null || AcceptsOtherClass || lease.GetClass() == HardwareClass);
+        lease.Min == Min
+        && lease.Threads == Threads
+        && (HardwareClass is null || AcceptsOtherClass || lease.GetClass() == HardwareClass);
 
     public static string SweepOf(string trialId) => trialId[..Math.Max(0, trialId.LastIndexOf('/'))];
 

@@ -114,6 +114,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         new(trialId, state.Order!.Size.Min, state.Order.Resources.Priority)
         {
             Max = state.Size.Max,
+            Threads = WorkerCount.CountThreads(state.Order.Trial),
             MaxConcurrent = state.Order.MaxConcurrent,
             WasInterrupted = state.WasInterrupted,
             Needs = state.GetNeeds(),

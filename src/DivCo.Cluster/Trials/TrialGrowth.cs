@@ -126,7 +126,7 @@ internal static class TrialGrowth
         var next = RoundDown(state, Math.Min(offer.Devices, 2 * workers));
         if (next <= workers)
         {
-            return Stay(growth, workers, WorkerCount.ExplainLimit(new() { Trial = order.Trial }, offer.Devices));
+            return Stay(growth, workers, WorkerCount.ExplainLimit(order.Trial));
         }
 
         next = RoundDown(state, Math.Min(next, order.Size.Max));

@@ -60,6 +60,7 @@ internal sealed class BuiltInExperiments : SkipExperiments
                 copy.CopyFrom(tensors);
             }
 
+            using var threads = CpuThreads.Use(original.Config.Threads);
             using var alone = JoinAlone(deadline.Abort);
             using var runner = new UpdateRunner(task, alone, ActivationMemory.OneShard);
             return new BuiltInExperiments(task, runner, skip, state.KnownSkips, deadline).Run();

@@ -35,6 +35,12 @@ public static class KernelVariables
         "TORCH_LINALG_",
         "TORCH_LINEAR_",
         "TORCH_MKLDNN_",
+        // With these, OpenMP gives a kernel fewer threads than the trial has.
+        "KMP_ALL_THREADS",
+        "KMP_DEVICE_THREAD_LIMIT",
+        "OMP_DYNAMIC",
+        "OMP_MAX_ACTIVE_LEVELS",
+        "OMP_THREAD_LIMIT",
     ];
 
     // Variables with these words turn on logs, or describe an installation. conda, environment modules and NVIDIA's images set them.
@@ -63,7 +69,10 @@ public static class KernelVariables
     [
         ("OMP_NUM_THREADS", "1"),
         ("MKL_NUM_THREADS", "1"),
+        // Between two kernels, a trial's further threads spin for up to a millisecond. Longer, they would take the cores of the loaders and the server.
         ("OMP_WAIT_POLICY", "PASSIVE"),
+        ("GOMP_SPINCOUNT", "10000"),
+        ("KMP_BLOCKTIME", "1"),
         ("CUBLAS_WORKSPACE_CONFIG", ":4096:8"),
     ];
 

@@ -7,7 +7,7 @@ using TorchSharp;
 namespace DivCo.Training.Torch;
 
 /// <summary>
-/// Loads libtorch with settings that make its results reproducible: one thread per device, one instruction set, and deterministic algorithms. These
+/// Loads libtorch with settings that make its results reproducible: a fixed number of threads, one instruction set, and deterministic algorithms. These
 /// settings affect the last bits of the results. So they are set only here, before libtorch is loaded, and <see cref="CpuDescription"/> lists them.
 /// </summary>
 public static partial class TorchRuntime

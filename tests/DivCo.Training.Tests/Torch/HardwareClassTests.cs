@@ -34,6 +34,8 @@ public sealed partial class HardwareClassTests
     [InlineData("DNNL_DEFAULT_FPMATH_MODE", true)]
     [InlineData("MKL_ENABLE_INSTRUCTIONS", true)]
     [InlineData("NVIDIA_TF32_OVERRIDE", true)]
+    [InlineData("OMP_DYNAMIC", true)]
+    [InlineData("OMP_THREAD_LIMIT", true)]
     [InlineData("ONEDNN_CPU_ISA_HINTS", true)]
     [InlineData("TORCH_ALLOW_TF32_CUBLAS_OVERRIDE", true)]
     [InlineData("TORCH_BLAS_PREFER_CUBLASLT", true)]

@@ -14,6 +14,32 @@ public sealed class TorchRuntimeTests
     }
 
     [Fact]
+    public void Further_threads_belong_only_to_the_device_that_asks_for_them()
+    {
+        List<int> counts = [];
+        RunOnNewThread(() =>
+        {
+            using (CpuThreads.Use(3))
+            {
+                counts.Add(get_num_threads());
+                RunOnNewThread(() => counts.Add(get_num_threads()));
+                RunOnNewThread(TorchRuntime.EnterThread);
+                counts.Add(get_num_threads());
+            }
+
+            counts.Add(get_num_threads());
+        });
+        Assert.Equal([3, 1, 3, 1], counts);
+
+        static void RunOnNewThread(ThreadStart action)
+        {
+            var thread = new Thread(action);
+            thread.Start();
+            thread.Join();
+        }
+    }
+
+    [Fact]
     public void The_hardware_class_names_what_bits_depend_on()
     {
         Assert.Contains("libtorch 2.", ComputeDevice.Cpu.HardwareClass, StringComparison.Ordinal);

@@ -34,15 +34,16 @@ internal static class PlanCommand
         var devices = arguments.GetValue(Devices);
         if (devices == 0)
         {
-            var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, runtime);
+            var machine = await LocalMachine.ResolveDevicesAsync(ChooseDevices(spec), terminal, cancel, runtime);
             devices = DeviceAssignment.CountUsable(spec, machine.Count);
         }
 
-        if (devices < spec.Resources.Workers)
+        var needed = spec.Resources.Workers * WorkerCount.FindMostThreads(spec);
+        if (devices < needed)
         {
             throw new CommandException(
                 ExitCode.Usage,
-                $"--devices {devices}: too few; each trial needs {spec.Resources.Workers} (resources.workers)"
+                $"--devices {devices}: too few; each trial needs {needed} (resources.workers x trial.threads)"
             );
         }
 
@@ -105,7 +106,7 @@ internal static class PlanCommand
         try
         {
             var (slots, _, error) = await LocalMachine.FindAsync(
-                DeviceChoice.All,
+                ChooseDevices(spec),
                 cancel,
                 TrainingWay.Of(trial).Runtime
             );
@@ -127,6 +128,12 @@ internal static class PlanCommand
             return null;
         }
     }
+
+    /// <summary>Trials with several threads only train on CPUs.</summary>
+    private static DeviceChoice ChooseDevices(SweepSpec spec) =>
+        WorkerCount.FindMostThreads(spec) > 1
+            ? DeviceChoice.All.Resolve(gpus: 0, Environment.ProcessorCount)
+            : DeviceChoice.All;
 
     /// <summary>Returns the size of the packs for all images and sizes that the search can choose. Null if a size comes from a range.</summary>
     private static long? CountCacheBytes(SweepSpec spec)

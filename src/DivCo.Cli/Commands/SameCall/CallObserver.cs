@@ -74,6 +74,14 @@ internal static class CallObserver
         }
     }
 
+    /// <summary>Returns the <see cref="SweepCall.Training"/> that a call would have with other shards.</summary>
+    public static string HashTrainingWith(SweepSpec given, int shards)
+    {
+        var spec = SweepDefaults.Apply(given);
+        ParameterPath.Set(spec.Trial, "shards.data", shards);
+        return HashTraining(RemovePlaces(spec));
+    }
+
     /// <summary>Returns a copy of a spec without hashes and places. A folder that only the servers have keeps its path, because nothing else names it.</summary>
     private static SweepSpec RemovePlaces(SweepSpec spec)
     {

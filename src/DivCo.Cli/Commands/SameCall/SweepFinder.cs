@@ -70,12 +70,13 @@ internal sealed class SweepFinder(
         var old = found.Find(one => one.Sweep.Id == decision.Sweep?.Id);
         var id = decision.Action == CallAction.Continue ? old!.Sweep.Id : FindFreeId(first, all);
         Explain(id, decision, call, old);
+        var namesShards = found.Count == 0 && await MentionOtherShardsAsync(id, all, file.Spec);
         var spec = decision is { Action: not CallAction.Begin, Sweep.HasSameSettings: true }
             ? source.Continue(file, old!.Sweep.Spec, isNamed: Named is not null)
             : await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
         return new(id, spec, Record(call, decision))
         {
-            IsExplained = decision.Reason is not null,
+            IsExplained = decision.Reason is not null || namesShards,
             TrainsAnew =
                 decision is { Action: CallAction.Begin, Sweep: not null }
                 && (source.Resume == false || HidesDifference(call, old!.Call)),
@@ -132,6 +133,36 @@ internal sealed class SweepFinder(
         }
 
         return found;
+    }
+
+    /// <summary>Names the sweep that a call misses only because it leaves the shards to their default. Returns false if there is none.</summary>
+    private async Task<bool> MentionOtherShardsAsync(string id, IReadOnlyList<Sweep> all, SweepSpec given)
+    {
+        if (given.Trial?.Shards is { HasData: true })
+        {
+            return false;
+        }
+
+        var own = SweepDefaults.Apply(given).Trial.Shards?.Data;
+        foreach (
+            var sweep in all.Where(one => one.Spec?.Name == given.Name).OrderByDescending(one => one.Status.SubmittedAt)
+        )
+        {
+            if (
+                sweep.Spec.Trial.Shards?.Data is { } shards
+                && shards != own
+                && (await ReadCallAsync(sweep.Id))?.Training == CallObserver.HashTrainingWith(given, shards)
+                && await IsOwnAsync(sweep)
+            )
+            {
+                terminal.WriteRemark(
+                    $"{id} trains from step 0, because its shards.data is {own} by default; to go on with {sweep.Id} instead, stop it, and set trial.shards.data: {shards}"
+                );
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private bool HasWantedId(string id) =>

@@ -84,7 +84,7 @@ public sealed record TrialTimes
                 Until = now,
                 Blocked = active.Blocked + expiry,
                 Queued = active.Queued + (now - lastActivity - expiry),
-                DeviceTime = active.DeviceTime + (expiry * lease.Devices.Count),
+                DeviceTime = active.DeviceTime + (expiry * lease.Devices.Count * lease.Threads),
             };
         }
 
@@ -92,7 +92,7 @@ public sealed record TrialTimes
         var next = this with
         {
             Until = now,
-            DeviceTime = DeviceTime + (leased * lease.Devices.Count),
+            DeviceTime = DeviceTime + (leased * lease.Devices.Count * lease.Threads),
             IsStalled = obstacle?.StalledFor is not null,
         };
         if (obstacle?.StalledFor is { } unnoticed && !IsStalled)

@@ -26,6 +26,7 @@ internal static class SetupRole
         IReadOnlyDictionary<string, double> Numbers,
         ulong Seed,
         int Shards,
+        int Threads,
         Precision Precision,
         bool IsExact,
         ChildDevice Device,

@@ -33,6 +33,7 @@ internal sealed class StepRunner(TrainingState state, Communicator communicator,
     /// </exception>
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
+        using var threads = CpuThreads.Use(state.Task.Config.Threads);
         var wantsStop = false;
         bool? agreed = null;
         var hooks = new StepHooks(Communicate, Commit);

@@ -128,6 +128,16 @@ public sealed record TrainingConfig
     )]
     public required int NegativeShards { get; init; } = 1;
 
+    [Setting(
+        "threads",
+        "CPU threads of each worker, as in torch.set_num_threads. A worker takes that many cores of one server, and never a GPU. The weights depend on the number.",
+        Min = 1,
+        Max = DeviceChoice.MaxDevices,
+        WhenAbsent = 1,
+        OtherNames = ["num_threads", "n_threads", "cores", "cpus", "num_cpus"]
+    )]
+    public int Threads { get; init; } = 1;
+
     /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
     [Setting(
         CheckpointSteps.Path,

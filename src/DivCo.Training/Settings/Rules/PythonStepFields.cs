@@ -45,6 +45,7 @@ public static class PythonStepFields
         "start_from",
         "steps",
         "task",
+        "threads",
     ];
 
     /// <summary>Returns true if a field of a spec names a step, such as <c>parameters.step.values[0]</c>.</summary>

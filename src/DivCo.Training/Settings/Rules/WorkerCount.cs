@@ -14,6 +14,12 @@ public static class WorkerCount
     public static int CountShards(TrialSpec trial) =>
         Math.Max(1, trial.Shards?.Data ?? 1) * Math.Max(1, trial.Shards?.Negatives ?? 1);
 
+    /// <summary>Returns the number of threads of each worker, and so the number of devices that it leases.</summary>
+    public static int CountThreads(TrialSpec trial) => Math.Max(1, trial.Threads);
+
+    /// <summary>Returns the most threads that a worker of a sweep can have.</summary>
+    public static int FindMostThreads(SweepSpec spec) => (int)new FieldValues(spec).Integers("threads").Append(1).Max();
+
     /// <summary>Returns the most workers that a trial may get.</summary>
     public static int FindMost(Resources resources, TrialSpec trial) =>
         resources.Elastic?.Max ?? (resources.Grow ? CountShards(trial) : resources.Workers);
@@ -31,15 +37,22 @@ public static class WorkerCount
     }
 
     /// <summary>Returns why a trial's shards leave devices idle, and the setting that lifts the limit.</summary>
-    /// <param name="spec">A sweep with its defaults.</param>
-    /// <param name="workers">The number of workers that each trial could have. It's more than its shards.</param>
-    public static string ExplainLimit(SweepSpec spec, int workers)
+    public static string ExplainLimit(TrialSpec trial)
     {
-        var widest = FindWidest(spec);
-        var present = widest.Shards?.Data ?? 1;
-        var most = Math.Max(present + 1, workers / Math.Max(1, widest.Shards?.Negatives ?? 1));
-        var setting = SuggestShards(spec, [.. Enumerable.Range(present + 1, most - present).Reverse()]);
-        return $"a step has only {CountText.Format(CountShards(widest), "shard")} to share; to use more devices, set {setting}, which changes the weights";
+        var fields =
+            trial.Shards?.Data < trial.BatchSize ? "trial.shards.data" : "trial.batch_size and trial.shards.data";
+        return $"a step has only {CountText.Format(CountShards(trial), "shard")} to share; to use more devices, raise {fields}, which changes the weights";
+    }
+
+    /// <summary>Returns the setting with which each trial of a sweep can use up to so many workers. Null if it has enough shards.</summary>
+    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static string? SuggestMoreShards(SweepSpec complete, int workers)
+    {
+        var shards = FindWidest(complete).Shards;
+        var most = Math.Min(workers, SweepLimits.MaxWorkers) / Math.Max(1, shards.Negatives);
+        return most > shards.Data
+            ? SuggestShards(complete, [.. Enumerable.Range(shards.Data + 1, most - shards.Data).Reverse()])
+            : null;
     }
 
     /// <summary>Returns a setting such as "trial.shards.data: 4", with the first of these counts that divides every batch of a sweep.</summary>

@@ -143,19 +143,20 @@ class Worker(messages.Child):
         numbers: dict[str, float],
         seed: int,
         shards: int,
+        threads: int,
         precision: messages.Precision,
         is_exact: bool,
         device: messages.ChildDevice,
         loaders: int | None,
     ) -> messages.PythonStepDefinition:
         self.device = self._create_device(device)
-        Switches(precision, is_exact)
+        Switches(precision, is_exact, threads)
         source = self._load_bundle(bundle_file)
         source.expect(self._known_reads, self._results)
         needs_data = loaders is not None
         with process_group.watch(process_group.is_in_constructor) as self._group_users:
             module, data = construction.create_module(source, arguments, numbers, seed, device, needs_data)
-        switches = Switches(precision, is_exact)
+        switches = Switches(precision, is_exact, threads)
         defaults = construction.set_numbers(module, numbers)
 
         # Fork the loaders before CUDA starts.
@@ -178,7 +179,7 @@ class Worker(messages.Child):
         buffers = BufferChanges(step)
         first_buffers = copy_buffers(step)
         places = {name: Places(step, name, buffers) for name in step.updates}
-        constructor = construction.Constructor(source, arguments, numbers, seed, device, precision, is_exact)
+        constructor = construction.Constructor(source, arguments, numbers, seed, device, precision, is_exact, threads)
         self._opened = _Opened(
             source, constructor, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places
         )

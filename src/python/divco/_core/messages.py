@@ -555,6 +555,7 @@ class SetupRole(Protocol):
         numbers: dict[str, float],
         seed: int,
         shards: int,
+        threads: int,
         precision: Precision,
         is_exact: bool,
         device: ChildDevice,

@@ -16,6 +16,7 @@ import torch
 from torch import Tensor
 
 from divco._child.process import forks, interruption
+from divco._child.process.backend_flags import one_thread
 from divco._child.process.device import Device
 from divco._core import tensors
 from divco._core.errors import LoaderError, RowError, StepError, format_traceback
@@ -148,7 +149,7 @@ class Loaders:
             if loader := self._find_loader(request):
                 self._receive(loader)
             else:
-                with _reading(lambda: self._describe(request, None)):
+                with _reading(lambda: self._describe(request, None)), one_thread():
                     self._batches[request] = _read_safely(self._read, request)
         batch = packed.unpack(device)
         if isinstance(batch, Failure):

@@ -106,7 +106,7 @@ class _Frozen:
 
 
 def _prepare_process() -> None:
-    Switches("float32", is_exact=True)
+    Switches("float32", is_exact=True, threads=1)
     Generators().seed("construction")
 
 

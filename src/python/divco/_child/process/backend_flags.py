@@ -1,6 +1,8 @@
 """PyTorch's global switches that choose kernels. They must be the same in all children, and in all steps."""
 
+import contextlib
 import sys
+from collections.abc import Iterator
 
 import torch
 import torch._dynamo
@@ -17,11 +19,12 @@ class Switches:
     Args:
         precision: The trial's setting. With float32, nothing may use TF32.
         is_exact: False to allow kernels that aren't deterministic, and any change of the switches.
+        threads: The number of threads among which a kernel on the CPU divides its sums.
     """
 
-    def __init__(self, precision: messages.Precision, is_exact: bool):
+    def __init__(self, precision: messages.Precision, is_exact: bool, threads: int):
         self._is_exact = is_exact
-        torch.set_num_threads(1)
+        torch.set_num_threads(threads)
         torch.set_grad_enabled(True)
         if precision == "float32":
             torch.backends.cudnn.allow_tf32 = False
@@ -42,6 +45,16 @@ class Switches:
                 f"{method} changes {name} from {self._values[name]} to {values[name]}, so the weights would depend on "
                 "the number of workers; remove that line, or set exact: false"
             )
+
+
+@contextlib.contextmanager
+def one_thread() -> Iterator[None]:
+    """Lets this process compute as its loaders do, so that a row doesn't depend on who reads it."""
+    with contextlib.ExitStack() as stack:
+        if (threads := torch.get_num_threads()) > 1:
+            stack.callback(torch.set_num_threads, threads)
+            torch.set_num_threads(1)
+        yield
 
 
 def _require_equal_bits() -> None:

@@ -14,6 +14,8 @@ import warnings
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 
+import torch
+
 from divco._child.process import signals
 
 _STANDARD_FILES = 3
@@ -28,6 +30,8 @@ def fork() -> int:
         warnings.simplefilter("ignore", DeprecationWarning)  # about threads; PyTorch's loaders fork too
         process = os.fork()
     if process == 0:
+        if torch.get_num_threads() > 1:
+            torch.set_num_threads(1)  # as in a DataLoader; GNU's OpenMP would wait for threads that a fork has lost
         for file, offset in offsets.items():
             _reopen(file, offset)
     return process

@@ -35,11 +35,12 @@ class Constructor:
     device: messages.ChildDevice
     precision: messages.Precision
     is_exact: bool
+    threads: int
 
     def create(self, seed: int) -> nn.Module:
         """Returns another module, without its data."""
         module, _ = create_module(self.source, self.arguments, self.numbers, seed, self.device, needs_data=False)
-        Switches(self.precision, self.is_exact)
+        Switches(self.precision, self.is_exact, self.threads)
         set_numbers(module, self.numbers)
         return module
 

@@ -36,7 +36,7 @@ class Route(messages.RouteRole):
         self._device = device
         self._membership = membership
         self._timeout = datetime.timedelta(seconds=membership["seconds"])
-        self._thread = concurrent.futures.ThreadPoolExecutor(1, "route", torch.set_num_threads, (1,))
+        self._thread = concurrent.futures.ThreadPoolExecutor(1, "route")
         self._store: distributed.Store | None = None
         self._group: Any = None  # PyTorch's stubs lack the collectives of a backend
         self._is_closed = False
