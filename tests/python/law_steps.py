@@ -11,6 +11,7 @@ import signal
 import sys
 
 import divco
+import iteration_steps
 import test_recipes
 import torch
 from divco import losses, recipes
@@ -256,6 +257,12 @@ def create_flow():
     return step, draw_labelled(side=8)
 
 
+def create_lightning():
+    import lightning_gan
+
+    return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
+
+
 def create_plane():
     import plane
 
@@ -306,9 +313,13 @@ STATEFUL = {
         Codebook,
     )
 }
+ITERATIONS = {
+    name: with_points(getattr(iteration_steps, name)) for name in ("Accumulating", "Switching", "WithTrainer")
+}
 RECIPES = {create.__name__.removeprefix("create_"): create for create in test_recipes.RECIPES}
 EXAMPLES = {
     "flow_matching:create_step": create_flow,
+    "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
     "plane:Plane": create_plane,
     "two_stages:first_stage": lambda: create_stage("first_stage"),
@@ -319,7 +330,7 @@ EXAMPLES = {
 }
 """By the name of their file, and what it gives to `step=`."""
 
-CASES = STATEFUL | RECIPES | EXAMPLES | {"readme": create_readme, "guide": create_guide}
+CASES = STATEFUL | ITERATIONS | RECIPES | EXAMPLES | {"readme": create_readme, "guide": create_guide}
 
 
 class Measured:
@@ -336,6 +347,10 @@ class Measured:
         values = torch.cat([tensor.flatten() for tensor in sample.values()]).double()
         own = super().measure(batch, sample) if hasattr(super(), "measure") else {}
         return own | {"trace": values @ torch.arange(len(values)).double().cos()}
+
+
+def count_shards(case):
+    return 1 if case in [*ITERATIONS, "lightning_gan:Step"] else 2
 
 
 def create(case):

@@ -8,6 +8,7 @@ import math
 from unittest import mock
 
 import divco
+import iteration_steps
 import pytest
 import torch
 from divco._child.training import optimizers
@@ -212,6 +213,27 @@ class TestOnGpu:
         pair = Trial(WithState, workers=2, device="cuda")
         self.workers += [child.worker for child in pair.children]
         assert pair.train(4).hash() == self.start(WithState).train(4).hash()
+
+    @pytest.mark.parametrize(
+        ("fused", "is_scaled", "waits"), [(True, False, 0), (True, True, 0), (False, False, 1), (False, True, 1)]
+    )
+    def test_an_iteration_waits_only_for_an_optimizer_that_is_not_fused(self, fused, is_scaled, waits):
+        class Iteration(iteration_steps.Scaled):
+            def create_optimizer(self, lr):
+                self.scaler = torch.amp.GradScaler(enabled=is_scaled)
+                return optim.Adam(self.G.parameters(), lr, fused=fused)
+
+        trial = Trial(Iteration, shards=1, device="cuda")
+        self.workers.append(trial.worker)
+        trial.train(2, audits=[1])
+        training = trial.worker.training
+        batches = {"0": trial.find_batch(0)}
+        with counting() as counts:
+            send(training.compute, step=2, update="run", nodes=[0], batches=batches, later=[], shares=False)
+            send(training.apply, unreached=[], rates={}, decays={}, shares=False, changes=[])
+        assert counts["waits"] == waits
+        [record] = send(training.read_records)
+        assert record["optimizer_steps"] == [{"networks": ["G"], "is_skipped": False, "has_overflowed": False}]
 
     def test_a_method_after_an_update_costs_one_wait(self):
         self.assert_ordinary_steps(WithAfter, waits=1)

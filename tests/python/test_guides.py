@@ -103,6 +103,9 @@ class TestFirstHour(Guide):
         self.follow("docs/first-steps.md")
         self.assert_written("results/first/trials/0/samples/*.png", "new-cats/*.png", "results/rates/trials/1")
 
+    def test_iteration(self):
+        self.follow("docs/iterations.md", until="Somebody's trainer class")
+
     def test_own_networks(self):
         (self.folder / "my_networks.py").write_text(MY_NETWORKS)
         self.follow("docs/networks.md", until="Inputs and outputs")

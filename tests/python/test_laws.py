@@ -22,24 +22,24 @@ from conftest import KERNEL_VARIABLES
 from divco import recipes
 from divco._core import tensors
 from divco._state import descriptions
-from law_steps import CASES, STATEFUL
+from law_steps import CASES, ITERATIONS, STATEFUL, count_shards
 from stand_in import send
 
 STEPS = 6
 STOP = 3
 KILLED = ["DiffusersAverage", "Pool"]
-PACKAGES = ("diffusers", "matplotlib", "PIL")
+PACKAGES = ("diffusers", "lightning", "matplotlib", "PIL")
 PATIENCE_SECONDS = 900
 
 LOADING = """
 import json, sys, warnings, divco, law_steps
 
-sweep = divco.Sweep(sys.argv[1], server=sys.argv[2])
 found = {}
-for index in map(int, sys.argv[3:]):
+for trial in sys.argv[2:]:
+    sweep, index = trial.split("/")
     with warnings.catch_warnings():
         warnings.filterwarnings("error", module="__main__")
-        step = sweep[index].load()
+        step = divco.Sweep(sweep, server=sys.argv[1])[int(index)].load()
     found[step.case] = law_steps.measure(step, step.rows)
 print(json.dumps(found))
 """
@@ -57,7 +57,7 @@ class TestCases:
 
 
 def mark(case):
-    is_quick = case in STATEFUL and case != "DiffusersAverage"
+    is_quick = case in STATEFUL | ITERATIONS and case != "DiffusersAverage"
     return pytest.param(case, marks=[] if is_quick else [pytest.mark.long, pytest.mark.needs(*PACKAGES)])
 
 
@@ -82,17 +82,18 @@ def measure(trial, checkpoint):
 def test_every_step_can_be_measured_and_continued(case):
     create = functools.partial(law_steps.create, case)
     last = 4
-    whole = stand_in.Trial(create, workers=2)
+    shards = count_shards(case)
+    whole = stand_in.Trial(create, shards, workers=shards)
     checkpoints = {step: whole.train(step, audits=[2]).save() for step in range(1, last + 1)}
     expected = whole.hash(), measure(whole, checkpoints[last])
     assert whole.remark is None
 
     for stop in range(1, last):
-        continued = stand_in.Trial(create).load(stop, checkpoints[stop]).train(last)
+        continued = stand_in.Trial(create, shards).load(stop, checkpoints[stop]).train(last)
         assert (continued.hash(), measure(continued, continued.save())) == expected, f"after a stop at step {stop}"
 
     # A worker may measure an old checkpoint while it trains on.
-    measured = stand_in.Trial(create)
+    measured = stand_in.Trial(create, shards)
     first_results = [measure(measured.train(step), checkpoints[1]) for step in checkpoints]
     assert measured.hash() == expected[0]
     assert first_results == [first_results[0]] * last
@@ -105,6 +106,14 @@ def test_every_step_can_be_measured_and_continued(case):
 
 def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
     """Returns a trial for each case. Only sweeps of one name reuse each other's work."""
+    trials = {}
+    for shards in sorted(set(map(count_shards, cases))):
+        own = [case for case in cases if count_shards(case) == shards]
+        trials |= train_sweep(server, f"{name}-{shards}", own, steps, every, shards, min(workers, shards))
+    return trials
+
+
+def train_sweep(server, name, cases, steps, every, shards, workers):
     sweep = divco.run(
         step=f"{law_steps.__file__}:create",
         server=server,
@@ -114,7 +123,7 @@ def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
         seed=0,
         steps=steps,
         batch_size=8,
-        shards={"data": 2},
+        shards={"data": shards},
         checkpoint={"every": every},
         report_every=1,
         resources={"workers": workers},
@@ -161,7 +170,7 @@ def read_statuses(sweep):
 @pytest.mark.long
 @pytest.mark.needs(*PACKAGES)
 class TestProgram:
-    """Each fixture is one sweep, with a trial for each case that the selected tests have."""
+    """Each fixture has a trial for each case that the selected tests have."""
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -187,9 +196,8 @@ class TestProgram:
     @classmethod
     def loaded(cls, server, cases, whole):
         """The metrics that a new process computes."""
-        sweep = whole[cases[0]].id.partition("/")[0]
-        indexes = [str(trial.index) for trial in whole.values() if trial.state == "succeeded"]
-        command = [sys.executable, "-c", LOADING, sweep, server, *indexes]
+        trials = [trial.id for trial in whole.values() if trial.state == "succeeded"]
+        command = [sys.executable, "-c", LOADING, server, *trials]
         options = {"cwd": pathlib.Path(__file__).parent, "env": os.environ | KERNEL_VARIABLES}
         return json.loads(subprocess.check_output(command, timeout=PATIENCE_SECONDS, **options))
 
@@ -199,7 +207,7 @@ class TestProgram:
         assert loaded[case]["trace"] != pytest.approx(read_results(whole[case], STOP)[1]["trace"], rel=1e-7)
 
     @pytest.mark.filterwarnings("error::UserWarning:test_laws")
-    @pytest.mark.parametrize("case", [*STATEFUL, "cycle", "stylegan2"])
+    @pytest.mark.parametrize("case", [*STATEFUL, *ITERATIONS, "cycle", "stylegan2"])
     def test_load_into_gives_the_same_to_a_step_of_another_seed(self, case, whole):
         step = law_steps.create(case).eval()
         whole[case].load_into(step)

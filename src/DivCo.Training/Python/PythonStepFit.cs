@@ -75,7 +75,7 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
         select (field, path);
 
     /// <summary>Returns an error for each setting that would change what an iteration does by itself.</summary>
-    private static IEnumerable<string> FindUnusedByIteration(TrialSpec trial)
+    internal static IEnumerable<string> FindUnusedByIteration(TrialSpec trial)
     {
         foreach (var field in ParameterPath.In(trial))
         {

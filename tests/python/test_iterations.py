@@ -1,0 +1,285 @@
+"""Tests @divco.iteration with one shard against plain loops."""
+
+import functools
+import pathlib
+
+import divco
+import iteration_steps as steps
+import pytest
+import stand_in
+import torch
+from assertions import assert_mentions
+from divco._core.errors import StepError
+from stand_in import send
+from test_start_from import start
+from torch import nn
+from torch.utils.data import default_collate
+
+pytestmark = pytest.mark.usefixtures("unchecked_rows")
+
+Trial = functools.partial(stand_in.Trial, shards=1)
+KINDS = [
+    steps.Plain,
+    steps.Accumulating,
+    steps.NeverCleared,
+    steps.Scaled,
+    steps.ScaledAndFused,
+    steps.Switching,
+    steps.Averaged,
+    steps.WithClosure,
+    steps.Sparse,
+    steps.ByHand,
+    steps.WithInnerLoop,
+    steps.Wrapped,
+    steps.WithTrainer,
+]
+
+
+def run_loop(create, numbers):
+    divco.manual_seed(0)
+    step = create()
+    rows = step.load_data().train
+    for number in numbers:
+        indexes, _ = stand_in.choose_rows(len(rows), 1, number, 0)
+        divco.manual_seed(0, number, module=step)
+        step.run(default_collate([rows[index] for index in indexes]) | {"step": torch.tensor(float(number))})
+    return step
+
+
+def assert_same(trial, step):
+    torch.testing.assert_close(trial.worker.step.module.state_dict(), step.state_dict(), rtol=0, atol=0)
+
+
+def list_flags(trial, name):
+    return [[one[name] for one in record["optimizer_steps"]] for record in trial.records]
+
+
+def list_non_finite(trial):
+    return send(trial.worker.state.inspect_state)["non_finite"]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_it_gives_the_bits_of_a_plain_loop_through_audits_measurements_and_a_checkpoint(kind):
+    whole = Trial(kind).train(5, audits=[0, 1, 4])
+    checkpoint = whole.save()
+    whole.measure(checkpoint)
+    assert_same(whole.train(9), run_loop(kind, range(9)))
+    assert Trial(kind).load(5, checkpoint).train(9).hash() == whole.hash()
+    assert (whole.remark, whole.probed["warnings"]) == (None, [])
+
+
+def test_clip_and_after_do_what_the_lines_would():
+    class Marked(steps.Plain):
+        @divco.iteration(clip=0.1)
+        def run(self, batch):
+            super().run(batch)
+
+        @divco.after("run")
+        def limit(self, step):
+            self.G[0].weight.data.clamp_(-0.2, 0.2)
+
+    class Written(Marked):
+        def run(self, batch):
+            self.optimizer.zero_grad()
+            self.backward(batch)
+            nn.utils.clip_grad_norm_(self.G.parameters(), 0.1)
+            self.optimizer.step()
+            self.limit(batch["step"])
+
+    assert_same(Trial(Marked).train(3, audits=[1]), run_loop(Written, range(3)))
+
+
+def test_a_measurement_leaves_pending_gradients_alone():
+    class Probing(steps.Accumulating):
+        def measure(self, batch, sample):
+            with torch.enable_grad():
+                self.backward(batch)
+            return {"error": self.G[0].weight.grad.norm()}
+
+    trial = Trial(Probing).train(1)
+    assert trial.measure() == Trial(Probing).measure(trial.save())
+    assert_same(trial.train(2), run_loop(Probing, range(2)))
+
+
+def test_a_checkpoint_has_no_cleared_gradients():
+    assert list(Trial(steps.ByHand).train(2).save()[1]) == ["state.json"]
+
+
+class TestCurves:
+    @pytest.mark.parametrize(
+        ("kind", "names"),
+        [
+            (steps.Plain, [["run"]] * 2),
+            (steps.NeverCleared, [[]] * 2),
+            (steps.Accumulating, [["mse"], ["mse", "norm"]]),
+        ],
+    )
+    def test_they_are_what_the_iteration_returns(self, kind, names):
+        assert [list(record["losses"][0]["curves"]) for record in Trial(kind).train(2).records] == names
+
+    def test_norms_and_rates_are_those_of_the_optimizers_step(self):
+        first, second = Trial(steps.Accumulating).train(2).records
+        assert (first["norms"], first["rates"]) == ({}, {})
+        assert (second["norms"]["G"], second["rates"]["G"]) == pytest.approx((0.1, 0.005), rel=1e-4)
+
+
+class TestRefusals:
+    def test_networks_outside_the_step_get_their_line(self):
+        class Bare(steps.WithTrainer):
+            def __init__(self):
+                super().__init__()
+                del self.G, self.D
+
+        with pytest.raises(StepError) as error:
+            Trial(Bare)
+        assert_mentions(error.value, "`self.netG = self.model.netG; self.critics_0 = self.model.critics[0]`")
+
+    def test_an_undeclared_pool_gets_its_line(self):
+        class Undeclared(steps.WithTrainer):
+            per_shard = ()
+
+        with pytest.raises(StepError) as error:
+            Trial(Undeclared).train(5, audits=[2, 4])
+        assert_mentions(error.value, 'per_shard = ("model.pool",)')
+
+    @pytest.mark.parametrize(
+        ("change", "words"),
+        [
+            (lambda step: setattr(step, "optimizer", torch.optim.SGD(step.parameters())), ["SGD", "G.0.weight"]),
+            (lambda step: step.optimizer.add_param_group({"params": torch.ones(1)}), ["of G", "requires_grad"]),
+        ],
+    )
+    def test_a_late_optimizer_or_group_is_named(self, change, words):
+        class Late(steps.Plain):
+            def run(self, batch):
+                if batch["step"] == 3:
+                    change(self)
+                super().run(batch)
+
+        trial = Trial(Late).train(3)
+        with pytest.raises(StepError) as error:
+            trial.train(4)
+        assert_mentions(error.value, "__init__", *words)
+
+    def test_no_update_can_train_beside_it(self):
+        class Both(steps.Plain):
+            @divco.update("G")
+            def extra(self, batch): ...
+
+        with pytest.raises(StepError, match="extra"):
+            Trial(Both)
+
+    def test_the_mark_takes_no_network(self):
+        with pytest.raises(TypeError, match="'G'"):
+            divco.iteration("G")
+
+
+class TestNotFinite:
+    def test_a_bad_gradient_skips_its_optimizers_step(self):
+        trial = Trial(steps.Plain, arguments={"bad_row": 4}).train(2)
+        assert list_non_finite(trial) == []
+        assert list_flags(trial.train(3, audits=[2]), "is_skipped") == [[False], [True], [False]]
+        assert_same(trial, run_loop(steps.Plain, [0, 2]))
+
+    @pytest.mark.parametrize("kind", [steps.Scaled, steps.ScaledAndFused])
+    def test_an_overflow_is_normal_until_the_scale_is_1(self, kind):
+        trial = Trial(kind).train(1)
+        assert (list_flags(trial, "has_overflowed"), list_non_finite(trial)) == ([[True]], [])
+        hopeless = Trial(kind, arguments={"bad_row": [*range(steps.ROWS)]}).train(20)
+        assert list_flags(hopeless, "is_skipped") == [[True]] * 20
+        assert list_flags(hopeless, "has_overflowed") == [[True]] * 19 + [[False]]
+
+    @pytest.mark.parametrize("kind", [steps.Plain, steps.Accumulating, steps.Scaled])
+    def test_an_examination_finds_the_rows_and_leaves_no_trace(self, kind):
+        trial = Trial(kind, arguments={"bad_row": 0})
+        bad = trial.find_batch(0)
+        before = trial.train(1).hash()
+        examine = functools.partial(send, trial.worker.checks.examine, step=0, update="run", shard=0, redraw=0)
+        assert_mentions(examine(batch=bad, seconds=600)["fault"], "G.0.weight", 'batch["x"]')
+        assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "obstacle": None}
+        assert trial.hash() == before
+
+    def test_a_spoiled_buffer_is_found_and_traced(self):
+        trial = Trial(steps.Normalized, arguments={"bad_row": 4})
+        send(trial.worker.checks.watch_state)
+        assert list_non_finite(trial.train(2)) == ["G.1.running_mean", "G.1.running_var"]
+        assert_mentions(send(trial.worker.checks.read_watched_state)["fault"], "G.1.running_mean", 'batch["x"]')
+
+
+class TestStartFrom:
+    @pytest.mark.parametrize("is_fork", [True, False])
+    @pytest.mark.parametrize("kind", [steps.Accumulating, steps.Scaled, steps.Switching, steps.WithTrainer])
+    def test_an_unchanged_step_trains_on(self, kind, is_fork):
+        trial, answer = start(Trial(kind).train(5), kind, is_fork, shards=1)
+        assert answer["restarted"] == []
+        assert_same(trial.train(9), run_loop(kind, range(9)))
+
+    def test_another_rate_keeps_the_place_in_the_schedule(self):
+        source = Trial(steps.Accumulating).train(5)
+        fork, _ = start(source, steps.Accumulating, shards=1, arguments={"lr": 0.1})
+        old, new = (trial.train(8).records[-1]["rates"]["G"] for trial in (source, fork))
+        assert new == pytest.approx(2 * old)
+
+
+@pytest.mark.long
+class TestProgram:
+    SETTINGS = {"seed": 0, "batch_size": 4, "shards": {"data": 1}, "progress": False}
+
+    def test_a_kill_and_an_error_in_mid_iteration_leave_the_bits_of_a_plain_loop(self, server):
+        orders = [pathlib.Path("kill"), pathlib.Path("raise")]
+        for order in orders:
+            order.touch()
+        trial = divco.run(step=steps.WithTrainer, server=server, steps=10, checkpoint={"every": 5}, **self.SETTINGS)[0]
+        assert trial.state == "succeeded", trial.reason
+        assert not any(order.exists() for order in orders)
+
+        divco.manual_seed(0)
+        step = steps.WithTrainer()
+        for number in range(10):
+            rows = trial.batch(number + 1).shards[0]
+            divco.manual_seed(0, number)
+            step.run(rows | {"step": torch.tensor(float(number))})
+        torch.testing.assert_close(trial.load().state_dict(), step.state_dict(), rtol=0, atol=0)
+        replay = trial.replay(8)
+        assert (replay.difference, list(replay.losses["run"])) == (None, ["g", "d"])
+
+    def test_a_bad_row_is_named_and_a_spoiled_state_is_not_saved(self, server):
+        kinds = {"arguments.kind": ["Accumulating", "Normalized"]}
+        create = f"{steps.__file__}:create_with_bad_row"
+        sweep = divco.run(step=create, server=server, method="grid", parameters=kinds, steps=12, **self.SETTINGS)
+        print(
+            sweep[0].remark,
+            sweep[1].reason,
+            sweep[0].metrics,
+            [f.read_text() for f in pathlib.Path("results").rglob("*skip*")],
+        )
+        assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 1)
+        assert_mentions(sweep[1].reason, "G.1.running_mean", 'batch["x"]', "can't undo")
+        assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))
+
+
+@pytest.mark.long
+@pytest.mark.needs("lightning")
+def test_the_lightning_example_has_the_bits_of_its_trainer():
+    import lightning
+    from law_steps import create_lightning
+
+    class Seeding(lightning.Callback):
+        def on_train_batch_start(self, trainer, module, batch, number):
+            divco.manual_seed(0, number)
+
+    batches = list(torch.randn(5, stand_in.ROWS, 2))
+    example, _ = create_lightning()
+
+    class Step(type(example)):
+        def load_data(self):
+            return [{"point": point} for point in torch.cat(batches)]
+
+    trial = Trial(Step).train(5, audits=[0, 2])
+    divco.manual_seed(0)
+    gan = type(example.gan)(example.gan.lr)
+    trainer = lightning.Trainer(accelerator="cpu", max_epochs=1, barebones=True, callbacks=[Seeding()])
+    trainer.fit(gan, torch.utils.data.DataLoader(batches, batch_size=None))
+    assert_same(trial, nn.ModuleDict({"gan": gan}))
+    assert list(trial.records[0]["norms"]) == ["gan.generator", "gan.discriminator"]
+    assert (trial.remark, trial.probed["warnings"]) == (None, [])
