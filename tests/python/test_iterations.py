@@ -38,11 +38,11 @@ KINDS = [
 def run_loop(create, numbers):
     divco.manual_seed(0)
     step = create()
-    rows = step.load_data().train
+    data = step.load_data()
     for number in numbers:
-        indexes, _ = stand_in.choose_rows(len(rows), 1, number, 0)
+        batch = default_collate([data.train[index] for index in data.batch_sampler[number]])
         divco.manual_seed(0, number, module=step)
-        step.run(default_collate([rows[index] for index in indexes]) | {"step": torch.tensor(float(number))})
+        step.run(batch | {"step": torch.tensor(float(number))})
     return step
 
 
@@ -233,28 +233,19 @@ class TestProgram:
         assert trial.state == "succeeded", trial.reason
         assert not any(order.exists() for order in orders)
 
-        divco.manual_seed(0)
-        step = steps.WithTrainer()
-        for number in range(10):
-            rows = trial.batch(number + 1).shards[0]
-            divco.manual_seed(0, number)
-            step.run(rows | {"step": torch.tensor(float(number))})
-        torch.testing.assert_close(trial.load().state_dict(), step.state_dict(), rtol=0, atol=0)
+        step = run_loop(steps.WithTrainer, range(10))
+        torch.testing.assert_close(trial.load(step=10).state_dict(), step.state_dict(), rtol=0, atol=0)
         replay = trial.replay(8)
         assert (replay.difference, list(replay.losses["run"])) == (None, ["g", "d"])
 
     def test_a_bad_row_is_named_and_a_spoiled_state_is_not_saved(self, server):
         kinds = {"arguments.kind": ["Accumulating", "Normalized"]}
         create = f"{steps.__file__}:create_with_bad_row"
-        sweep = divco.run(step=create, server=server, method="grid", parameters=kinds, steps=12, **self.SETTINGS)
-        print(
-            sweep[0].remark,
-            sweep[1].reason,
-            sweep[0].metrics,
-            [f.read_text() for f in pathlib.Path("results").rglob("*skip*")],
-        )
-        assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 1)
-        assert_mentions(sweep[1].reason, "G.1.running_mean", 'batch["x"]', "can't undo")
+        sweep = divco.run(step=create, server=server, method="grid", parameters=kinds, steps=120, **self.SETTINGS)
+        skips = pathlib.Path("results", sweep.id, "trials/0/skips.jsonl").read_text()
+        assert_mentions(skips, "Step 4 skipped the update G", "since step 3", "The cause is row 9")
+        assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 10)
+        assert_mentions(sweep[1].reason, "after step 100", "G.1.running_mean", 'batch["x"]', "can't undo")
         assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))
 
 

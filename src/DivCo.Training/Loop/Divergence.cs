@@ -18,7 +18,7 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
         var excess = SkipLimit.FindExcess(replica.History.Skips, isLast ? replica.Config.Steps : null);
 
         // Weights that aren't finite cause skips, so they are the better reason.
-        if ((checksState || excess is not null) && replica.ListNonFinite() is [_, ..] names)
+        if ((checksState || excess is not null || MayBeSpoiled(replica)) && replica.ListNonFinite() is [_, ..] names)
         {
             var named = string.Join(", ", names.Take(MaxNamed).Select(name => Violation.Shorten(name)));
             var others = names.Count > MaxNamed ? $" and {names.Count - MaxNamed} more" : "";
@@ -46,5 +46,18 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
             _ => "the training has diverged",
         };
         return new($"{verdict}: {Reason}\n{explanation}");
+    }
+
+    /// <summary>Returns true soon after an iteration has met a NaN. That may have stayed in its state, and the next checkpoint can be hours away.</summary>
+    private static bool MayBeSpoiled(Replica replica)
+    {
+        if (!replica.IsIteration || replica.Step % SkipLimit.CheckEvery != 0)
+        {
+            return false;
+        }
+
+        var history = replica.History;
+        var hasSkipped = history.Skips.Recent.Any(skip => skip.Step > replica.Step - SkipLimit.CheckEvery);
+        return hasSkipped || !history.Losses.Values.All(double.IsFinite);
     }
 }

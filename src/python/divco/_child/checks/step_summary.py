@@ -142,7 +142,7 @@ def _describe_iteration(training: Training, name: str) -> list[str]:
     saved = []
     for entry in training.optimizers.entries:
         kinds = [type(one).__name__ for one in (entry.optimizer, *entry.schedulers)]
-        saved.append(f"the {' and '.join(kinds)} of {entry.name}")
+        saved.append(f"the optimizer of {entry.name} ({', '.join(kinds)})")
     saved += [f"a {type(scaler).__name__}" for scaler in training.optimizers.scalers]
     return [
         f"the iteration {name} trains {format_names(step.networks)}; only its own code moves its schedulers",
