@@ -11,6 +11,7 @@ import divco
 import iteration_steps
 import pytest
 import torch
+from deferred_steps import Gan
 from divco._child.training import optimizers
 from ordinary_steps import Base
 from stand_in import Trial, send
@@ -201,6 +202,22 @@ class TestOnGpu:
 
     def test_clipping_averages_and_skips_need_no_wait_and_no_copy(self):
         self.assert_ordinary_steps(Wide, waits=0)
+
+    def test_nor_do_the_guards_of_an_iteration_with_several_shards(self):
+        class Fused(Gan):
+            def prepare(self):
+                self.g = torch.optim.Adam(self.G.parameters(), fused=True)
+                self.d = torch.optim.Adam(self.D.parameters(), fused=True)
+
+            @divco.iteration(clip=1)
+            def run(self, batch):
+                return super().run(batch)
+
+        trial = self.start(Fused).train(2, audits=[1])
+        with counting() as counts:
+            compute(trial, "run")
+            apply(trial)
+        assert counts["waits"] == 0
 
     def test_nor_does_an_own_fused_Adam(self):
         self.assert_ordinary_steps(OwnAdam, waits=0)

@@ -61,11 +61,9 @@ internal sealed class PythonChild : IDisposable
     /// </summary>
     public bool TryForgetFailure()
     {
-        var isIntact =
-            _failure
-                is { Fault: ChildFault.Shortage or ChildFault.Raised or ChildFault.Interrupted }
-                    or { IsStateIntact: true }
-            && _lastRequest is IKeepsStateOnFailure;
+        var isIntact = _failure is { Fault: ChildFault.Shortage or ChildFault.Raised or ChildFault.Interrupted }
+            ? _lastRequest is IKeepsStateOnFailure
+            : _failure is { IsStateIntact: true };
         _failure = isIntact ? null : _failure;
         return isIntact;
     }

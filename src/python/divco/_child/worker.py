@@ -26,6 +26,7 @@ from divco._child.process.interruption import Interruption
 from divco._child.training import construction
 from divco._child.training.buffers import BufferChanges
 from divco._child.training.carried import Carried
+from divco._child.training.deferred import DeferredIteration
 from divco._child.training.direct_route import Route
 from divco._child.training.gradient_sums import Slots
 from divco._child.training.iteration import DirectIteration
@@ -234,9 +235,8 @@ class Worker(messages.Child):
 
         opened.optimizers.configure(optimizers, count_epochs)
         roots = {"step": step.module, "optimizers": [entry.optimizer for entry in opened.optimizers.entries]}
-        if step.iteration and step.shards > 1:
-            raise StepError(f"{step.iteration} is an iteration, which has one shard; set shards.data: 1")
-        create_training = DirectIteration if step.iteration else Training
+        iteration = DirectIteration if step.shards == 1 else DeferredIteration
+        create_training = iteration if step.iteration else Training
         training = create_training(
             step,
             opened.seed,

@@ -39,7 +39,7 @@ def examine_shard(
         seconds: The time limit for finding the origin. None to leave that out, and to use the training's own kernels.
     """
     tracer = None if seconds is None else _create_tracer(training, state, rows, seconds)
-    if isinstance(training, DirectIteration) and training.step.shards == 1:
+    if isinstance(training, DirectIteration):
         with rehearsals.experiment():
             return _examine_iteration(training, step, rows, tracer)
     buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}

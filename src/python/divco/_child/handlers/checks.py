@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 
 from divco._bundle.bundle import Bundle
-from divco._child.checks import process_group
+from divco._child.checks import direct_form, process_group
 from divco._child.checks.audit import Audit
 from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
@@ -18,6 +18,7 @@ from divco._child.checks.rehearsals import Call, Plan, Rehearsals
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
+from divco._child.training.deferred import DeferredIteration
 from divco._child.training.state import State
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError, require, summarize
@@ -104,7 +105,10 @@ class Checks(messages.ChecksRole):
         try:
             self.trainer.batches.audit(batch)
             with self.device.checking():
-                return Audit(self.rehearsals, plan, self.device).run(may_train, expected)
+                result = Audit(self.rehearsals, plan, self.device).run(may_train, expected)
+                if isinstance(self.trainer.training, DeferredIteration):
+                    direct_form.compare(self.trainer.training, self.rehearsals, plan, self.device)
+                return result
         except StepError as error:
             if type(error) is not StepError:  # a fault of a row or of this machine
                 raise

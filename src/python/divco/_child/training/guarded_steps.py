@@ -28,7 +28,7 @@ class GuardedSteps:
         self._scale: Tensor | None = None
 
     def __call__(self, call: StepCall) -> object:
-        self._note_rates(call.entry)
+        self._rates = call.entry.read_rates() | self._rates
         if call.scaler:
             return self._run_scaled(call, call.scaler)
         return self._run_closure(call) if call.has_closure else self._run(call)
@@ -97,12 +97,6 @@ class GuardedSteps:
                 norms.append(_measure_norm(gradients))
                 self._norms.setdefault(network, {})[entry.name] = norms[-1]
         return norms
-
-    def _note_rates(self, entry: Entry) -> None:
-        for network, part in entry.parts.items():
-            rate = entry.optimizer.param_groups[part.group].get("lr")
-            if rate is not None:
-                self._rates.setdefault(network, rate.clone() if isinstance(rate, Tensor) else float(rate))
 
     def _note_step(self, entry: Entry, is_skipped: Tensor | bool, has_overflowed: Tensor | bool = False) -> None:
         self._steps.append({"networks": list(entry.parts), "is_skipped": is_skipped, "has_overflowed": has_overflowed})

@@ -25,12 +25,24 @@ class Prepared(Computed):
 
 
 @dataclasses.dataclass
-class DirectIteration(Training):
-    """The user's code runs in `apply`, because it changes the state. A failure there loses that state."""
+class Iteration(Training):
+    """The training of a step with an iteration, on any number of shards."""
 
     def __post_init__(self) -> None:
         [self.name] = self.step.updates
         self._calls = StepCalls(self.step, self.optimizers)
+
+    def call(self, step: int, shard: int, rows: Mapping[str, Any], on_step: OnStep) -> Outcome:
+        """Calls the user's method. `on_step` decides what each step of an optimizer does."""
+        self.generators.seed_iteration(self.seed, step, shard)
+        with torch.enable_grad(), self._calls.intercepting(on_step), interruption.allowed():
+            result = getattr(self.step.module, self.name)(create_batch(rows, step))
+        self.switches.check(self.name)
+        return read_reported(self.name, result)
+
+
+class DirectIteration(Iteration):
+    """The user's code runs in `apply`, because it changes the state. A failure there loses that state."""
 
     def compute(
         self,
@@ -53,11 +65,3 @@ class DirectIteration(Training):
             self.generators.seed(self.seed, computed.step, self.name, "apply")
             self.call_afters(computed, shards)
         return steps.create_record(self.losses.list_curves(self.name, outcome))
-
-    def call(self, step: int, shard: int, rows: Mapping[str, Any], on_step: OnStep) -> Outcome:
-        """Calls the user's method. `on_step` decides what each step of an optimizer does."""
-        self.generators.seed_iteration(self.seed, step, shard)
-        with torch.enable_grad(), self._calls.intercepting(on_step), interruption.allowed():
-            result = getattr(self.step.module, self.name)(create_batch(rows, step))
-        self.switches.check(self.name)
-        return read_reported(self.name, result)

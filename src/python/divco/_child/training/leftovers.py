@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 GRADIENTS = "gradients"
 """The start of the names of pending gradients in checkpoints."""
+DROPPED = "dropped"
 
 
 class Leftovers:
@@ -16,6 +17,8 @@ class Leftovers:
     def __init__(self, module: nn.Module, parameters: Mapping[str, Tensor]):
         self._weights = [(name, weight, weight.requires_grad) for name, weight in parameters.items()]
         self._layers = [(path, layer, layer.training) for path, layer in module.named_modules()]
+        self.dropped: dict[str, int] = {}
+        """Several shards keep no gradients, but a `Pending` for each weight that would have one."""
 
     def capture(self) -> dict[str, dict[str, Any]]:
         """Returns the leftovers by their kinds, with the live gradients.
@@ -24,6 +27,7 @@ class Leftovers:
         """
         return {
             GRADIENTS: {name: _pack(weight.grad) for name, weight, _ in self._weights if weight.grad is not None},
+            DROPPED: self.dropped,
             "requires_grad": {
                 name: not first for name, weight, first in self._weights if weight.requires_grad != first
             },
@@ -32,6 +36,7 @@ class Leftovers:
 
     def install(self, captured: Mapping[str, Mapping[str, Any]]) -> None:
         """Reverses `capture`."""
+        self.dropped = dict(captured[DROPPED])
         for name, weight, first in self._weights:
             weight.grad = _unpack(captured[GRADIENTS].get(name), weight)
             weight.requires_grad_(captured["requires_grad"].get(name, first))

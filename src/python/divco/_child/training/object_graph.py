@@ -98,7 +98,7 @@ def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
     if issubclass(kind, (list, tuple, collections.deque)):
         return _name_parts(path, enumerate(value))
     if issubclass(kind, types.ModuleType):
-        return [(value.__name__, vars(value))] if _is_own_file(vars(value).get("__file__")) else []
+        return [(value.__name__, vars(value))] if is_own_file(vars(value).get("__file__")) else []
     if issubclass(kind, type):
         members = _name_parts(value.__name__, vars(value).items()) if _is_own_class(value) else []
         return members + [(path, base) for base in value.__bases__]
@@ -117,7 +117,7 @@ def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
 
 def _list_function_parts(path: str, function: types.FunctionType) -> list[tuple[str, object]]:
     wrapped = [(path, vars(function).get("__wrapped__"))]
-    if not _is_own_file(function.__code__.co_filename):
+    if not is_own_file(function.__code__.co_filename):
         return wrapped
     name = function.__name__
     cells = zip(function.__code__.co_freevars, function.__closure__ or ())
@@ -168,13 +168,13 @@ def _is_opaque(kind: type) -> bool:
 
 
 @functools.cache
-def _is_own_file(file: object) -> bool:
+def is_own_file(file: object) -> bool:
     return isinstance(file, str) and is_own(file)
 
 
 def _is_own_class(kind: type) -> bool:
     files = [part.__code__.co_filename for part in vars(kind).values() if type(part) is types.FunctionType]
-    return kind.__module__ == "__main__" or any(map(_is_own_file, files))
+    return kind.__module__ == "__main__" or any(map(is_own_file, files))
 
 
 def read_attributes(value: object) -> dict[str, object]:
@@ -379,7 +379,7 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
         return _CellCopy
     if kind is _MEMO:
         code = getattr(value.__wrapped__, "__code__", None)
-        return _MemoCopy if code and _is_own_file(code.co_filename) else None
+        return _MemoCopy if code and is_own_file(code.co_filename) else None
     return _SlotsCopy if not _is_opaque(kind) and _list_slots(value) else None
 
 

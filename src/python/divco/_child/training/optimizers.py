@@ -100,6 +100,15 @@ class Entry:
         """The sum of the factors by which the schedulers now multiply the first rate of each group."""
         return sum_factors(self.optimizer.param_groups)
 
+    def read_rates(self) -> dict[str, Tensor | float]:
+        """Returns the present rate of each of the `parts`."""
+        rates: dict[str, Tensor | float] = {}
+        for network, part in self.parts.items():
+            rate = self.optimizer.param_groups[part.group].get("lr")
+            if rate is not None:
+                rates[network] = rate.clone() if isinstance(rate, Tensor) else float(rate)
+        return rates
+
     def observe(self, loss: Tensor) -> None:
         """Gives an update's loss to each ReduceLROnPlateau, or keeps it for the epoch's end."""
         for scheduler, interval in zip(self.schedulers, self.intervals):

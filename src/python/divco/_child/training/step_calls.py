@@ -29,13 +29,18 @@ class StepCall:
 
     Attributes:
         run: Makes the real call, and returns its result.
+        arguments: Those that aren't None.
         scaler: None if the iteration calls the optimizer itself.
     """
 
     entry: Entry
     run: Callable[[], object]
-    has_closure: bool
+    arguments: list[Any]
     scaler: GradScaler | None
+
+    @property
+    def has_closure(self) -> bool:
+        return any(map(callable, self.arguments))
 
 
 OnStep = Callable[[StepCall], object]
@@ -88,7 +93,7 @@ class StepCalls:
             return run()
         self._on_step = None  # a scaler calls its optimizer
         try:
-            return on_step(StepCall(entry, run, any(map(callable, given)), scaler))
+            return on_step(StepCall(entry, run, [one for one in given if one is not None], scaler))
         finally:
             self._on_step = on_step
 

@@ -77,7 +77,7 @@ class Places:
         self.networks = {
             network: self.layout.find_ranges(by_name[name] for name in step.networks[network])
             for network in step.updates[update].networks
-            if has_sum
+            if has_sum and step.networks[network]
         }
         self.buffers = buffers.reserve(self.layout) if has_sum else []
 
@@ -133,7 +133,7 @@ class Training:
             gradients = {i: weight.grad for i, weight in enumerate(places.weights) if weight.grad is not None}
             with torch.no_grad():
                 parts = {places.gradients[i]: as_real(gradient.to_dense()) for i, gradient in gradients.items()}
-                parts |= {} if outcome.loss is None else {places.loss: outcome.loss}
+                parts |= {} if outcome.loss is None or self.step.iteration else {places.loss: outcome.loss}
                 parts = self._weigh(parts, places, outcome.count)
                 parts |= self.buffers.describe(shard, places.buffers)
                 combine(self.slots[slot], parts)
@@ -212,9 +212,7 @@ class Training:
         self.states.commit(computed.changes, is_skipped)
         computed.changes.release()
         self.generators.seed(self.seed, computed.step, update, "apply")
-        self.optimizers.clip(update, norms)
-        self.optimizers.step(rates, views[places.loss], is_skipped)
-        self.step.prepare(None)
+        self._optimize(computed, norms, rates, views[places.loss], is_skipped)
         self.call_afters(computed, shards)
         return record
 
@@ -224,6 +222,19 @@ class Training:
                 self.buffers.call_after(method, create_number(computed.step))
             self.switches.check(method)
             self.step.check_flags(method)
+
+    def _optimize(
+        self,
+        computed: Computed,
+        norms: Mapping[str, Tensor],
+        rates: Mapping[str, float],
+        loss: Tensor,
+        is_skipped: Tensor | None,
+    ) -> None:
+        """Applies the gradients that the weights have, and removes them."""
+        self.optimizers.clip(computed.update, norms)
+        self.optimizers.step(rates, loss, is_skipped)
+        self.step.prepare(None)
 
     def _can_skip_on_device(self, computed: Computed) -> bool:
         if self.step.afters[computed.update]:
