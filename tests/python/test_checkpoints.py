@@ -34,8 +34,9 @@ class Denoiser(nn.Module):
         return (self.G(batch["image"] + noise) - noise).square()
 
     def sample(self, batch):
-        with open("samplers", "a") as file:
-            print(os.getpid(), file=file)
+        if batch["step"] > 0:  # one worker has also been the check
+            with open("samplers", "a") as file:
+                print(os.getpid(), file=file)
         images = torch.randn_like(batch["image"])
         for _ in range(20):
             images = images - self.G(images) / 20

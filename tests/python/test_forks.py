@@ -78,6 +78,26 @@ class TestForks:
         files = [os.readlink(file) for file in pathlib.Path(f"/proc/{child}/fd").iterdir() if int(file.name) > 2]
         assert sum(file.startswith("socket:") for file in files) == 1, files
 
+    def test_kept_files_go_to_one_client_with_their_device_and_to_no_child(self):
+        def ask(request, *files):
+            connection = self.connect()
+            connection.send(b"client")
+            connection.recv(64)
+            socket.send_fds(connection, [request], files)
+            return socket.recv_fds(connection, 64, 1)[:2]
+
+        own, kept = map(self.cleanup.enter_context, socket.socketpair())
+        own.settimeout(PATIENCE_SECONDS)
+        ask(b"keep a", kept.fileno())
+        kept.close()
+        self.fork()
+        assert ask(b"take b") == (b"no", [])
+        assert ask(b"find a") == (b"yes", [])
+        _, [taken] = ask(b"take a")
+        assert ask(b"take a") == (b"no", [])
+        os.close(taken)
+        assert own.recv(1) == b""
+
     def test_a_child_imports_anew_after_an_installation(self, folder):
         def is_new_python():
             _, child = self.fork()

@@ -40,8 +40,13 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
     /// <param name="isJob">True if the sweep's name is its id, unless the command line chooses one.</param>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
+    /// <param name="foundNew">Gets the spec before the check of a Python step, if servers may already start.</param>
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
-    public async Task<ChosenSweep> PrepareAsync(bool isJob, Func<SweepSpec, Task> checkMachine)
+    public async Task<ChosenSweep> PrepareAsync(
+        bool isJob,
+        Func<SweepSpec, Task> checkMachine,
+        Func<SweepSpec, Task>? foundNew = null
+    )
     {
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(_instructions));
@@ -49,9 +54,19 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var own = arguments.GetValue(Arguments.Id) is { } id ? new ResultsLayout(results).GetSweep(id) : null;
         var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
         var written = (isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve()).RequireTrust();
+        using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Spec));
+            var finder = new SweepFinder(source, sweeps, terminal, cancel) { Named = own?.Id };
+            if (
+                foundNew is not null
+                && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck
+                && finder.IsSurelyNew(written.Spec)
+            )
+            {
+                await foundNew(written.Spec);
+            }
         }
 
         var file = await CheckAsync(written);
@@ -60,7 +75,6 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             return new(own.Id, source.Continue(file, SweepFile.Read(own.SpecPath).Spec, isNamed: true), Call: null);
         }
 
-        using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         var named = own?.Id ?? (isJob && !arguments.GetValue(Arguments.IdFromSettings) ? file.Spec.Name : null);
         _start = await RecomputedStart.FindAsync(sweeps, file.Spec, named, arguments, terminal, cancel);
         return await new SweepFinder(source, sweeps, terminal, cancel) { Named = named, Start = _start }.ChooseAsync(
@@ -101,6 +115,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var check = new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel)
         {
             Instructions = _instructions,
+            KeepsChild = SlurmJob.Current is not { Tasks: > 1 }, // otherwise, another task may get its GPU
             Results = arguments.GetValue(Arguments.Results),
         };
         var file = await check.RunAsync(written);
@@ -118,7 +133,6 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     private async Task<ExitCode> RunHereAsync()
     {
-        // 1. Check the devices, the sweep and the images before starting a server.
         var processes = arguments.GetValue(Arguments.Processes);
         var choice = arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All;
         var machine = choice;
@@ -127,7 +141,30 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             _instructions = CpuInstructions.ForNewSweep;
         }
 
-        var chosen = await PrepareAsync(isJob: false, async complete =>
+        // 1. Check the devices, the sweep and the images. The servers of a new sweep start meanwhile.
+        var results = arguments.GetValue(Arguments.Results)!;
+        await using var start = new RunServers(results, terminal.WriteInfo, cancel);
+        List<string> remarks = [];
+        var chosen = await PrepareAsync(isJob: false, CheckMachineAsync, BeginEarlyAsync);
+        if (chosen.Finished is { } finished)
+        {
+            await terminal.ShowAsync(new[] { finished }.ToAsyncEnumerable());
+            terminal.WriteSweep(finished);
+            MentionBoard(Path.GetFullPath(results));
+            return SweepCommands.GetExitCode(finished);
+        }
+
+        // 2. Start the servers, or wait for them.
+        if (!start.HasBegun)
+        {
+            await BeginAsync(chosen.Spec, chosen.Call?.Continues ?? chosen.Id);
+        }
+
+        remarks.ForEach(terminal.WriteInfo);
+        var (servers, folder) = await start.UseAsync();
+        return await TrainAsync(chosen, servers, folder);
+
+        async Task CheckMachineAsync(SweepSpec complete)
         {
             machine = await LocalMachine.ResolveForServersAsync(
                 choice,
@@ -136,19 +173,31 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                 cancel
             );
             CheckMachine(complete, machine, processes);
-        });
-        var spec = chosen.Spec;
+        }
+
+        // A server must know which GPUs have hung in the check, and a recomputed start chooses the CPU instructions.
+        Task BeginEarlyAsync(SweepSpec spec) =>
+            machine.Gpus.Count > 0 || spec.Trial is { HasStartFrom: true }
+                ? Task.CompletedTask
+                : BeginAsync(spec, continued: null);
+
+        Task BeginAsync(SweepSpec spec, string? continued) =>
+            start.BeginAsync(locked => PlanServers(spec, continued, machine, locked, remarks.Add));
+    }
+
+    /// <summary>Chooses the devices and the CPU instructions of the servers.</summary>
+    /// <param name="continued">Id of the sweep whose checkpoints they may load. Null if there is none.</param>
+    private List<LocalServerOptions> PlanServers(
+        SweepSpec spec,
+        string? continued,
+        DeviceChoice machine,
+        ResultsFolder folder,
+        Action<string> remark
+    )
+    {
+        var processes = arguments.GetValue(Arguments.Processes);
         var planned = DeviceAssignment.Complete(spec);
         var devices = AssignDevices(planned, machine, processes);
-
-        // 2. Start the servers.
-        using var folder = new ResultsFolder(arguments.GetValue(Arguments.Results)!);
-        await LeftoverServers.WaitForExitAsync(
-            folder.Path,
-            "submit the sweep to it with 'divco submit FILE', choose another folder",
-            terminal.WriteInfo,
-            cancel
-        );
         var options = devices.Select(
             (each, i) =>
                 CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
@@ -170,26 +219,25 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         if (
             machine.Gpus.Count == 0
             && CpuInstructions.Select(
-                CheckpointFolder.FindHardwareClass(folder.Layout.GetSweep(chosen.Call?.Continues ?? chosen.Id))
+                continued is null ? null : CheckpointFolder.FindHardwareClass(folder.Layout.GetSweep(continued))
             )
                 is { } instructions
         )
         {
-            terminal.WriteInfo(instructions);
+            remark(instructions);
         }
 
         if (DeviceAssignment.ExplainIdle(planned, choice.IsDefinite ? devices : [machine]) is { } idle)
         {
-            terminal.WriteInfo(idle);
+            remark(idle);
         }
 
         var choices = devices.Distinct().ToList();
         var suffix = choices.Count == 1 && processes > 1 ? " each" : "";
-        terminal.WriteInfo(
+        remark(
             $"starting {CountText.Format(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
-        await using var servers = await ServerGroup.StartAsync([.. options], terminal.WriteInfo, cancel);
-        return await TrainAsync(chosen, servers, folder);
+        return [.. options];
     }
 
     /// <summary>Trains the sweep on running servers, and shows its progress. When cancelled, stops the sweep with checkpoints.</summary>
@@ -277,9 +325,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
             else
             {
-                terminal.WriteInfo(
-                    $"to view the sweep in a browser again: {Quote(Display.Program)} board --results {Quote(Display.FormatPath(folder.Path))}"
-                );
+                MentionBoard(folder.Path);
             }
 
             return code;
@@ -424,6 +470,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
         }
     }
+
+    private void MentionBoard(string results) =>
+        terminal.WriteInfo(
+            $"to view the sweep in a browser again: {Quote(Display.Program)} board --results {Quote(Display.FormatPath(results))}"
+        );
 
     private ExitCode Finish(Sweep sweep, ResultsFolder folder)
     {

@@ -14,6 +14,8 @@ internal static class LeftoverServers
     private static readonly TimeSpan Timeout = ServerShutdown.Longest;
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
 
+    public static bool Exist(string results) => Find(results).Count > 0;
+
     /// <summary>Waits until no server on this machine uses the results folder.</summary>
     /// <param name="instead">Advice for the error message, which tells the user what to do if a server keeps using the folder.</param>
     /// <exception cref="CommandException">A server keeps using the folder.</exception>

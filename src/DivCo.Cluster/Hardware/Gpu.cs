@@ -1,3 +1,4 @@
+using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
@@ -46,6 +47,8 @@ internal sealed record Gpu(
         var before = opened?.ReservedBytes ?? 0;
         var used = Nvml.ReadUsedBytes(Id) ?? 0;
         var taken = used - Math.Max(before, opened?.ReservedBytes ?? 0);
-        return taken > Math.Min(2L << 30, MemoryBytes / 4) ? taken : 0;
+
+        // The child of a run's check must not drive its own trial away.
+        return taken > Math.Min(2L << 30, MemoryBytes / 4) && !ForkServer.KeepsChildOn(Id) ? taken : 0;
     }
 }

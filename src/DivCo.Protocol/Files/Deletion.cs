@@ -48,7 +48,7 @@ public static partial class Deletion
                 "it may be the only copy of its images"
             ),
             WorkingFile file when CheckpointFile().IsMatch(file.Path) => new(false, "it's part of a checkpoint"),
-            WorkingFile => new(true, "it has no results"),
+            WorkingFile or EmptyFolder => new(true, "it has no results"),
             WorkingFolder folder when TemporaryName().IsMatch(Path.GetFileName(folder.Path)) => new(
                 true,
                 "it's temporary"
@@ -109,6 +109,7 @@ public static partial class Deletion
             case WorkingFolder:
                 Directory.Delete(request.Path, recursive: true);
                 break;
+            case EmptyFolder:
             case SweepEntry when IsRealFolder(request.Path):
                 Directory.Delete(request.Path, recursive: false);
                 break;

@@ -16,9 +16,6 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int Loaders { get; init; } = 1;
 
-    /// <summary>The sample of the step's own Dataset for the report on the data. Null for no report.</summary>
-    public SurveyLimit? Survey { get; init; }
-
     /// <summary>The results folder, near which a step without a sweep finds its moved project. Null if there is none.</summary>
     public string? Results { get; init; }
 

@@ -3,25 +3,45 @@ using System.Text;
 namespace DivCo.Training.Children;
 
 /// <summary>Reads what a child prints, line by line, on a thread of its own.</summary>
-internal sealed class ChildOutput
+internal sealed class ChildOutput : IDisposable
 {
     private const int MaxLineLength = 4000;
-    private const int KeptLines = 30;
+    private const int KeptLines = 1000;
+    private const int ShownLines = 30;
 
     private static readonly TimeSpan _endDeadline = TimeSpan.FromSeconds(2);
 
     private readonly Queue<string> _last = [];
+    private readonly CancellationTokenSource _stop = new();
+    private readonly Stream _output;
     private readonly Thread _thread;
 
     /// <param name="printed">Gets each line that isn't empty. Long lines come in pieces. Of a progress bar, only the last state counts.</param>
-    public ChildOutput(TextReader output, Action<string> printed)
+    public ChildOutput(Stream output, Action<string> printed)
     {
-        _thread = new Thread(() => Read(output, printed)) { Name = "output of a step", IsBackground = true };
+        _output = output;
+        var letters = ReadLetters(_stop.Token);
+        _thread = new Thread(() => Read(letters, printed)) { Name = "output of a step", IsBackground = true };
         _thread.Start();
     }
 
     /// <summary>Waits a moment for the output to end, and returns its last lines.</summary>
-    public IReadOnlyList<string> Finish()
+    public IReadOnlyList<string> Finish() => [.. WaitForLines().TakeLast(ShownLines)];
+
+    /// <summary>Leaves the rest of the output to another reader, and returns the lines so far.</summary>
+    public IReadOnlyList<string> Stop()
+    {
+        _stop.Cancel();
+        return WaitForLines();
+    }
+
+    public void Dispose()
+    {
+        _output.Dispose();
+        _stop.Dispose();
+    }
+
+    private List<string> WaitForLines()
     {
         _thread.Join(_endDeadline);
         lock (_last)
@@ -30,19 +50,17 @@ internal sealed class ChildOutput
         }
     }
 
-    private void Read(TextReader output, Action<string> printed)
+    private void Read(IEnumerable<char> letters, Action<string> printed)
     {
         var line = new StringBuilder();
-        var letter = 0;
-        do
+        var before = '\n';
+        foreach (var letter in letters.Append('\n'))
         {
-            var before = letter;
-            letter = ReadLetter(output);
-            var isEnd = letter is < 0 or '\n';
+            var isEnd = letter == '\n';
             if (!isEnd && letter != '\r')
             {
                 line.Length = before == '\r' ? 0 : line.Length;
-                line.Append((char)letter);
+                line.Append(letter);
             }
 
             if (line.Length >= MaxLineLength || (isEnd && line.Length > 0))
@@ -51,19 +69,34 @@ internal sealed class ChildOutput
                 printed(line.ToString());
                 line.Clear();
             }
-        } while (letter >= 0);
-        output.Dispose();
+
+            before = letter;
+        }
     }
 
-    private static int ReadLetter(TextReader output)
+    private IEnumerable<char> ReadLetters(CancellationToken stop)
+    {
+        var decoder = Encoding.UTF8.GetDecoder();
+        var bytes = new byte[MaxLineLength];
+        var letters = new char[Encoding.UTF8.GetMaxCharCount(bytes.Length)];
+        while (ReadBytes(bytes, stop) is > 0 and var count)
+        {
+            foreach (var letter in letters.Take(decoder.GetChars(bytes, 0, count, letters, 0)))
+            {
+                yield return letter;
+            }
+        }
+    }
+
+    private int ReadBytes(byte[] bytes, CancellationToken stop)
     {
         try
         {
-            return output.Read();
+            return _output.ReadAsync(bytes, stop).AsTask().GetAwaiter().GetResult();
         }
-        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        catch (Exception e) when (e is IOException or ObjectDisposedException or OperationCanceledException)
         {
-            return -1;
+            return 0;
         }
     }
 

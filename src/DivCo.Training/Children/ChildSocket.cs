@@ -8,6 +8,7 @@ namespace DivCo.Training.Children;
 internal sealed partial class ChildSocket(Socket socket) : IDisposable
 {
     private const int MaxLineBytes = 64 << 20;
+    private const int MaxFiles = 16;
 
     // Constants of Linux.
     private const int SocketLevel = 1,
@@ -15,10 +16,13 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
         UnixFamily = 1,
         StreamType = 1,
         CloseOnExec = 0x80000,
+        ReceiveCloseOnExec = 0x40000000,
         NoSignal = 0x4000,
         Interrupted = 4;
 
     private byte[] _buffer = new byte[1 << 16];
+
+    public SafeHandle Handle => socket.SafeHandle;
 
     /// <summary>Returns a new socket, and its other end for a child.</summary>
     /// <exception cref="IOException">This process has too many open files.</exception>
@@ -110,6 +114,26 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
 
         return content.Length;
     }
+
+    /// <summary>Reads a packet that has arrived. Returns the numbers of its files, which the caller must close.</summary>
+    /// <exception cref="SocketException">The other end is closed.</exception>
+    public static unsafe int[] ReceiveFiles(Socket socket)
+    {
+        var bytes = sizeof(ControlHeader) + (MaxFiles * sizeof(int));
+        var control = stackalloc long[bytes / sizeof(long)];
+        var message = new Message(0, 0, 0, 0, (nint)control, (nuint)bytes, 0);
+        if (ReceiveMessage(socket.SafeHandle, &message, ReceiveCloseOnExec) < 0)
+        {
+            throw new SocketException((int)SocketError.ConnectionReset, Marshal.GetLastPInvokeErrorMessage());
+        }
+
+        var header = (ControlHeader*)control;
+        var count = message.ControlLength == 0 ? 0 : ((int)header->Length - sizeof(ControlHeader)) / sizeof(int);
+        return [.. new ReadOnlySpan<int>(header + 1, count)];
+    }
+
+    [LibraryImport("libc", EntryPoint = "recvmsg", SetLastError = true)]
+    private static unsafe partial nint ReceiveMessage(SafeSocketHandle socket, Message* message, int flags);
 
     [LibraryImport("libc", EntryPoint = "socketpair", SetLastError = true)]
     private static unsafe partial int SocketPair(int family, int type, int protocol, int* ends);

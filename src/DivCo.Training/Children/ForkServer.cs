@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Training.Hardware;
@@ -23,6 +24,7 @@ public sealed class ForkServer
 
     /// <summary>The Python may be on a slow file system.</summary>
     private static readonly TimeSpan _importDeadline = TimeSpan.FromMinutes(15);
+    private static readonly TimeSpan _answerDeadline = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
 
@@ -37,6 +39,9 @@ public sealed class ForkServer
     /// <summary>Null if another process has started this fork server.</summary>
     private Process? _process;
     private ChildOutput? _output;
+
+    /// <summary>True if this is a run's fork server. Others keep no child, and may belong to a user whose files we must not accept.</summary>
+    private volatile bool _mayKeepChild;
 
     private ForkServer(string key, string address, string clientToken, string serverToken)
     {
@@ -66,6 +71,27 @@ public sealed class ForkServer
     /// <summary>Lets a server that has this process's user and environment get its children here.</summary>
     public void Lend(ProcessStartInfo server) => server.Environment[Variable] = $"{Contact} {_key}";
 
+    /// <summary>Returns true if the child of a check waits on a GPU for its trial.</summary>
+    public static bool KeepsChildOn(Guid gpu)
+    {
+        // A fork server that still imports keeps nothing, so don't wait for it.
+        using var patience = new CancellationTokenSource(_exitDeadline / 2);
+        var host = new ChildHost(HardwareClass: "") { Gpu = gpu, Kill = patience.Token };
+        var answer = new byte[1];
+        return FindKeeper(host)?.Ask("find", host, [], socket => socket.Receive(answer)) > 0 && answer[0] == 'y';
+    }
+
+    /// <summary>Leaves the files of a child here for two minutes. If that fails, the child ends when the caller closes them.</summary>
+    internal static void Keep(ChildHost host, IReadOnlyList<SafeHandle> files)
+    {
+        var server = GetOrStart(host.Instructions);
+        server._mayKeepChild = server.Ask("keep", host, files, _ => true);
+    }
+
+    /// <summary>Returns the files of <see cref="Keep"/>, which the caller must close. Empty unless that child has the host's GPU, or both have none.</summary>
+    internal static int[] Take(ChildHost host) =>
+        FindKeeper(host)?.Ask("take", host, [], ChildSocket.ReceiveFiles) ?? [];
+
     /// <summary>Returns a new child. Waits for the imports first.</summary>
     /// <exception cref="ChildException">There is no such Python, it has ended, or <see cref="ChildHost.Kill"/> was cancelled.</exception>
     internal static ForkedProcess Fork(ChildHost host, CancellationToken cancel)
@@ -92,12 +118,23 @@ public sealed class ForkServer
 
     private static IEnumerable<ForkServer> ReadLent() =>
         Environment.GetEnvironmentVariable(Variable)?.Split(' ', 4) is [var address, var client, var server, var key]
-            ? [new(key, address, client, server)]
+            ? [new(key, address, client, server) { _mayKeepChild = true }]
             : [];
+
+    private static string CreateKey(string? instructions) =>
+        $"{CpuInstructions.UsesAvx512(instructions, CpuInstructions.HasAvx512)} {ChildEnvironment.Python}";
+
+    private static ForkServer? FindKeeper(ChildHost host)
+    {
+        lock (_known)
+        {
+            return _known.Values.FirstOrDefault(one => one._mayKeepChild && one._key == CreateKey(host.Instructions));
+        }
+    }
 
     private static ForkServer GetOrStart(string? instructions)
     {
-        var key = $"{CpuInstructions.UsesAvx512(instructions, CpuInstructions.HasAvx512)} {ChildEnvironment.Python}";
+        var key = CreateKey(instructions);
         lock (_known)
         {
             if (!_known.TryGetValue(key, out var server) || server._process is { HasExited: true })
@@ -127,7 +164,7 @@ public sealed class ForkServer
         {
             _process = Process.Start(ChildEnvironment.CreateCommand(["-u", main], instructions))!;
             _process.StandardOutput.Dispose(); // the fork server redirects it to its standard error
-            _output = new ChildOutput(_process.StandardError, _ => { });
+            _output = new ChildOutput(_process.StandardError.BaseStream, _ => { });
             _process.StandardInput.BaseStream.Write(Encoding.ASCII.GetBytes($"{Contact}\n"));
         }
         catch (Win32Exception e)
@@ -137,6 +174,22 @@ public sealed class ForkServer
         catch (IOException)
         {
             // It has ended already. The first connection fails, and reports why.
+        }
+    }
+
+    /// <summary>Sends a request about the kept child, and reads the answer. Returns the default if none comes.</summary>
+    private T? Ask<T>(string verb, ChildHost host, IReadOnlyList<SafeHandle> files, Func<Socket, T> read)
+    {
+        try
+        {
+            using var deadline = new CancellationTokenSource(_answerDeadline);
+            using var socket = Connect(host, deadline.Token);
+            ChildSocket.SendFiles(socket, Encoding.ASCII.GetBytes($"{verb} {host.Device}{host.Gpu}"), [.. files]);
+            return socket.Poll(_answerDeadline, SelectMode.SelectRead) ? read(socket) : default;
+        }
+        catch (Exception e) when (e is IOException or SocketException or TimeoutException or OperationCanceledException)
+        {
+            return default;
         }
     }
 

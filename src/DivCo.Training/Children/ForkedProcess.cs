@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using DivCo.Protocol;
+using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
 
@@ -22,8 +23,7 @@ internal sealed partial class ForkedProcess : IDisposable
     private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
 
     private readonly Socket _parent;
-    private readonly AnonymousPipeServerStream _lifeline = new(PipeDirection.Out);
-    private readonly int _id;
+    private readonly PipeStream _lifeline;
 
     /// <param name="parent">A new connection to the fork server. This object closes it.</param>
     /// <param name="gpu">UUID of the only GPU that the child sees. Null for none.</param>
@@ -33,7 +33,9 @@ internal sealed partial class ForkedProcess : IDisposable
     {
         _parent = parent;
         var output = new AnonymousPipeServerStream(PipeDirection.In);
-        Output = new StreamReader(output);
+        Output = output;
+        var lifeline = new AnonymousPipeServerStream(PipeDirection.Out);
+        _lifeline = lifeline;
         (Channel, var otherEnd) = ChildSocket.CreatePair();
         try
         {
@@ -42,9 +44,9 @@ internal sealed partial class ForkedProcess : IDisposable
             ChildSocket.SendFiles(
                 parent,
                 request,
-                [_lifeline.ClientSafePipeHandle, output.ClientSafePipeHandle, otherEnd]
+                [lifeline.ClientSafePipeHandle, output.ClientSafePipeHandle, otherEnd]
             );
-            _id = ReadNumber(_forkDeadline) ?? throw new IOException("its fork server doesn't answer");
+            Id = ReadNumber(_forkDeadline) ?? throw new IOException("its fork server doesn't answer");
         }
         catch
         {
@@ -54,16 +56,36 @@ internal sealed partial class ForkedProcess : IDisposable
         }
         finally
         {
-            _lifeline.DisposeLocalCopyOfClientHandle();
+            lifeline.DisposeLocalCopyOfClientHandle();
             output.DisposeLocalCopyOfClientHandle();
             otherEnd.Dispose();
         }
     }
 
+    /// <summary>Takes over the child of another process.</summary>
+    /// <param name="files">Starts with the numbers of its <see cref="Files"/>, which are removed.</param>
+    public ForkedProcess(int id, Queue<int> files)
+    {
+        Id = id;
+        _parent = new Socket(new SafeSocketHandle(files.Dequeue(), ownsHandle: true));
+        Channel = new(new Socket(new SafeSocketHandle(files.Dequeue(), ownsHandle: true)));
+        _lifeline = OpenPipe(PipeDirection.Out);
+        Output = OpenPipe(PipeDirection.In);
+
+        AnonymousPipeClientStream OpenPipe(PipeDirection direction) =>
+            new(direction, new SafePipeHandle(files.Dequeue(), ownsHandle: true));
+    }
+
+    public int Id { get; }
+
+    /// <summary>The files that make a process the child's owner.</summary>
+    public IReadOnlyList<SafeHandle> Files =>
+        [_parent.SafeHandle, Channel.Handle, _lifeline.SafePipeHandle, Output.SafePipeHandle];
+
     public ChildSocket Channel { get; }
 
     /// <summary>All that the child and its loaders print. Its reader disposes it.</summary>
-    public TextReader Output { get; }
+    public PipeStream Output { get; }
 
     /// <summary>Null until <see cref="WaitForExit"/> has seen the end, and for ever if the fork server has ended first.</summary>
     public int? ExitCode { get; private set; }
@@ -75,7 +97,7 @@ internal sealed partial class ForkedProcess : IDisposable
         {
             try
             {
-                using var process = Process.GetProcessById(_id);
+                using var process = Process.GetProcessById(Id);
                 return process.PeakWorkingSet64;
             }
             catch (Exception e) when (e is ArgumentException or InvalidOperationException)
@@ -89,9 +111,9 @@ internal sealed partial class ForkedProcess : IDisposable
     public void Interrupt()
     {
         // Other numbers would stand for groups of processes.
-        if (_id > 0)
+        if (Id > 0)
         {
-            _ = SendSignal(_id, InterruptSignal);
+            _ = SendSignal(Id, InterruptSignal);
         }
     }
 
@@ -117,7 +139,7 @@ internal sealed partial class ForkedProcess : IDisposable
         ExitCode ??= ReadNumber(limit);
 
         // Without its parent, nobody reports the child's end.
-        while (ExitCode is null && Processes.IsRunning($"{_id}") && Stopwatch.GetElapsedTime(start) < limit)
+        while (ExitCode is null && Processes.IsRunning($"{Id}") && Stopwatch.GetElapsedTime(start) < limit)
         {
             CancellationToken.None.WaitHandle.WaitOne(_poll);
         }

@@ -24,7 +24,7 @@ internal sealed class PythonChild : IDisposable
     private ChildRequest? _lastRequest;
     private bool _isDisposed;
 
-    private PythonChild(ChildHost host, ForkedProcess process)
+    public PythonChild(ChildHost host, ForkedProcess process)
     {
         _title = host.Title;
         _recording = host.Recording;
@@ -78,6 +78,18 @@ internal sealed class PythonChild : IDisposable
     /// <summary>Kills the child and its loaders, and ends any wait for it. Any thread may call this.</summary>
     public void Kill() => _process.Kill();
 
+    /// <summary>Gives the child up without ending it. Afterwards, this object is disposed.</summary>
+    /// <param name="send">Gets the process, whose files it must pass on, and the lines that it has printed.</param>
+    public void Release(Action<ForkedProcess, IReadOnlyList<string>> send)
+    {
+        _onKill.Dispose();
+        send(_process, _output.Stop());
+        _isDisposed = true;
+        _occupation?.Dispose();
+        _output.Dispose();
+        _process.Dispose();
+    }
+
     /// <summary>Kills the child, and waits until it has freed its device. A process that hangs in a driver may never do so.</summary>
     public void Dispose()
     {
@@ -92,6 +104,7 @@ internal sealed class PythonChild : IDisposable
         _process.WaitForExit(_exitDeadline);
         _occupation?.Dispose();
         _output.Finish();
+        _output.Dispose();
         _process.Dispose();
     }
 

@@ -30,9 +30,10 @@ internal sealed partial class SharedFile : IDisposable
         _ = Control(Handle, AddSeals, SealShrinking);
     }
 
-    private SharedFile(SafeFileHandle handle) => Handle = handle;
+    /// <summary>Takes over a file that this class has created, perhaps in another process.</summary>
+    public SharedFile(SafeFileHandle handle) => Handle = handle;
 
-    public SafeFileHandle Handle { get; }
+    public SafeFileHandle Handle { get; private set; }
 
     public long Length => RandomAccess.GetLength(Handle);
 
@@ -67,6 +68,13 @@ internal sealed partial class SharedFile : IDisposable
 
     /// <summary>Returns another owner of the same bytes. They are freed when all owners are disposed.</summary>
     public SharedFile Share() => new(Require(Control(Handle, Duplicate, 0)));
+
+    /// <summary>Makes this object another owner of a file's bytes. Call it before any other use.</summary>
+    public void ReplaceWith(SharedFile other)
+    {
+        Handle.Dispose();
+        Handle = other.Share().Handle;
+    }
 
     public void Write(long offset, ReadOnlySpan<byte> bytes) => RandomAccess.Write(Handle, bytes, offset);
 

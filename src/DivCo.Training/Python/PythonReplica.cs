@@ -45,10 +45,7 @@ public sealed class PythonReplica : Replica
     public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
 
     /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
-    public IReadOnlyList<string> Warnings => [.. _state.Data.Warnings, .. _state.Probe.Warnings];
-
-    /// <inheritdoc cref="PythonStepData.Survey"/>
-    public DataSurvey? Survey => _state.Data.Survey;
+    public IReadOnlyList<string> Warnings => [.. _state.DataWarnings, .. _state.Probe.Warnings];
 
     /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.Probe.Curves.Select(PythonStepLosses.NameMetric)];
@@ -155,6 +152,14 @@ public sealed class PythonReplica : Replica
     }
 
     public override string Sha256() => _state.Files.Sha256(Updates);
+
+    /// <inheritdoc cref="PythonStepData.CheckRows"/>
+    /// <returns>Null if the server has the data.</returns>
+    public DataSurvey? CheckRows(SurveyLimit limit) =>
+        Dataset is null ? PythonStepData.CheckRows(Python, Config, limit) : null;
+
+    /// <inheritdoc cref="CheckedStep.Keep"/>
+    public void KeepForFirstTrial() => CheckedStep.Keep(_state, Dataset, _host);
 
     /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> before the training. The state stays the same.</summary>
     /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>

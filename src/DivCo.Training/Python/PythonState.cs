@@ -38,7 +38,7 @@ internal sealed class PythonState : IDisposable
 
     private bool _provesLastStep;
 
-    /// <summary>Creates the step in a new child, and rehearses each update once.</summary>
+    /// <summary>Creates the step in a new child, and rehearses each update once. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
     public PythonState(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
@@ -47,18 +47,27 @@ internal sealed class PythonState : IDisposable
         _isAudited = config.Step!.IsExact && host.Recording is null;
         try
         {
-            Python = Own(PythonStep.Open(config, host, loadsData: true, cancel));
+            using var ready = CheckedStep.Take(config, dataset, host);
+            Python = Own(ready?.Python ?? PythonStep.Open(config, host, loadsData: true, cancel));
             using var onCancel = cancel.Register(Python.Child.Kill);
-            Data = PythonStepData.Check(Python, config, dataset, host.Survey);
+            DataWarnings = PythonStepData.CheckRanges(Python, dataset);
             Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.Loaders));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Changes = Own(new SharedFile());
-            Configure();
+            if (ready is null)
+            {
+                Configure();
+            }
+
+            foreach (var (own, configured) in SharedFiles.Zip(ready?.Files ?? []))
+            {
+                own.ReplaceWith(configured);
+            }
+
             var steps = config.Steps - StartFields.GetFirstStep(config.Spec);
-            Probe = Python.Child.Call(
-                new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard: 0), steps)
-            );
+            Probe = ready?.Probe
+                ?? Python.Child.Call(new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard: 0), steps));
             new PythonStepFit(Definition).CheckWeights(config.Spec, Probe.Terms);
             Inputs = PythonStepInputs.ListOfTrial(Python, config.Step!.IsExact);
         }
@@ -76,7 +85,8 @@ internal sealed class PythonState : IDisposable
 
     public PythonStepDefinition Definition => Python.Definition;
 
-    public PythonStepData Data { get; }
+    /// <inheritdoc cref="PythonStepData.Warnings"/>
+    public IReadOnlyList<string> DataWarnings { get; }
 
     public PythonStepSchedule Schedule { get; private set; }
 
@@ -86,6 +96,9 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>The file of <see cref="ShardChanges"/>.</summary>
     public SharedFile Changes { get; }
+
+    /// <summary>All files that the child keeps from <see cref="SetupRole.Configure"/>.</summary>
+    public IReadOnlyList<SharedFile> SharedFiles => [Sums.File, Batches.File, Changes];
 
     public ProbeResult Probe { get; }
 

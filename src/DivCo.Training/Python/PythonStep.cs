@@ -15,7 +15,7 @@ internal sealed class PythonStep : IDisposable
     private readonly ChildHost _host;
     private volatile Thread? _borrower;
 
-    private PythonStep(PythonChild child, ChildHost host, PythonStepDefinition definition, PythonStepSettings settings)
+    public PythonStep(PythonChild child, ChildHost host, PythonStepDefinition definition, PythonStepSettings settings)
     {
         _host = host;
         Child = child;

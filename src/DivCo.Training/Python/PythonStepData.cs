@@ -5,10 +5,10 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
-/// <summary>The check of a step's data. It comes before the first update, whose errors would say less.</summary>
-/// <param name="Survey">A sample of the step's own Dataset. Null if the server has the data, or if the host wants no report.</param>
+/// <summary>The check of a step's data.</summary>
+/// <param name="Survey">A sample of the step's own Dataset.</param>
 /// <param name="Warnings">Lines about values that don't quite fit the step's attribute <c>ranges</c>.</param>
-public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Warnings)
+public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> Warnings)
 {
     private const string BadRowAdvice = "; fix the data, and the trial can go on from its last checkpoint";
 
@@ -20,27 +20,26 @@ public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Wa
         return string.Join('\n', lines);
     }
 
-    /// <param name="dataset">Null if the step has its own Dataset.</param>
-    /// <param name="limit">Null to check only the ranges.</param>
-    /// <exception cref="ChildException">The child has failed, or rows of its Dataset can't be used.</exception>
-    /// <exception cref="TrainingConfigException">Values aren't in the step's ranges. The message has a line for each tensor.</exception>
-    internal static PythonStepData Check(PythonStep step, TrainingConfig config, Dataset? dataset, SurveyLimit? limit)
+    /// <summary>Reads a sample of a step's own Dataset.</summary>
+    /// <exception cref="ChildException">The child has failed, or rows can't be used.</exception>
+    internal static DataSurvey CheckRows(PythonStep step, TrainingConfig config, SurveyLimit limit)
     {
-        var survey = dataset is null && limit is not null ? Read(step, limit) : null;
-        if (survey?.FindBadRows(config.BatchSize / config.DataShards) is { } badRows)
-        {
-            throw new ChildException(ChildFault.Refused, badRows) { IsBadRow = true };
-        }
-
-        return new(survey, step.Definition.Ranges.Count == 0 ? [] : CheckRanges(step, dataset));
+        var survey = Read(step, limit);
+        return survey.FindBadRows(config.BatchSize / config.DataShards) is { } badRows
+            ? throw new ChildException(ChildFault.Refused, badRows) { IsBadRow = true }
+            : survey;
     }
 
-    private static DataSurvey Read(PythonStep step, SurveyLimit limit) =>
-        step.Child.Call(new DatasetRole.SurveyRows(limit.Rows, limit.Seconds));
-
-    /// <returns>The warnings.</returns>
-    private static List<string> CheckRanges(PythonStep step, Dataset? dataset)
+    /// <summary>Compares a few rows with the step's ranges, and returns the warnings. Call it before the first update, whose errors would say less.</summary>
+    /// <param name="dataset">Null if the step has its own Dataset.</param>
+    /// <exception cref="TrainingConfigException">Values aren't in the step's ranges. The message has a line for each tensor.</exception>
+    internal static List<string> CheckRanges(PythonStep step, Dataset? dataset)
     {
+        if (step.Definition.Ranges.Count == 0)
+        {
+            return [];
+        }
+
         var own = dataset is null ? Read(step, SurveyLimit.Ranges) : null;
         var training = own?.Training ?? SplitSurvey.Create(dataset!, SurveyLimit.Ranges.Rows);
         var name = Violation.Shorten(step.Definition.Name);
@@ -80,4 +79,7 @@ public sealed record PythonStepData(DataSurvey? Survey, IReadOnlyList<string> Wa
         var lines = errors.ConvertAll(error => $"trial.{PythonStepFields.Path}: {error}. {WayOut}.");
         return lines.Count == 0 ? warnings : throw new TrainingConfigException(string.Join('\n', lines));
     }
+
+    private static DataSurvey Read(PythonStep step, SurveyLimit limit) =>
+        step.Child.Call(new DatasetRole.SurveyRows(limit.Rows, limit.Seconds));
 }

@@ -25,10 +25,11 @@ public static class PythonStepInputs
     }
 
     /// <summary>Checks a step's own Dataset and observes the step, in a new child that rehearses nothing.</summary>
-    /// <inheritdoc cref="PythonStepData.Check" path="/exception"/>
+    /// <inheritdoc cref="PythonStepData.CheckRows" path="/exception"/>
     public static (StepObservations Observations, StepGoals Goals) Observe(
         TrainingConfig config,
         ChildHost host,
+        SurveyLimit limit,
         Action<PythonStepData> checkedData,
         CancellationToken cancel
     )
@@ -36,7 +37,8 @@ public static class PythonStepInputs
         using var step = PythonStep.Open(config, host, loadsData: true, cancel);
         if (step.Definition.Rows is not null)
         {
-            checkedData(PythonStepData.Check(step, config, dataset: null, host.Survey));
+            var survey = PythonStepData.CheckRows(step, config, limit);
+            checkedData(new(survey, PythonStepData.CheckRanges(step, dataset: null)));
         }
 
         return Observe(step, config, ListOfTrial(step, withWeights: false));

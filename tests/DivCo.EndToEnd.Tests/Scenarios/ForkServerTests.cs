@@ -3,7 +3,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>The processes in which a run's steps compute.</summary>
 public sealed class ForkServerTests
 {
-    /// <summary>Each child notes its id and its parent's, and marks PyTorch. The check of the step is the first child.</summary>
+    /// <summary>Each child notes its id and its parent's, and marks PyTorch. The first trial has the child of the check.</summary>
     private const string Step = """
         import ctypes, os, pathlib, signal, divco, torch
 
@@ -32,7 +32,7 @@ public sealed class ForkServerTests
         (await scenario.Run("run", "sweep.yaml", "--devices", "cpu:1")).MustSucceed();
 
         var children = ReadChildren(scenario);
-        Assert.Equal(3, children.DistinctBy(child => child.Id).Count());
+        Assert.Equal(2, children.DistinctBy(child => child.Id).Count());
         Assert.Single(children.DistinctBy(child => child.Parent));
         await Deadline.Until("the fork server to end", () => scenario.Processes.Named("divco-forks").Count == 0);
     }
@@ -45,7 +45,7 @@ public sealed class ForkServerTests
         scenario.Write("fault", "os.remove('fault'); os.kill(os.getppid(), signal.SIGKILL)");
         (await scenario.Run("run", "sweep.yaml", "--devices", "cpu:1")).MustSucceed();
 
-        Assert.Equal([2, 1], ReadChildren(scenario).CountBy(child => child.Parent).Select(parent => parent.Value));
+        Assert.Equal([1, 1], ReadChildren(scenario).CountBy(child => child.Parent).Select(parent => parent.Value));
     }
 
     [Fact]
@@ -66,7 +66,13 @@ public sealed class ForkServerTests
         var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
         scenario.Write("train.py", Step);
-        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4, trials: trials));
+
+        // Either trial may come first, and the check's child fits any rate.
+        var sweep = SmallStep.CreateSweep(steps: 4, trials: trials);
+        scenario.Write(
+            "sweep.yaml",
+            sweep.Replace("seed: {values: [1, 2]}", "optimizer.lr: {values: [0.1, 0.2]}", StringComparison.Ordinal)
+        );
         return scenario;
     }
 

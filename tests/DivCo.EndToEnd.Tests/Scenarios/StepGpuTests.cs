@@ -91,9 +91,8 @@ public sealed class StepGpuTests
         Assert.Equal(undisturbed, Hashes.From(result));
         Assert.Mentions(result.Errors, "out of GPU memory");
 
-        // Each run also checks its step in a child.
         var children = scenario.GpuLog.Events.Where(one => one.Kind == "context").ToList();
-        Assert.Equal(2 + 3, children.Count);
+        Assert.Equal(1 + 2, children.Count);
         var second = scenario.GpuLog.Events.Count(one => one.Kind == "update" && one.Process == children[^1].Process);
         Assert.InRange(second, 1, (2 * Steps) - 1);
     }

@@ -38,6 +38,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <summary>The results folder, which knows faulty GPUs. Null for the usual one.</summary>
     public string? Results { get; init; }
 
+    /// <summary>True if a server of this command will train the sweep. Its first trial then continues in the check's child.</summary>
+    public bool KeepsChild { get; init; }
+
+    private SurveyLimit Survey => IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
+
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
     /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
@@ -125,15 +130,16 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var field = FindField(file, trial);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(_datasetDeadline);
-        var host = new ChildHost(HardwareClass: "")
-        {
-            Loaders = 0,
-            Survey = SurveyLimit.Quick,
-            Kill = deadline.Token,
-        };
+        var host = new ChildHost(HardwareClass: "") { Loaders = 0, Kill = deadline.Token };
         try
         {
-            var (observations, goals) = PythonStepInputs.Observe(Parse(trial), host, AddData, cancel);
+            var (observations, goals) = PythonStepInputs.Observe(
+                Parse(trial),
+                host,
+                SurveyLimit.Quick,
+                AddData,
+                cancel
+            );
             return AddObservations(file, observations, goals);
         }
         catch (ChildException e) when (e.IsBadRow)
@@ -186,7 +192,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var device = new CheckDevice(Results, TrialRuntime.Python, terminal, cancel);
         foreach (var trial in SelectTrials(file))
         {
-            file = await device.RunAsync(slots, (gpu, kill) => Check(file, trial, gpu, kill));
+            file = await device.RunAsync(slots, (gpu, kill) => Check(file, trial, gpu, slots.Count, kill));
         }
 
         return file;
@@ -247,24 +253,24 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             : file;
     }
 
-    private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, CancellationToken kill)
+    private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, int deviceCount, CancellationToken kill)
     {
         var field = FindField(file, trial);
         ConcurrentQueue<string> printed = [];
         using var deadline = new CheckDeadline(kill);
         try
         {
-            var limit = IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
+            var resources = SweepDefaults.Apply(file.Spec).Resources;
             var host = CreateHost(gpu) with
             {
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
-                Survey = limit,
+                Loaders = ChildHost.CountLoaders(resources, isGpu: gpu is not null, deviceCount),
                 Instructions = Instructions,
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
             };
-            var rehearsal = Rehearse(trial, host);
+            var rehearsal = Rehearse(trial, host, keepsChild: KeepsChild && SelectTrials(file).Count == 1);
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
@@ -292,7 +298,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             // The message of a crash has the last lines already.
             printed.Where(_ => e.Fault != ChildFault.Crash).ToList().ForEach(terminal.WriteRemark);
-            return file.With([CodePacker.SplitField(e.Message + ExplainMissingTensor(e, trial), field)], []);
+            var cause = e is { IsBadRow: true, Fault: not ChildFault.Refused }
+                ? NameBadRows(trial, deadline.Kill) ?? e
+                : e;
+            return file.With([CodePacker.SplitField(cause.Message + ExplainMissingTensor(e, trial), field)], []);
         }
         catch (TrainingConfigException e)
         {
@@ -311,20 +320,43 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
-    private Rehearsal Rehearse(TrialSpec trial, ChildHost host)
+    /// <summary>Surveys the data after a rehearsal has failed at a row. Returns an error that names all such rows, or null if it finds none.</summary>
+    private ChildException? NameBadRows(TrialSpec trial, CancellationToken kill)
+    {
+        try
+        {
+            var host = CreateHost(gpu: null) with { Instructions = Instructions, Kill = kill };
+            PythonStepInputs.Observe(Parse(trial), host, Survey, _ => { }, cancel);
+            return null;
+        }
+        catch (Exception e) when (e is ChildException or TrainingConfigException)
+        {
+            return e is ChildException { IsBadRow: true } badRows ? badRows : null;
+        }
+    }
+
+    private Rehearsal Rehearse(TrialSpec trial, ChildHost host, bool keepsChild)
     {
         var config = Parse(trial);
         var rows = OpenRows(config, trial);
         var heldOut = rows is null ? null : FindHeldOut(config);
         using var replica = new PythonReplica(config, rows, host, cancel);
-        var (observations, goals) = PythonStepInputs.Observe(replica);
         var samples = replica.CheckSamples(heldOut, cancel);
+
+        // Reading rows takes seconds, so errors in the code come first.
+        var survey = replica.CheckRows(Survey);
+        var (observations, goals) = PythonStepInputs.Observe(replica);
+        if (keepsChild)
+        {
+            replica.KeepForFirstTrial();
+        }
+
         string[] losses = replica.LossNames.Count > 0 ? [.. replica.LossNames, MetricNames.RecentLoss] : [];
         return new(
             [.. replica.Summary, .. samples.Remarks],
             [.. replica.Warnings, .. samples.Warnings],
             [.. samples.Metrics, .. losses],
-            replica.Survey,
+            survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses,
             replica.HasSampler,
             observations,

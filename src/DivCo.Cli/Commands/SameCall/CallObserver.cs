@@ -41,6 +41,9 @@ internal static class CallObserver
         };
     }
 
+    /// <summary>Returns the <see cref="SweepCall.Training"/> of a sweep. It needs no check of the step.</summary>
+    public static string DescribeTraining(SweepSpec spec) => HashTraining(RemovePlaces(SweepDefaults.Apply(spec)));
+
     /// <summary>Returns the step and the hash of the checkpoint that the trials start from. Null if they start at step 0.</summary>
     /// <param name="start">The recomputed step that <c>start_from</c> names. Null if there is none.</param>
     /// <exception cref="CommandException">The checkpoint doesn't exist.</exception>

@@ -2,10 +2,12 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Data;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
@@ -33,6 +35,44 @@ internal sealed class SweepFinder(
     /// <summary>Returns a sweep's name with a hash of its settings, such as <c>photos-3fa9c1d27b04</c>.</summary>
     public static string CreateId(string name, SweepCall call) =>
         $"{name[..Math.Min(name.Length, MaxStem - 1 - Digits)]}-{call.Settings[..Digits]}";
+
+    /// <summary>Returns true if servers would find nothing to train, and the call begins a new sweep unless it's refused.</summary>
+    /// <param name="spec">A sweep with a Python step and without errors, before the check of that step.</param>
+    public bool IsSurelyNew(SweepSpec spec)
+    {
+        try
+        {
+            return new ResultsLayout(sweeps.Folder!)
+                .ListSweeps()
+                .Where(one => File.Exists(one.SpecPath))
+                .All(IsUnrelated);
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
+        {
+            return false; // ChooseAsync reports a damaged sweep if it matters
+        }
+
+        bool IsUnrelated(SweepFolder folder)
+        {
+            var sweep = SweepFiles.Read(folder);
+            if (!sweep.HasEnded() || Named is not null)
+            {
+                return sweep.HasEnded() && !HasWantedId(folder.Id);
+            }
+
+            return sweep.Spec?.Name != spec.Name || (SweepCall.Read(folder) is { } old && Differs(old));
+        }
+
+        bool Differs(SweepCall old)
+        {
+            var code =
+                from step in PythonStepFields.ListSteps(spec)
+                from item in CodeBundle.Read(BundleStore.LocateTrusted(step.Value)).Observations
+                select item;
+            return old.Training != CallObserver.DescribeTraining(spec)
+                || (source.Resume != true && old.Step is { } observed && code.Except(observed.Items).Any());
+        }
+    }
 
     /// <summary>Chooses the sweep, and prints how the call relates to earlier ones.</summary>
     /// <param name="file">A sweep without errors, after the check of its step.</param>
@@ -76,6 +116,7 @@ internal sealed class SweepFinder(
             : await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
         return new(id, spec, Record(call, decision))
         {
+            Finished = decision.Action == CallAction.Continue && NeedsNoServer(old!, call, spec) ? old!.Sweep : null,
             IsExplained = decision.Reason is not null || namesShards,
             TrainsAnew =
                 decision is { Action: CallAction.Begin, Sweep: not null }
@@ -86,6 +127,20 @@ internal sealed class SweepFinder(
     /// <summary>Returns true if the step differs, although the key of its trials doesn't.</summary>
     private static bool HidesDifference(SweepCall call, SweepCall old) =>
         call.Step is { } step && step.Digest == old.Step?.Digest && step.ListDifferences(old.Step).Count > 0;
+
+    /// <summary>Returns true if a sweep has succeeded, and a server would neither refuse the call, nor note new places, nor miss a checkpoint.</summary>
+    private bool NeedsNoServer(RecordedSweep old, SweepCall call, SweepSpec spec)
+    {
+        var (sweep, recorded) = old;
+        var succeeded = sweep.Status.Trials.Where(trial => trial is { State: State.Succeeded, Deleted: false });
+        return sweep.Status.State == State.Succeeded
+            && !source.CommandLine.GetValue(Arguments.Fresh)
+            && recorded.Settings == call.Settings
+            && (Named is null || SweepDefaults.Apply(spec).Limits.Equals(sweep.Spec.Limits))
+            && recorded.Move(sweep.Spec, spec).Places.SequenceEqual(recorded.Places)
+            && DatasetFields.PathsIn(sweep.Spec).SequenceEqual(DatasetFields.PathsIn(spec))
+            && succeeded.All(trial => trial.Checkpoint?.Step == trial.Step);
+    }
 
     private static string GetStem(string id) => $"{id[..Math.Min(id.Length, MaxStem)]}-";
 
@@ -285,6 +340,9 @@ internal sealed class SweepFinder(
 /// <param name="Call">Null if the command compares nothing, because it only resumes or extends the sweep.</param>
 internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
 {
+    /// <summary>The sweep's result. Null unless a server would have nothing to do for this call.</summary>
+    public Sweep? Finished { get; init; }
+
     /// <summary>True to reuse no trials of earlier sweeps.</summary>
     public bool TrainsAnew { get; init; }
 

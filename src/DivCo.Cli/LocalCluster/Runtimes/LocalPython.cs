@@ -16,6 +16,8 @@ internal sealed class LocalPython : LocalRuntime
 {
     public override bool OccupiesIdleGpus => false;
 
+    public override bool HasSlowCheck => true;
+
     public override void PrepareServer(ProcessStartInfo start)
     {
         start.ArgumentList.Add("--steps-only");

@@ -11,6 +11,9 @@ internal abstract class LocalRuntime
     /// <summary>True if a server takes memory even on GPUs that it doesn't use. It then gets only as many as its sweep needs.</summary>
     public abstract bool OccupiesIdleGpus { get; }
 
+    /// <summary>True if the check of a sweep takes so long that its servers should start meanwhile.</summary>
+    public virtual bool HasSlowCheck => false;
+
     public static LocalRuntime Of(TrialRuntime runtime) =>
         runtime == TrialRuntime.Python ? new LocalPython() : new LocalLibtorch();
 

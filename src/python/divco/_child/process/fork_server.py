@@ -7,6 +7,12 @@ Each child has a connection of its own, which carries these packets:
     client   the child's further variables as JSON, with three files: its input, its output, and its socket
     we       the child's process id
     we       its exit code, when it has ended. If the client stops sending before that, we kill the child
+
+A command leaves the child of its check here for its first trial. For that, a client's second packet is one of these:
+
+    keep DEVICE   with all files that the child's owner has. The child ends when nobody has them any more
+    find DEVICE   we answer yes if we keep a child on that device, and otherwise no
+    take DEVICE   like find, but a yes carries the files
 """
 
 import contextlib
@@ -18,8 +24,11 @@ import selectors
 import signal
 import socket
 import sys
+import time
 
 _IDLE_SECONDS = 300
+_KEPT_SECONDS = 120
+_MOST_FILES = 16
 _MOST_STRANGERS = 256
 _PACKET_BYTES = 4096
 _SIGNALLED = 128
@@ -33,6 +42,13 @@ class _Client:
     has_left: bool = False
 
 
+@dataclasses.dataclass
+class _KeptChild:
+    device: bytes
+    files: list[int]
+    deadline: float
+
+
 class ForkServer:
     """Listens at once, so that clients can wait in line while this process imports."""
 
@@ -40,6 +56,7 @@ class ForkServer:
         self._client_token = client_token.encode()
         self._own_token = own_token.encode()
         self._clients: list[_Client] = []
+        self._kept: _KeptChild | None = None
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._listener.bind(f"\0{address}")
         self._listener.listen(_MOST_STRANGERS)
@@ -51,6 +68,8 @@ class ForkServer:
         signal.signal(signal.SIGCHLD, lambda *_: None)
         while True:
             ready = self._wait()
+            if self._kept and time.monotonic() >= self._kept.deadline:
+                self._close_kept()
             for client in [one for one in self._clients if one.connection in ready]:
                 if (channel := self._answer(client)) is not None:
                     return channel
@@ -66,7 +85,7 @@ class ForkServer:
             selector.register(self._signals, selectors.EVENT_READ)
             for connection in (self._listener, *connections):
                 selector.register(connection, selectors.EVENT_READ)
-            ready = selector.select(_IDLE_SECONDS)
+            ready = selector.select(self._kept.deadline - time.monotonic() if self._kept else _IDLE_SECONDS)
         if not ready and not any(client.has_token for client in self._clients):
             sys.exit()
         return [key.fileobj for key, _ in ready]
@@ -85,7 +104,7 @@ class ForkServer:
                 client.has_left = True
                 _kill(client.child)
             elif client.has_token:
-                return self._fork(client)
+                return self._serve_request(client)
             else:
                 self._greet(client)
         except ConnectionError:
@@ -98,10 +117,31 @@ class ForkServer:
         client.has_token = True
         client.connection.send(self._own_token)
 
-    def _fork(self, client: _Client) -> int | None:
-        variables, files, _, _ = socket.recv_fds(client.connection, _PACKET_BYTES, 3)
-        if not files:
-            raise ConnectionAbortedError
+    def _serve_request(self, client: _Client) -> int | None:
+        request, files, _, _ = socket.recv_fds(client.connection, _PACKET_BYTES, _MOST_FILES)
+        verb, _, device = request.partition(b" ")
+        if verb == b"keep":
+            self._close_kept()
+            self._kept = _KeptChild(device, files, time.monotonic() + _KEPT_SECONDS)
+        elif files:
+            return self._fork(client, request, files)
+
+        if self._kept is None or self._kept.device != device:
+            client.connection.send(b"no")
+        elif verb == b"take":
+            socket.send_fds(client.connection, [b"yes"], self._kept.files)
+            self._close_kept()
+        else:
+            client.connection.send(b"yes")
+        self._remove(client)
+        return None
+
+    def _close_kept(self) -> None:
+        for file in self._kept.files if self._kept else []:
+            os.close(file)
+        self._kept = None
+
+    def _fork(self, client: _Client, variables: bytes, files: list[int]) -> int | None:
         client.child = os.fork()
         if client.child == 0:
             return self._enter_child(json.loads(variables), *files)
@@ -121,6 +161,7 @@ class ForkServer:
             os.close(file)
         for connection in (self._listener, *(client.connection for client in self._clients)):
             connection.close()
+        self._close_kept()
         os.environ.update(variables)
         return channel
 

@@ -1,0 +1,128 @@
+using System.Text.Json;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Children;
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+using Microsoft.Win32.SafeHandles;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// The live child in which <c>divco run</c> has checked a step. It waits in the <see cref="ForkServer"/> for the first trial on its device, so the
+/// model and the data load only once. Any other trial ends it, and starts a new child.
+/// </summary>
+/// <param name="Python">The step, which is configured and untrained. The caller of <see cref="Take"/> owns it.</param>
+/// <param name="Files">Its <see cref="PythonState.SharedFiles"/>.</param>
+/// <param name="Probe">Null if the trial needs a rehearsal of its own.</param>
+internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> Files, ProbeResult? Probe) : IDisposable
+{
+    /// <summary>Leaves the child of an untrained state to the first trial. The state must then be disposed.</summary>
+    public static void Keep(PythonState state, Dataset? dataset, ChildHost host)
+    {
+        // Code that fills a cache may draw other random numbers than in all later children, which find that cache.
+        if (state.Python.ListReads().Any(read => read.Digest == StepRead.Written))
+        {
+            return;
+        }
+
+        state.Python.Child.Release(
+            (process, printed) =>
+            {
+                var key = Key.Create(state.Config, dataset, host);
+                var note = new Note(process.Id, key, state.Definition, state.Probe, printed);
+                using var file = new SharedFile();
+                file.Write(0, JsonSerializer.SerializeToUtf8Bytes(note, ChildRequest.Json));
+                ForkServer.Keep(host, [file.Handle, .. process.Files, .. state.SharedFiles.Select(one => one.Handle)]);
+            }
+        );
+    }
+
+    /// <summary>Returns the waiting step if a new child of this trial would be the same. Otherwise null.</summary>
+    public static CheckedStep? Take(TrainingConfig config, Dataset? dataset, ChildHost host)
+    {
+        Queue<int> numbers = new(ForkServer.Take(host));
+        if (numbers.Count == 0)
+        {
+            return null;
+        }
+
+        var note = ReadNote(numbers.Dequeue());
+        var child = new PythonChild(host, new ForkedProcess(note.Process, numbers));
+        var files = numbers.Select(OpenFile).ToList();
+        var key = Key.Create(config, dataset, host);
+        if (key.Setup != note.Key.Setup || TryOpen(child, note.Definition, config, host) is not { } python)
+        {
+            child.Dispose();
+            files.ForEach(file => file.Dispose());
+            return null;
+        }
+
+        note.Printed.ToList().ForEach(host.Printed);
+        return new(python, files, key == note.Key ? note.Probe : null);
+    }
+
+    public void Dispose() => Files.ToList().ForEach(file => file.Dispose());
+
+    /// <returns>Null if the child has ended, or has read other files than its sweep. A new child gets the sweep's, or reports the error.</returns>
+    private static PythonStep? TryOpen(
+        PythonChild child,
+        PythonStepDefinition definition,
+        TrainingConfig config,
+        ChildHost host
+    )
+    {
+        try
+        {
+            var python = new PythonStep(child, host, definition, new PythonStepFit(definition).ReadSettings(config));
+            return SweepReads.Read(config.Step!.Sweep).FindChanged(python.ListReads()) is null ? python : null;
+        }
+        catch (Exception e) when (e is ChildException or TrainingConfigException)
+        {
+            return null;
+        }
+    }
+
+    private static SharedFile OpenFile(int number) => new(new SafeFileHandle(number, ownsHandle: true));
+
+    private static Note ReadNote(int number)
+    {
+        using var file = OpenFile(number);
+        var json = new byte[file.Length];
+        file.Read(0, json);
+        return UntrustedJson.Parse<Note>(json, ChildRequest.Json);
+    }
+
+    private sealed record Note(
+        int Process,
+        Key Key,
+        PythonStepDefinition Definition,
+        ProbeResult Probe,
+        IReadOnlyList<string> Printed
+    );
+
+    /// <summary>The settings on which a child depends. A new setting counts unless it's removed here.</summary>
+    /// <param name="Setup">Those that may reach the child before its rehearsal.</param>
+    /// <param name="Rehearsal">Those that may change the rehearsal's result.</param>
+    private sealed record Key(string Setup, string Rehearsal)
+    {
+        public static Key Create(TrainingConfig config, Dataset? dataset, ChildHost host)
+        {
+            var trial = config.Spec.Clone();
+            trial.Checkpoint = null;
+            trial.Evaluation = null;
+            var rehearsal = Format(trial);
+
+            trial.ClearOrigin();
+            trial.Optimizer?.ClearLr();
+            foreach (var optimizer in trial.Optimizers.Values)
+            {
+                optimizer.ClearLr();
+            }
+
+            return new($"{host.HardwareClass} {host.Loaders} {dataset?.Sha256} {Format(trial)}", rehearsal);
+        }
+
+        private static string Format(TrialSpec trial) => SweepDocument.Write(new SweepSpec { Trial = trial });
+    }
+}

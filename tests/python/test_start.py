@@ -1,0 +1,145 @@
+"""Tests what a call of divco.run does before its first step, with the real program."""
+
+import contextlib
+import os
+import pathlib
+import shutil
+import signal
+import threading
+
+import divco
+import pytest
+import torch
+from torch import nn
+
+pytestmark = pytest.mark.long
+
+ROWS = 500
+
+
+def note(event):
+    with open("events", "a") as file:
+        print(event, file=file)
+
+
+def count(event):
+    return pathlib.Path("events").read_text().split().count(event)
+
+
+class Points(torch.utils.data.Dataset):
+    def __init__(self, fault):
+        self.fault = fault
+
+    def __len__(self):
+        return ROWS
+
+    def __getitem__(self, index):
+        note("row")
+        if self.fault == "rows" and index % 2 == 0:
+            raise ValueError("damaged")
+        return {"x": torch.randn(4)}
+
+
+class Step(nn.Module):
+    def __init__(self, fault=None, width=1):
+        super().__init__()
+        note("construction")
+        print("constructed")
+        self.G = nn.Sequential(nn.Linear(4, width), nn.BatchNorm1d(width))
+        self.fault = fault
+
+    def load_data(self):
+        note("load_data")
+        if self.fault == "memory":  # a null GPU doesn't see other processes by itself
+            pathlib.Path("0.taken").write_text("60000")
+        if self.fault == "interruption":
+            os.kill(int(os.environ["CALLER"]), signal.SIGINT)
+            threading.Event().wait()
+        return Points(self.fault)
+
+    @divco.update("G")
+    def g(self, batch):
+        print("in step", int(batch["step"]))
+        return self.G(batch["typo" if self.fault == "update" else "x"]).sin()
+
+    def sample(self, batch):
+        return {"y": self.G(batch["typo" if self.fault == "sample" else "x"])}
+
+
+def run(**settings):
+    return divco.run(step=Step, steps=3, batch_size=8, **{"devices": "cpu:1"} | settings)
+
+
+def list_servers():
+    """Returns the command lines that name a file in the working folder."""
+    lines = []
+    for file in pathlib.Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            lines.append(file.read_text(errors="replace"))
+    return [line for line in lines if "serve" in line and os.getcwd() in line]
+
+
+def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
+    sweep = run()
+    assert (count("construction"), count("load_data")) == (1, 1)
+    printed = capsys.readouterr().err
+    assert (printed.count("constructed"), printed.count("in step 1")) == (1, 1)
+    assert not list_servers()
+
+    log = pathlib.Path("results/.divco/logs/silo-0.log")
+    log.unlink()
+    assert run().id == sweep.id
+    assert not log.exists()
+
+    shutil.rmtree(f"results/{sweep.id}/trials/0/checkpoints")
+    with pytest.raises(Exception, match="checkpoint of trial 0 is gone"):
+        run()
+
+
+def test_the_checked_child_trains_beside_a_new_one_with_another_rate():
+    """The workers compare their rehearsals and their weights."""
+    rates = {"optimizer.lr": divco.log_uniform(1e-4, 1e-2)}
+    run(parameters=rates, trials=1, devices="cpu:2", shards={"data": 2}, resources={"workers": 2})
+    assert count("construction") == 2
+
+
+def test_a_trial_with_other_arguments_gets_a_new_child():
+    sweep = run(parameters={"arguments.width": divco.int_uniform(1, 1000)}, trials=1)
+    assert count("construction") == 2
+    assert sweep.best.load().G[0].out_features > 1
+
+
+@pytest.mark.null_gpu
+def test_a_model_loads_once_although_its_check_fills_a_gpu():
+    os.environ["NULLGPU_FAULTS"] = os.getcwd()
+    run(devices="cuda:0,1", arguments={"fault": "memory"})
+    assert count("construction") == 1
+
+
+@pytest.mark.parametrize("method", ["update", "sample"])
+def test_a_typo_shows_before_the_survey_and_leaves_nothing(method):
+    with pytest.raises(divco.InputError, match="typo"):
+        run(arguments={"fault": method}, results="new/results")
+    assert count("row") < ROWS
+    assert not os.path.exists("new")
+    assert not list_servers()
+
+
+def test_all_bad_rows_are_named_and_the_files_of_the_user_stay():
+    os.mkdir("results")
+    pathlib.Path("results/notes").touch()
+    with pytest.raises(divco.InputError, match=f"{ROWS // 2}.*rows"):
+        run(arguments={"fault": "rows"})
+    assert os.listdir("results") == ["notes"]
+
+
+def test_an_interrupted_check_leaves_nothing():
+    os.environ["CALLER"] = str(os.getpid())
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            run(arguments={"fault": "interruption"})
+    finally:
+        signal.signal(signal.SIGINT, before)
+    assert not os.path.exists("results")
+    assert not list_servers()
