@@ -7,6 +7,7 @@ metrics that fall between the two steps. divco has its default shards.
 import argparse
 import contextlib
 import dataclasses
+import importlib
 import itertools
 import json
 import os
@@ -18,6 +19,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from unittest import mock
 
 import divco
 import torch
@@ -70,6 +72,28 @@ class Points(nn.Module):
         return {"flow": (velocity - points + noise).square()}
 
 
+class Published(nn.Module):
+    """The DivCo authors' BicycleGAN with its default sizes. DIVCO_BICYCLE_GAN names its folder in their repository."""
+
+    def __init__(self):
+        super().__init__()
+        sys.path.insert(0, os.environ["DIVCO_BICYCLE_GAN"])
+        torch.cuda.FloatTensor = torch.FloatTensor  # their code assumes a GPU
+        parser = importlib.import_module("options.train_options").TrainOptions()
+        parser.print_options = lambda _: None
+        command = ["train.py", "--dataroot=none", "--gpu_ids=-1"]
+        with mock.patch.object(sys, "argv", command), contextlib.redirect_stdout(sys.stderr):
+            self.model = importlib.import_module("models").create_model(parser.parse())
+        for name in self.model.model_names:
+            self.add_module(name, getattr(self.model, f"net{name}"))
+
+    @divco.iteration
+    def iterate(self, batch):
+        self.model.set_input({"A": batch["input"], "B": batch["target"], "A_paths": None})
+        self.model.optimize_parameters()
+        return self.model.get_current_losses()
+
+
 def draw_image(side):
     return 2 * torch.rand(3, side, side) - 1
 
@@ -93,6 +117,7 @@ class Case:
 CASES = {
     "own": Case(create_own, 4, lambda _: draw_pair(32, 128), (4, 204)),
     "tiny": Case(Points, 128, lambda _: {"point": torch.randn(2)}, (200, 4200), report_every=50, checkpoint_every=5000),
+    "published": Case(Published, 2, lambda _: draw_pair(256, 256), (9, 15)),
     "residual": Case(create_residual, 16, lambda row: {"image": draw_image(32), "label": row % 10}, (17, 31)),
     "unet": Case(create_unet, 1, lambda _: draw_pair(256, 256), (17, 31)),
 }

@@ -384,6 +384,9 @@ class Inputs:
         it.
         """
         source, _ = create_project(self.create_folder(), PHOTOS, "relative")
+
+        # A call would find an earlier test's damaged sweep, although its images are elsewhere.
+        source.changes["seed"] = len(list(pathlib.Path().glob("results/*")))
         id = self.train(source)
         return (
             write_project(self.create_folder(), MODES | {"steps": 4, "start_from": id}),
