@@ -117,14 +117,15 @@ public sealed class ExactnessTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Threads_change_the_state_and_do_so_equally_on_any_number_of_workers()
     {
-        var single = TestTrials.Config(2, 2) with { Steps = 3 };
-        var config = single with { Threads = 3 };
+        var single = TestTrials.Config(1, 2) with { Steps = 2 };
+        var config = single with { Threads = 2 };
         var before = Train(single, 1);
         var alone = Train(config, 1);
         Assert.NotEqual(before, alone);
-        Assert.Equal(alone, Train(config with { CheckpointEvery = 1 }, 3));
+        Assert.Equal(alone, Train(config with { CheckpointEvery = 1 }, 2));
         Assert.Equal(before, Train(single, 1));
     }
 

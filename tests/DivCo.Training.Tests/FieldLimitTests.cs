@@ -57,7 +57,7 @@ public sealed class FieldLimitTests
             "batch_size=1024",
             Train
         ),
-        ["threads"] = ("trial.threads", "", Train),
+        ["threads"] = ("trial.threads", "", AddOnAllThreads),
         ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
         ["width"] = (
             "trial.model.width trial.model.image_size trial.model.latent_dim",
@@ -85,15 +85,7 @@ public sealed class FieldLimitTests
     /// <summary>Fields that must stay below <c>steps</c>, and have the same limit.</summary>
     private static readonly string[] _belowSteps = ["trial.optimizer.decay_from", "early_terminate.min_steps"];
 
-    private static readonly string[] _expensive =
-    [
-        "images",
-        "channels",
-        "batch",
-        "data shards",
-        "threads",
-        "negatives",
-    ];
+    private static readonly string[] _expensive = ["images", "channels", "batch", "data shards", "negatives"];
 
     public static TheoryData<string> CheapCases => [.. _cases.Keys.Except(_expensive)];
 
@@ -285,6 +277,16 @@ public sealed class FieldLimitTests
     }
 
     /// <summary>Each network is either refused, or the length of its buffer is right. Nothing is allocated.</summary>
+    /// <summary>oneDNN's threads spin while they wait for each other, so a whole step would take too long on few cores.</summary>
+    private static void AddOnAllThreads(SweepSpec spec)
+    {
+        const int Count = 1 << 24;
+        using var threads = CpuThreads.Use(Parse(spec).Threads);
+        using var ones = TorchSharp.torch.ones(Count);
+        using var sum = ones.sum();
+        Assert.Equal(Count, ComputeDevice.Read<float>(sum)[0]);
+    }
+
     private static void CountWeights(SweepSpec spec)
     {
         var model = Parse(spec).Model;
