@@ -227,7 +227,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             remark(instructions);
         }
 
-        if (DeviceAssignment.ExplainIdle(planned, choice.IsDefinite ? devices : [machine]) is { } idle)
+        var isDefinite = arguments.GetValue(Arguments.Devices) is { IsDefinite: true };
+        if (DeviceAssignment.ExplainIdle(planned, isDefinite ? devices : [machine]) is { } idle)
         {
             remark(idle);
         }
