@@ -18,6 +18,14 @@ from torch import nn
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
 
 AUDITS = (0, 1, 2, 4, 8, 16)
+NOT_FOR_ITERATIONS = [
+    hidden_steps.CachingDataset,
+    hidden_steps.SchedulerAsAnnealer,
+    hidden_steps.ClearedAfterEachUpdate,
+    hidden_steps.InitialisesFromData,
+    hidden_steps.NormalisesWeights,
+]
+"""Other checks refuse the first two, and an iteration with one shard may do what the rest do."""
 
 
 class Gan(Base):
@@ -116,6 +124,39 @@ def test_a_value_that_only_the_first_step_passes_between_its_updates_is_refused(
 
     with pytest.raises(StepError, match="step 0.*shrink.*step.scale"):
         Trial(Step, shards=1).train(1, AUDITS)
+
+
+def as_iteration(case):
+    class Step(case):
+        optimizers = {}
+
+        def setup(self):
+            super().setup()
+            self.adam = torch.optim.Adam(self.G.parameters())
+
+        @divco.iteration
+        def g(self, batch):
+            self.adam.zero_grad()
+            loss = self.loss(batch["x"], batch["y"], batch).mean()
+            loss.backward()
+            self.adam.step()
+            return loss
+
+    return Step
+
+
+class TestIterations:
+    def test_an_audit_adds_one_run(self, capsys):
+        create = as_iteration(type("Step", (WithScratch,), {"d": None, "create_optimizers": None}))
+        audited = Trial(create, shards=1).train(5, AUDITS)
+        assert capsys.readouterr() == ("01234", "001122344")
+        assert audited.remark is None
+        assert audited.hash() == Trial(create, shards=1).train(5).hash()
+
+    @pytest.mark.parametrize("case", [one for one in hidden_steps.CASES if one not in NOT_FOR_ITERATIONS])
+    def test_hidden_state_is_refused_by_name(self, case):
+        with pytest.raises(StepError, match=case.named):
+            Trial(as_iteration(case), shards=1).train(17, AUDITS)
 
 
 class RaisesLate(Gan):

@@ -124,6 +124,22 @@ class TestOnCpu:
         largest = max(event.cpu_memory_usage for event in profiled.events())
         assert largest in range(1, MATRIX_BYTES // 10)
 
+    @pytest.mark.parametrize("shards", [1, 2])
+    @pytest.mark.parametrize("is_summed", [False, True])
+    def test_more_buffers_need_no_more_operators(self, shards, is_summed):
+        def count_operators(layers):
+            class Step(Base):
+                def setup(self):
+                    self.norms = nn.ModuleList(nn.BatchNorm1d(4, affine=False) for _ in range(layers))
+                    self.summed = list(dict(self.named_buffers())) if is_summed else []
+
+            trial = Trial(Step, shards).train(1)
+            with profile() as profiled:
+                trial.train(2)
+            return sum(event.cpu_parent is None for event in profiled.events())
+
+        assert count_operators(2) == count_operators(8)
+
     def test_a_sum_has_only_the_weights_that_its_update_trains(self):
         matrices = {update["name"]: round(4 * update["length"] / MATRIX_BYTES) for update in Trial(Wide).updates}
         assert matrices == {"g": 2, "d": 0}

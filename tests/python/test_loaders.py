@@ -525,6 +525,22 @@ class Boxes:
     corners: object
 
 
+class Peeking(list):
+    """Only its odd rows draw, and they leave the generator as it was."""
+
+    def __getitem__(self, row):
+        with torch.random.fork_rng(devices=[]):
+            return torch.rand(()) if row % 2 else torch.zeros(())
+
+
+@pytest.mark.parametrize("wrap", [lambda rows: rows, lambda rows: torch.utils.data.Subset(rows, range(4))])
+def test_the_random_numbers_of_a_row_never_depend_on_its_batch(wrap):
+    rows = Rows(wrap(Peeking(range(4))), loaders=0)
+    together = rows.fetch(to_request([0, 1, 3]))
+    assert together == [rows.fetch(to_request([row]))[0] for row in (0, 1, 3)]
+    assert together[1] != together[2]
+
+
 class TestAudits:
     def test_objects_in_a_batch_count_by_their_content(self):
         def collate(_):

@@ -37,6 +37,7 @@ TYPES = {
 
 _Key = TypeVar("_Key")
 _TYPE_NAMES = {dtype: name for name, dtype in TYPES.items()}
+_LIBC = ctypes.CDLL(None, use_errno=True)
 _CLOSE_ON_EXEC = 1
 _DIGITS = 16
 _LONGEST_PATH = 400
@@ -45,7 +46,7 @@ _COLUMNS = 512  # of the 64-bit words that a checksum adds up
 
 def create_memory_file() -> int:
     """Returns a new file that exists only in memory. conda's Python lacks os.memfd_create."""
-    file = ctypes.CDLL(None, use_errno=True).memfd_create(b"divco", _CLOSE_ON_EXEC)
+    file = _LIBC.memfd_create(b"divco", _CLOSE_ON_EXEC)
     if file < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return file
@@ -108,8 +109,12 @@ def arrange(tensor: Tensor, device: str, strides: list[int] | None) -> Tensor:
 
 def write(file: int, offset: int, tensor: Tensor) -> None:
     """Writes the values of a tensor on any device, in row-major order."""
-    dense = flatten(tensor).cpu()
-    rest = view_memory(dense)
+    dense = tensor if _is_plain_on_host(tensor) else flatten(tensor).cpu()
+    write_bytes(file, offset, view_memory(dense))
+
+
+def write_bytes(file: int, offset: int, content: memoryview) -> None:
+    rest = content
     while rest:
         written = os.pwrite(file, rest, offset)
         rest = rest[written:]
@@ -212,6 +217,9 @@ def _is_plain_on_host(tensor: Tensor) -> bool:
 def call_by_type(operator: Callable[..., None], targets: list[Tensor], sources: list[Tensor]) -> None:
     """Calls a foreach operator for each type of the sources. Mixed types would cost a kernel for each tensor."""
     types = [source.dtype for source in sources]
+    if len(set(types)) == 1:
+        operator(targets, sources)
+        return
     for dtype in dict.fromkeys(types):
         chosen = [one is dtype for one in types]
         operator(list(itertools.compress(targets, chosen)), list(itertools.compress(sources, chosen)))

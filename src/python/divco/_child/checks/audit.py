@@ -271,7 +271,9 @@ class Audit:
         if guilty:
             cause = f"{format_names(carried.name(guilty))}, which a checkpoint doesn't hold"
             advice = carried.advise()
-        start = f"step {self._plan.updates[0]['step']}: {_name_difference(old, new)}"
+        iteration = self._rehearsals.training.step.iteration
+        part = f"the iteration {iteration}" if iteration else _name_difference(old, new)
+        start = f"step {self._plan.updates[0]['step']}: {part}"
         if new.error:
             return StepError(
                 f"{start} needs {cause}. A new worker would fail there with {summarize(new.error)}. {advice}. "
@@ -290,6 +292,8 @@ class Audit:
             return []
         first, second = (self._rehearse(self._plan, watched=declared) for _ in range(2))
         if not first.proof or not second.proof or first.proof["updates"] != second.proof["updates"]:
+            return []
+        if step.iteration and first.curves != second.curves:  # with one shard, its proof has no gradients
             return []
         return [one.name for one in declared if first.contents[one][-1] != second.contents[one][-1]]
 

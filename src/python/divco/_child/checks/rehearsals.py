@@ -63,6 +63,8 @@ class Rehearsals:
         self.training = training
         self.carried = carried
         self._state = carried.state
+        self._is_direct = bool(training.step.iteration) and training.step.shards == 1
+        """True if `compute` runs none of the user's code."""
         self._originals: dict[str, TensorCopy] = {}
         """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
 
@@ -112,7 +114,7 @@ class Rehearsals:
         training = self.training
 
         def compute(step: int, call: Call) -> Computed:
-            with surround(call):
+            with contextlib.nullcontext() if self._is_direct else surround(call):
                 name = call.update
                 return training.compute(step, name, [0], lambda _: plan.read_rows(), lambda one: observe(name, one))
 
@@ -158,10 +160,11 @@ class Rehearsals:
         if not is_checked or not self.training.is_exact:
             yield
             return
-        before = tensors.checksum_each(self._state.mutable)
+        watched = {} if self._is_direct else self._state.mutable
+        before = tensors.checksum_each(watched)
         yield
         self.training.step.check_parameters(update)
-        for name, checksum in tensors.checksum_each(self._state.mutable).items():
+        for name, checksum in tensors.checksum_each(watched).items():
             if checksum != before[name]:
                 raise refuse_write(update, name)
 

@@ -43,46 +43,55 @@ class PackedBatch:
     @staticmethod
     def pack(batch: Any) -> "PackedBatch":
         packed = PackedBatch(tensors.create_memory_file())
-        end = _NUMBER.size
-
-        class Pickler(pickle.Pickler):
-            def persistent_id(self, value: Any) -> tuple[Any, ...] | None:
-                nonlocal end
-                if not isinstance(value, Tensor) or value.layout != torch.strided or value.is_nested:
-                    return None
-                plain = value.as_subclass(Tensor)
-                strides = torch.empty_like(plain, device="meta").stride()
-                order = sorted(range(plain.dim()), key=lambda axis: -strides[axis])
-                start = end
-                tensors.write(packed.file, start, plain.permute(order))
-                end += plain.nbytes
-                return start, plain.dtype, tuple(plain.shape), strides, type(value), vars(value)
-
         description = io.BytesIO()
-        Pickler(description).dump(batch)
-        os.pwrite(packed.file, _NUMBER.pack(end), 0)
-        with open(packed.file, "r+b", closefd=False) as file:
-            file.seek(end)
-            file.write(description.getbuffer())
+        pickler = _Pickler(description, packed.file)
+        pickler.dump(batch)
+        os.pwrite(packed.file, _NUMBER.pack(pickler.end), 0)
+        tensors.write_bytes(packed.file, pickler.end, description.getbuffer())
         return packed
 
     def unpack(self, device: Device) -> Any:
         """Returns the batch, with its tensors on the device."""
-        file = self.file
+        [start] = _NUMBER.unpack(os.pread(self.file, _NUMBER.size, 0))
+        description = os.pread(self.file, os.fstat(self.file).st_size - start, start)
+        return _Unpickler(io.BytesIO(description), self.file, device).load()
 
-        class Unpickler(pickle.Unpickler):
-            def persistent_load(self, description: tuple[Any, ...]) -> Tensor:
-                offset, dtype, shape, strides, kind, attributes = description
-                host = torch.empty_strided(shape, strides, dtype=dtype, pin_memory=device.is_gpu)
-                tensors.read_into(file, offset, host)
-                tensor = device.upload(host)
-                if kind is not Tensor:  # such as torchvision's Mask
-                    tensor = tensor.as_subclass(kind)
-                    vars(tensor).update(attributes)
-                return tensor
 
-        [start] = _NUMBER.unpack(os.pread(file, _NUMBER.size, 0))
-        return Unpickler(io.BytesIO(os.pread(file, os.fstat(file).st_size - start, start))).load()
+class _Pickler(pickle.Pickler):
+    """Writes the values of tensors to a file instead of the pickle."""
+
+    def __init__(self, description: io.BytesIO, file: int):
+        super().__init__(description)
+        self.end = _NUMBER.size
+        self._file = file
+
+    def persistent_id(self, value: Any) -> tuple[Any, ...] | None:
+        if not isinstance(value, Tensor) or value.layout != torch.strided or value.is_nested:
+            return None
+        plain = value.as_subclass(Tensor)
+        strides = torch.empty_like(plain, device="meta").stride()
+        order = sorted(range(plain.dim()), key=lambda axis: -strides[axis])
+        start = self.end
+        tensors.write(self._file, start, plain.permute(order))
+        self.end += plain.nbytes
+        return start, plain.dtype, tuple(plain.shape), strides, type(value), vars(value)
+
+
+class _Unpickler(pickle.Unpickler):
+    def __init__(self, description: io.BytesIO, file: int, device: Device):
+        super().__init__(description)
+        self._file = file
+        self._device = device
+
+    def persistent_load(self, description: tuple[Any, ...]) -> Tensor:
+        offset, dtype, shape, strides, kind, attributes = description
+        host = torch.empty_strided(shape, strides, dtype=dtype, pin_memory=self._device.is_gpu)
+        tensors.read_into(self._file, offset, host)
+        tensor = self._device.upload(host)
+        if kind is not Tensor:  # such as torchvision's Mask
+            tensor = tensor.as_subclass(kind)
+            vars(tensor).update(attributes)
+        return tensor
 
 
 @dataclasses.dataclass

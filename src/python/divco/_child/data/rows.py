@@ -10,7 +10,14 @@ from typing import Any
 
 from torch import Tensor
 from torch.utils._pytree import tree_map_only
-from torch.utils.data import DataLoader, Dataset, IterableDataset, Subset, default_collate
+from torch.utils.data import (
+    DataLoader,
+    Dataset,
+    IterableDataset,
+    Subset,
+    TensorDataset,
+    default_collate,
+)
 
 from divco._bundle import digests, environment
 from divco._child.data import epochs
@@ -204,17 +211,25 @@ class Rows:
         keys = [] if request.is_held_out else self._keys
         return [keys[index % len(keys)] if keys and isinstance(index, int) else index for index, _ in request.rows]
 
-    def fetch(self, request: Request) -> Any:
-        """Returns the argument of `collate`, as a DataLoader reads it. Raises the Dataset's own exception."""
+    def fetch(self, request: Request, begin_row: Callable[[int], None] = lambda _: None) -> Any:
+        """Returns the argument of `collate`, as a DataLoader reads it. Raises the Dataset's own exception.
+
+        Args:
+            begin_row: Gets the place of each row in the request, unless the Dataset reads them together.
+        """
         self._enter_epoch(request.epoch)
         dataset = self.get_dataset(request.is_held_out)
         indexes = self.list_indexes(request)
         if _reads_batches(dataset):
             self._generators.seed(request.seed, "rows", request.rows)
             return dataset.__getitems__(indexes)
+
+        may_draw = not _only_looks_up(dataset)
         rows = []
-        for index, (_, draw) in zip(indexes, request.rows):
-            self._generators.seed(request.seed, "row", index, draw)
+        for place, (index, (_, draw)) in enumerate(zip(indexes, request.rows)):
+            begin_row(place)
+            if may_draw:
+                self._generators.seed(request.seed, "row", index, draw)
             rows.append(dataset[index])
         return rows
 
@@ -304,10 +319,7 @@ class Rows:
         if _reads_batches(self.get_dataset(request.is_held_out)):
             rows = self._fetch_together(request)
         else:
-            rows = []
-            for place, single in enumerate(request.split()):
-                note_row(place)
-                rows.append(self._fetch_or_explain(single)[0])
+            rows = self._fetch_or_explain(request)
             note_row(None)
         try:
             return self.collate(request, rows)
@@ -329,12 +341,19 @@ class Rows:
             raise
 
     def _fetch_or_explain(self, request: Request) -> Any:
+        begun = []
+
+        def begin_row(place: int) -> None:
+            note_row(place)
+            begun.append(place)
+
         try:
-            return self.fetch(request)
+            return self.fetch(request, begin_row)
         except StepError:
             raise
         except Exception as error:
-            names = format_names(self.name(request, may_read=False))
+            failed = request.split()[begun[-1]] if begun else request
+            names = format_names(self.name(failed, may_read=False))
             start = f"{'held-out ' * request.is_held_out}{names} of the Dataset can't be read"
             if lack := explain_lack(error):
                 raise MissingRowError(f"{start}: {lack}") from None
@@ -355,6 +374,19 @@ def _reads_batches(dataset: Any) -> bool:
     if method is Subset.__getitems__:
         return kind.__getitem__ is Subset.__getitem__ and _reads_batches(dataset.dataset)
     return callable(method)
+
+
+def _only_looks_up(dataset: Any) -> bool:
+    """Returns True if reading a row runs none of the user's code. Seeding would take ten times as long as that row.
+
+    All other rows get their seeds. Code may read a generator and leave no trace, as `torch.random.fork_rng` does.
+    """
+    kind = type(dataset)
+    if kind is Subset:
+        return _only_looks_up(dataset.dataset) and _only_looks_up(dataset.indices)
+    if kind is TensorDataset:
+        return all(map(_only_looks_up, dataset.tensors))
+    return kind in (list, tuple, range, *object_graph.ARRAYS)
 
 
 def _list_differing_rows(first: Any, second: Any, count: int) -> Sequence[int]:

@@ -65,5 +65,7 @@ class OwnDataset(messages.DatasetRole):
         return self.rows.loaders.get(self.to_request(batch), self.device)
 
     def to_request(self, batch: messages.DatasetBatch) -> Request:
-        rows = zip(map(to_index, batch["indexes"]), batch["draws"])
+        indexes = batch["indexes"]
+        has_only_numbers = set(map(type, indexes)) == {int}
+        rows = zip(indexes if has_only_numbers else map(to_index, indexes), batch["draws"])
         return Request(tuple(rows), self.seed, epoch=batch["epoch"])

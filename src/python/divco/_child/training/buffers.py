@@ -11,6 +11,38 @@ from divco._core import tensors
 _FITS_FLOAT32 = (torch.float32, torch.bfloat16, torch.float16, torch.bool, torch.uint8, torch.int8, torch.int16)
 
 
+class _Group:
+    """Buffers of one kind as one vector. So hundreds of batch norms need no more kernels than one.
+
+    Attributes:
+        is_summed: True if they travel as differences.
+        grade: The one that they were created with.
+        start: Their values before the update.
+    """
+
+    def __init__(self, buffers: list[Buffer], is_summed: bool, grade: int):
+        self.buffers = buffers
+        self.is_summed = is_summed
+        self.grade = grade
+        self.tensors = [buffer.tensor for buffer in buffers]
+        self.start = _join(self.tensors).detach().clone()
+        self._starts = self.split(self.start)
+
+    def split(self, vector: Tensor) -> list[Tensor]:
+        parts = vector.split([tensor.numel() for tensor in self.tensors])
+        return [part.view(tensor.shape) for part, tensor in zip(parts, self.tensors)]
+
+    def take(self) -> Tensor:
+        """Returns the values that the user's code has left."""
+        return _join([buffer.take() for buffer in self.buffers])
+
+    def save(self) -> None:
+        torch._foreach_copy_(self._starts, self.tensors)
+
+    def restore(self) -> None:
+        torch._foreach_copy_(self.tensors, self._starts)
+
+
 class BufferChanges:
     """The buffers that all shards share, during one update.
 
@@ -20,38 +52,42 @@ class BufferChanges:
 
     def __init__(self, step: Step):
         self._step = step
-        self._buffers = [buffer for buffer in step.buffers.values() if buffer.rule in (FIRST, SUMMED)]
-        self._tensors = [buffer.tensor for buffer in self._buffers]
-        self._starts = [tensor.detach().clone() for tensor in self._tensors]
-        self._has_infinities = [not as_real(tensor).isfinite().all().item() for tensor in self._tensors]
-        self._graded = [position for position, tensor in enumerate(self._tensors) if finite.is_graded(tensor)]
-        self._first_grades = finite.grade([self._tensors[at] for at in self._graded]) if self._graded else None
+        self._buffers = [one for one in step.buffers.values() if one.rule in (FIRST, SUMMED)]
+        grades = finite.read_grades({buffer.name: buffer.tensor for buffer in self._buffers})
+        kinds: dict[tuple[torch.dtype, bool, int], list[Buffer]] = {}
+        for buffer in self._buffers:
+            is_summed = buffer.rule == SUMMED and step.shards > 1
+            kinds.setdefault((buffer.tensor.dtype, is_summed, grades.get(buffer.name, finite.FINITE)), []).append(
+                buffer
+            )
+        self._groups = [_Group(buffers, is_summed, grade) for (_, is_summed, grade), buffers in kinds.items()]
         self._false = torch.zeros((), dtype=torch.bool, device=step.device)
 
     def reserve(self, layout: Layout) -> list[int]:
-        """Adds the buffers to a layout, and returns their places."""
-        forms = [_encode(one.tensor) if self._travels_whole(one) else as_real(one.tensor) for one in self._buffers]
-        return [layout.add(form) for form in forms]
+        """Adds the buffers to a layout, and returns the place of each group."""
+        return [layout.add(as_real(one.start) if one.is_summed else _encode(one.start)) for one in self._groups]
 
     @torch.no_grad()
     def begin_update(self) -> None:
-        _copy(self._starts, self._tensors)
+        for group in self._groups:
+            group.save()
 
     @torch.no_grad()
     def describe(self, shard: int, places: list[int]) -> dict[int, Tensor]:
         """Returns a shard's parts of the sum, by their places. They are valid until `end_shard`."""
         parts = {}
-        for buffer, start, has_infinities, place in zip(self._buffers, self._starts, self._has_infinities, places):
-            value = buffer.take()
-            if not self._travels_whole(buffer):
-                parts[place] = _subtract(start, value, has_infinities)
+        for group, place in zip(self._groups, places):
+            values = group.take()
+            if group.is_summed:
+                parts[place] = _subtract(group.start, values, group.grade != finite.FINITE)
             elif shard == 0:
-                parts[place] = _encode(value)
+                parts[place] = _encode(values)
         return parts
 
     @torch.no_grad()
     def end_shard(self) -> None:
-        _copy(self._tensors, self._starts)
+        for group in self._groups:
+            group.restore()
 
     def discard_shard(self) -> None:
         """Undoes what a shard has done to the buffers before it failed."""
@@ -61,33 +97,38 @@ class BufferChanges:
 
     @torch.no_grad()
     def combine(self, views: list[Tensor], places: list[int]) -> list[Tensor]:
-        """Returns the new value of each buffer. `views` has the sum over the shards."""
+        """Returns the new values of each group. `views` has the sum over the shards."""
         values = []
-        for buffer, start, has_infinities, place in zip(self._buffers, self._starts, self._has_infinities, places):
-            if self._travels_whole(buffer):
-                values.append(_decode(views[place], buffer.tensor))
+        for group, place in zip(self._groups, places):
+            if group.is_summed:
+                values.append(_convert(_restore(group.start, views[place], group.grade != finite.FINITE), group.start))
             else:
-                values.append(_convert(_restore(start, views[place], has_infinities), buffer.tensor))
+                values.append(_decode(views[place], group.start))
         return values
 
     def checksum_changes(self, views: list[Tensor], places: list[int]) -> str:
         """Returns a checksum of the new values that one shard has left in `views`. Unchanged buffers don't count."""
-        new = tensors.checksum_each(dict(enumerate(self.combine(views, places))))
-        old = tensors.checksum_each(dict(enumerate(self._tensors)))
-        return tensors.combine(checksum for position, checksum in new.items() if checksum != old[position])
+        values: dict[Tensor, Tensor] = {}
+        for group, vector in zip(self._groups, self.combine(views, places)):
+            values.update(zip(group.tensors, group.split(vector)))
+        new = tensors.checksum_each(values)
+        old = tensors.checksum_each({one.tensor: one.tensor for one in self._buffers if one.tensor in new})
+        return tensors.combine(new[tensor] for tensor in old if new[tensor] != old[tensor])
 
     def are_spoiled(self, values: list[Tensor]) -> Tensor:
         """Returns True if one of the values of `combine` is less finite than its buffer was at the start."""
-        if self._first_grades is None:
-            return self._false
-        return (finite.grade([values[position] for position in self._graded]) > self._first_grades).any()
+        is_spoiled = self._false
+        for group, vector in zip(self._groups, values):
+            if finite.is_graded(vector):
+                is_spoiled = is_spoiled | (finite.grade([vector])[0] > group.grade)
+        return is_spoiled
 
     @torch.no_grad()
     def assign(self, values: list[Tensor], is_skipped: Tensor | None) -> None:
         """Gives the buffers the values of `combine`, unless the device finds that `is_skipped` is True."""
-        if is_skipped is not None:
-            values = [torch.where(is_skipped, old, new) for old, new in zip(self._tensors, values)]
-        _copy(self._tensors, values)
+        for group, vector in zip(self._groups, values):
+            group.start.copy_(vector if is_skipped is None else torch.where(is_skipped, group.start, vector))
+            group.restore()
 
     def call_after(self, method: str, step: Tensor) -> None:
         """Calls a method that follows an update, and keeps what it assigns to buffers."""
@@ -95,12 +136,10 @@ class BufferChanges:
             getattr(self._step.module, method)(step)
         self._step.keep_assigned_buffers()
 
-    def _travels_whole(self, buffer: Buffer) -> bool:
-        return buffer.rule == FIRST or self._step.shards == 1
 
-
-def _copy(targets: list[Tensor], sources: list[Tensor]) -> None:
-    tensors.call_by_type(torch._foreach_copy_, targets, sources)
+def _join(parts: list[Tensor]) -> Tensor:
+    """Returns tensors of one type as a vector, as DDP does. It's a view if there is only one."""
+    return torch._utils._flatten_dense_tensors(parts)
 
 
 def _encode(tensor: Tensor) -> Tensor:

@@ -53,8 +53,9 @@ class Layout:
 
     def fill(self, vector: Tensor, parts: dict[int, Tensor]) -> None:
         """Overwrites a vector with the parts of one shard, by the numbers of their places."""
-        for missing in self.find_ranges(range(len(self._places)) - parts.keys()):
-            vector[missing].fill_(-0.0)  # x + -0.0 is x, bit for bit
+        if len(parts) < len(self._places):
+            for missing in self.find_ranges(range(len(self._places)) - parts.keys()):
+                vector[missing].fill_(-0.0)  # x + -0.0 is x, bit for bit
         self._clear_gaps(vector)
         self._combine(torch._foreach_copy_, vector, parts)
 
@@ -72,8 +73,12 @@ class Layout:
 
     def _combine(self, operator: Callable[..., None], vector: Tensor, parts: dict[int, Tensor]) -> None:
         views = self.split(vector)
-        values = [part if part.dtype in _EXACT_IN_FLOAT32 else part.float() for part in parts.values()]
-        call_by_type(operator, [views[place] for place in parts], values)
+
+        def combine(targets: list[Tensor], sources: list[Tensor]) -> None:
+            is_exact = sources[0].dtype in _EXACT_IN_FLOAT32
+            operator(targets, sources if is_exact else [as_real(source).float() for source in sources])
+
+        call_by_type(combine, [views[place] for place in parts], list(parts.values()))
 
 
 class Slots:

@@ -332,8 +332,8 @@ class Optimizers:
         return found | self.averages
 
     def _list_entries(self, update: str) -> list[Entry]:
-        weights = self._step.list_weights(update).keys()
-        return [entry for entry in self.entries if not weights.isdisjoint(entry.weights)]
+        networks = [self._step.networks[name].keys() for name in self._step.updates[update].networks]
+        return [entry for entry in self.entries if not all(one.isdisjoint(entry.weights) for one in networks)]
 
     def _step_adam(self, entry: Entry, network: str, rates: Mapping[str, float]) -> None:
         """Calls Adam once for the weights of each rate. It keeps a count for each weight."""

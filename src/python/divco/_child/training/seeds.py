@@ -3,7 +3,7 @@
 import hashlib
 import random
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
@@ -36,12 +36,14 @@ class Generators:
             if not any(generator is known for known in self.by_path.values()):
                 is_taken = path in self.by_path
                 self.by_path[f"{path} {len(self.by_path)}" if is_taken else path] = generator
+        self._seeders = [(repr(path), _choose_seeder(generator)) for path, generator in self.by_path.items()]
 
     def seed(self, *address: object) -> None:
         """Seeds all generators. The address consists of numbers and texts, such as a seed, a step and a shard."""
-        for path, generator in self.by_path.items():
-            digest = hashlib.blake2b(repr((path, address)).encode(), digest_size=8).digest()
-            _seed(generator, int.from_bytes(digest, "little"))
+        text = repr(address)
+        for path, seed in self._seeders:
+            digest = hashlib.blake2b(f"({path}, {text})".encode(), digest_size=8).digest()
+            seed(int.from_bytes(digest, "little"))
 
     def seed_iteration(self, seed: int, step: int, shard: int) -> None:
         self.seed(seed, step, "iteration", shard)
@@ -65,12 +67,12 @@ def _search_modules() -> list[tuple[str, object]]:
     return found
 
 
-def _seed(generator: Any, seed: int) -> None:
+def _choose_seeder(generator: Any) -> Callable[[int], object]:
     if isinstance(generator, torch.Generator):
-        generator.manual_seed(seed)
-    elif isinstance(generator, random.Random):
-        generator.seed(seed)
-    elif isinstance(generator, numpy.random.RandomState):
-        generator.seed(seed % 2**32)
-    else:
-        generator.bit_generator.state = type(generator.bit_generator)(seed).state
+        return generator.manual_seed
+    if isinstance(generator, random.Random):
+        return generator.seed
+    if isinstance(generator, numpy.random.RandomState):
+        return lambda seed: generator.seed(seed % 2**32)
+    bits = generator.bit_generator
+    return lambda seed: setattr(bits, "state", type(bits)(seed).state)

@@ -43,7 +43,8 @@ class Buffer:
         for layer, key in self.places:
             if (assigned := layer._buffers[key]) is not self.tensor:
                 value = self._convert(assigned)
-        self.put_back()
+        if value is not self.tensor or value.requires_grad:
+            self.put_back()
         return value
 
     def put_back(self) -> None:

@@ -130,9 +130,9 @@ class Training:
             self.states.begin_shard(computed.changes, shard)
             outcome = self._run_shard(step, update, shard, read_rows(shard))
             observe(outcome)
-            gradients = {i: weight.grad for i, weight in enumerate(places.weights) if weight.grad is not None}
+            gradients = {i: one for i, weight in enumerate(places.weights) if (one := weight.grad) is not None}
             with torch.no_grad():
-                parts = {places.gradients[i]: as_real(gradient.to_dense()) for i, gradient in gradients.items()}
+                parts = {places.gradients[i]: _to_dense(gradient) for i, gradient in gradients.items()}
                 parts |= {} if outcome.loss is None or self.step.iteration else {places.loss: outcome.loss}
                 parts = self._weigh(parts, places, outcome.count)
                 parts |= self.buffers.describe(shard, places.buffers)
@@ -205,8 +205,8 @@ class Training:
         must_copy = self.optimizers.may_keep_gradients(update)
         for position, (weight, place) in enumerate(zip(places.weights, places.gradients)):
             if position not in unreached:
-                gradient = torch.view_as_complex(views[place]) if weight.is_complex() else views[place]
-                weight.grad = gradient.to(weight.dtype, copy=must_copy)
+                is_ready = weight.dtype is torch.float32 and not must_copy
+                weight.grad = views[place] if is_ready else _copy_as(weight, views[place])
 
         self.buffers.assign(buffers, is_skipped)
         self.states.commit(computed.changes, is_skipped)
@@ -249,7 +249,7 @@ class Training:
         is_empty = count == 0
         if self.step.shards == 1:
             count = torch.where(is_empty, 0, count / count)  # keeps the bits of a plain loop
-        sums = {place: (mean.float() * count).masked_fill_(is_empty, 0) for place, mean in means.items()}
+        sums = {place: (as_real(mean).float() * count).masked_fill_(is_empty, 0) for place, mean in means.items()}
         return sums | {places.count: count}
 
     def _measure_norms(self, update: str) -> dict[str, Tensor]:
@@ -302,6 +302,15 @@ class Training:
                 raise refuse_write(update, name)
         self.step.check_thawed(update)
         return outcome
+
+
+def _to_dense(gradient: Tensor) -> Tensor:
+    return gradient if gradient.layout is torch.strided else gradient.to_dense()
+
+
+def _copy_as(weight: Tensor, real: Tensor) -> Tensor:
+    """Returns a gradient from a sum as a new tensor of its weight's type."""
+    return (torch.view_as_complex(real) if weight.is_complex() else real).to(weight.dtype, copy=True)
 
 
 def refuse_write(update: str, tensor: str) -> StepError:
