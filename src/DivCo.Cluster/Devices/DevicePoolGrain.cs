@@ -27,6 +27,9 @@ internal sealed class DevicePoolGrain(
     /// <summary>Trials that returned their devices since the last turn.</summary>
     private readonly HashSet<string> _returned = [];
 
+    /// <summary>Trials that have renewed their lease with this activation. A stored lease may belong to a trial that must stay inactive.</summary>
+    private readonly HashSet<string> _active = [];
+
     private IGrainTimer? _timer;
     private Obstacle? _obstacle;
 
@@ -45,7 +48,21 @@ internal sealed class DevicePoolGrain(
 
     public Task Announce(string silo, IReadOnlyList<Device> devices)
     {
-        _liveness.Announce(silo, devices);
+        if (!_liveness.Announce(silo, devices))
+        {
+            return Task.CompletedTask;
+        }
+
+        // Trials that have lost a device would notice its return only at their next poll.
+        _timer!.Change(TimeSpan.Zero, _period);
+        var affected = state.State.Leases.Values.Where(lease =>
+            lease.IsShort || lease.Devices.Any(device => device.Silo == silo)
+        );
+        foreach (var lease in affected.Where(lease => _active.Contains(lease.TrialId)))
+        {
+            GrainFactory.GetGrain<ILeaseHolder>(lease.TrialId).Notify().Ignore();
+        }
+
         return Task.CompletedTask;
     }
 
@@ -105,6 +122,7 @@ internal sealed class DevicePoolGrain(
         }
 
         _liveness.Renew(trialId);
+        _active.Add(trialId);
         var decision = LeaseGrowth.Decide(
             state.State,
             GetAnnouncedDevices(),
@@ -200,6 +218,7 @@ internal sealed class DevicePoolGrain(
         foreach (var lease in over)
         {
             _liveness.RemoveLease(lease.TrialId);
+            _active.Remove(lease.TrialId);
             var change = _returned.Remove(lease.TrialId) ? "ended" : "expired";
             log.LogInformation("The lease of {Trial} has {Change}: its devices are free again", lease.TrialId, change);
         }

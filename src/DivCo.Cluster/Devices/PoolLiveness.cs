@@ -46,7 +46,13 @@ internal sealed class PoolLiveness(TimeSpan timeout, TimeProvider time)
         }
     }
 
-    public void Announce(string silo, IReadOnlyList<Device> devices) => _silos[silo] = (devices, time.GetTimestamp());
+    /// <summary>Records the devices of a silo. Returns true if one of them is new, or has restarted.</summary>
+    public bool Announce(string silo, IReadOnlyList<Device> devices)
+    {
+        var known = _silos.GetValueOrDefault(silo).Devices ?? [];
+        _silos[silo] = (devices, time.GetTimestamp());
+        return devices.Except(known).Any();
+    }
 
     public void Close(string silo, IReadOnlyList<Device> devices) => _closed[silo] = devices;
 

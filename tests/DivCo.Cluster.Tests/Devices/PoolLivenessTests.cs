@@ -23,6 +23,14 @@ public sealed class PoolLivenessTests
     }
 
     [Fact]
+    public void Only_a_new_or_restarted_device_is_news()
+    {
+        Assert.True(_liveness.Announce("a", [Of("a")]));
+        Assert.False(_liveness.Announce("a", [Of("a")]));
+        Assert.True(_liveness.Announce("a", [Of("a") with { Incarnation = "next" }]));
+    }
+
+    [Fact]
     public void A_silo_that_shuts_down_offers_only_its_leased_devices_until_it_has_restarted()
     {
         var leased = Of("a");
