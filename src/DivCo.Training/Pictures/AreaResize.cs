@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using DivCo.Protocol;
 
 namespace DivCo.Training.Pictures;
@@ -6,6 +7,7 @@ namespace DivCo.Training.Pictures;
 internal static class AreaResize
 {
     /// <param name="planes">The channels of one or several images, each of size <paramref name="from"/>.</param>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // precompiled code can't inline the properties of the sizes
     public static float[] Apply(ReadOnlySpan<float> planes, ImageSize from, ImageSize to)
     {
         if (from == to)

@@ -383,11 +383,14 @@ internal sealed class SamplePicture
         var stride = bitmap.RowBytes;
         var bytes = bitmap.BytesPerPixel;
         var corner = bitmap.GetPixelSpan()[((top * stride) + (left * bytes))..];
-        for (var i = 0; i < image.Length; i++)
+        for (var row = 0; row < image.Length / size.Width; row++)
         {
-            var (colour, pixel) = Math.DivRem(i, size.Pixels);
-            var (y, x) = Math.DivRem(pixel, size.Width);
-            corner[(y * stride) + (x * bytes) + colour] = SampleGrid.Level(image[i]);
+            var (colour, y) = Math.DivRem(row, size.Height);
+            var values = image.AsSpan(row * size.Width, size.Width);
+            for (var x = 0; x < values.Length; x++)
+            {
+                corner[(y * stride) + (x * bytes) + colour] = SampleGrid.Level(values[x]);
+            }
         }
     }
 

@@ -131,11 +131,15 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
     private static float[] Resample(ReadOnlySpan<float> planes, ImageSize from, ImageSize to)
     {
         var resized = new float[planes.Length / from.Pixels * to.Pixels];
-        for (var i = 0; i < resized.Length; i++)
+        var columns = Enumerable.Range(0, to.Width).Select(x => (int)((long)x * from.Width / to.Width)).ToArray();
+        for (var row = 0; row < resized.Length / to.Width; row++)
         {
-            var y = (int)((long)(i % to.Pixels / to.Width) * from.Height / to.Height);
-            var x = (int)((long)(i % to.Width) * from.Width / to.Width);
-            resized[i] = planes[(i / to.Pixels * from.Pixels) + (y * from.Width) + x];
+            var y = (int)((long)(row % to.Height) * from.Height / to.Height);
+            var source = planes[((row / to.Height * from.Pixels) + (y * from.Width))..];
+            for (var x = 0; x < columns.Length; x++)
+            {
+                resized[(row * columns.Length) + x] = source[columns[x]];
+            }
         }
 
         return resized;
