@@ -106,11 +106,7 @@ class Audit:
         return self._conclude(old.proof, records=None)
 
     def _conclude(self, proof: messages.StateProof, records: list[messages.ChildRecord] | None) -> messages.AuditResult:
-        if changed := self._carried.state.list_changed_constants():
-            raise StepError(
-                f"an update writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
-                "@divco.after, list a buffer in summed or per_shard, or set exact: false"
-            )
+        self._carried.state.check_constants()
         carried = self._carried.describe()
         self._device.check()  # while the step can still be undone
         return {"proof": proof, "failure": None, "carried": carried, "records": records}

@@ -69,11 +69,13 @@ class Checkpoint:
     frozen: Mapping[str, str]
     first_buffers: Mapping[str, Tensor]
 
-    def check(self, step: Step) -> None:
+    def check(self, step: Step, carried: Carried | None = None) -> None:
         """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
         live = step.tensors
         frozen = {name: one for name, one in self.frozen.items() if name in live and name not in self.weights}
         if changed := _list_changed({**live, **self.first_buffers}, frozen):
+            if carried:
+                carried.state.check_constants()  # the training may have gone on since, without an audit
             raise ChangedError(
                 f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
                 "hold them; restore the files that the step loads them from, or the PyTorch that has created them"
@@ -134,7 +136,7 @@ class Session(messages.SamplingRole):
         self._optimizer: StoredFile | None = None
         with contextlib.ExitStack() as undo:
             if checkpoint:
-                checkpoint.check(step)
+                checkpoint.check(step, carried)
                 checkpoint = dataclasses.replace(checkpoint, weights=checkpoint.weights.keep_open(undo))
             self._checkpoint = checkpoint
             self._pause = Pause(step, carried, checkpoint.weights.entries if checkpoint else step.trained)

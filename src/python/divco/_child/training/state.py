@@ -20,7 +20,7 @@ from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, tensors
-from divco._core.errors import ChangedError, format_names
+from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import descriptions
 from divco._state.captured import Captured
 
@@ -110,11 +110,15 @@ class State:
     def optimizers(self) -> Optimizers:
         return self._optimizers
 
-    def list_changed_constants(self) -> list[str]:
-        """Returns the tensors that the training has changed, although they aren't mutable."""
+    def check_constants(self) -> None:
+        """Raises StepError if the training has changed tensors that aren't mutable."""
         live = self._step.tensors
         now = tensors.checksum_each({name: live[name] for name in self._fixed})
-        return [name for name in now if now[name] != self._fixed[name]]
+        if changed := [name for name in now if now[name] != self._fixed[name]]:
+            raise StepError(
+                f"an update writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
+                "@divco.after, list a buffer in summed or per_shard, or set exact: false"
+            )
 
     def list_unchanged(self, names: Collection[str]) -> list[str]:
         """Returns those of some untrained tensors that still have their initial values."""
