@@ -49,12 +49,13 @@ def report(folder):
     lines = [json.loads(line) for line in (folder / "trials/0/metrics.jsonl").read_text().splitlines()]
     [trial] = json.loads((folder / "sweep.json").read_text())["status"]["trials"]
 
-    # The time for the samples of a Python step's initial weights may include the start of its child.
+    # The time for the samples of a Python step's initial weights counts from the report before them, if there is one.
     began = {0: read_time(trial, "started_at")}
     began |= {line["step"]: read_time(line) for line in lines if "image_distance" not in line["metrics"]}
+    began |= {line["step"]: read_time(before) for before, line in zip(lines, lines[1:]) if line["kind"] == "start"}
     measured = [line for line in lines if "image_distance" in line["metrics"]]
     seconds = {line["step"]: round(read_time(line) - began[line["step"]], 2) for line in measured}
-    total = read_time(lines[-1]) - began[0]
+    total = read_time(lines[-1]) - read_time(trial, "started_at")
     print(f"{sum(seconds.values()) / total:.1%} of {total:.1f} s; seconds by step: {seconds}")
 
 

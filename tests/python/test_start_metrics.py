@@ -76,9 +76,34 @@ class Teaching(Drifting):
         return {"x": super().sample(batch)["x"] + self.teacher[0]}
 
 
+class Averaging(nn.Module):
+    """An iteration that samples from its own average."""
+
+    goal = Drifting.goal
+    measure = Drifting.measure
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Linear(1, 1)
+        self.average = nn.Parameter(torch.ones(1), requires_grad=False)
+        self.optimizer = torch.optim.Adam(self.G.parameters())
+
+    @divco.iteration
+    def iterate(self, batch):
+        self.optimizer.zero_grad()
+        loss = self.G(batch["x"]).square().mean()
+        loss.backward()
+        self.optimizer.step()
+        self.average.lerp_(self.G.bias.detach(), 0.5)
+        return {"fit": loss}
+
+    def sample(self, batch):
+        return {"x": batch["x"] + self.average}
+
+
 def run(step, parameters, workers=1):
     rows = [{"x": torch.zeros(1)}] * 8
-    settings = {"steps": 7, "report_every": 5, "batch_size": 4, "shards": {"data": 2}, "progress": False}
+    settings = {"steps": 7, "report_every": 5, "batch_size": 4, "shards": {"data": workers}, "progress": False}
     resources = {"devices": f"cpu:{workers}", "resources": {"workers": workers}}
     search = {"method": "grid", "parameters": {name: {"values": values} for name, values in parameters.items()}}
     sweep = divco.run(divco.Data(rows, held_out=rows), step=step, **settings, **resources, **search)
@@ -110,6 +135,11 @@ def test_a_failure_before_the_measurement_does_not_change_it(workers):
     assert all(map(os.path.exists, faults))
     assert [read_start(trial)[1] for trial in trials] == [1, 1, 1]
     assert len({trial.weights_sha256 for trial in trials}) == 1
+
+
+def test_an_iteration_keeps_its_start_too():
+    trials = run(Averaging, {"seed": [1, 2]})
+    assert [read_start(trial) for trial in trials] == [(1, 1), (1, 1)]
 
 
 def test_a_start_that_cannot_be_kept_is_measured_before_the_first_step():

@@ -23,16 +23,6 @@ internal sealed class StartMeasurement(
     private bool _isOpen = run.StartMeasured is not null;
     private bool _isMissing = !run.HasStartMetrics;
 
-    /// <summary>Returns a trial's settings without those that only its updates use. So a new setting counts until it's listed here.</summary>
-    public static string DescribeSettings(TrialSpec trial)
-    {
-        var rest = new TrialSpec(trial) { Optimizer = null };
-        rest.Optimizers.Clear();
-        rest.Weights.Clear();
-        rest.ClearLambdaContra();
-        return rest.ToString();
-    }
-
     /// <summary>Measures the start unless it can wait. Call it before the run's first step.</summary>
     public void Begin(Lazy<ShardedEvaluation?> evaluation)
     {
@@ -71,6 +61,16 @@ internal sealed class StartMeasurement(
         {
             run.Replica.DropStart();
         }
+    }
+
+    /// <summary>Returns a trial's settings without those that only its updates use. So a new setting counts until it's listed here.</summary>
+    private static string DescribeSettings(TrialSpec trial)
+    {
+        var rest = new TrialSpec(trial) { Optimizer = null };
+        rest.Optimizers.Clear();
+        rest.Weights.Clear();
+        rest.ClearLambdaContra();
+        return rest.ToString();
     }
 
     /// <param name="evaluation">Null to leave out its metrics.</param>
