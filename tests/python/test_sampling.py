@@ -183,7 +183,12 @@ class TestSessions:
         checkpoint = save(trial)
         with pytest.raises(StepError, match="sample.*frozen.bias"), sampling(trial, checkpoint) as messages:
             messages.sample()
-        with pytest.raises(ChangedError, match="frozen.bias"), sampling(trial, checkpoint):
+        with pytest.raises(StepError, match="update writes.*frozen.bias"), sampling(trial, checkpoint):
+            pass
+
+        weights, frozen = checkpoint
+        foreign = (weights, frozen | {"frozen.bias": "another checksum"})
+        with pytest.raises(ChangedError, match="frozen.bias"), sampling(stand_in.Trial(Plain), foreign):
             pass
 
     def test_the_probe_finds_the_inputs_and_the_size_of_a_batch(self):
