@@ -101,6 +101,25 @@ def test_a_measurement_leaves_pending_gradients_alone():
     assert_same(trial.train(2), run_loop(Probing, range(2)))
 
 
+def test_a_schedule_may_end_with_the_trial(monkeypatch):
+    class OneCycle(steps.Plain):
+        def __init__(self):
+            super().__init__()
+            self.scheduler = torch.optim.lr_scheduler.OneCycleLR(self.optimizer, 0.1, total_steps=4)
+
+        def run(self, batch):
+            super().run(batch)
+            self.scheduler.step()
+
+    trial = Trial(OneCycle).train(4)
+    with pytest.raises(ValueError, match="total steps"):
+        trial.audit()
+    loaded = Trial(OneCycle).load(4, trial.save())
+    monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)  # as after the last step
+    assert trial.audit() == loaded.prove()
+    assert_same(trial, run_loop(OneCycle, range(4)))
+
+
 def test_a_checkpoint_has_no_cleared_gradients():
     assert list(Trial(steps.ByHand).train(2).save()[1]) == ["state.json"]
 
@@ -160,6 +179,18 @@ class TestRefusals:
         with pytest.raises(StepError) as error:
             trial.train(4)
         assert_mentions(error.value, "__init__", *words)
+
+    def test_a_stored_method_would_escape_the_checks(self):
+        class Stored(steps.Plain):
+            def __init__(self):
+                super().__init__()
+                self.descend = self.optimizer.step
+
+            def run(self, batch):
+                self.descend()
+
+        with pytest.raises(StepError, match="optimizer of G"):
+            Trial(Stored)
 
     def test_no_update_can_train_beside_it(self):
         class Both(steps.Plain):

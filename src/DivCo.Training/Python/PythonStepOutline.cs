@@ -110,7 +110,7 @@ internal sealed record PythonStepOutline(
             null => null,
             RowsPart => "the next step gets other rows",
             StatePart =>
-                "the optimizers, or the methods with @divco.after, compute other values, or the step declares other state",
+                "the iteration, the optimizers, or the methods with @divco.after, compute other values, or the step declares other state",
             _ => $"the {part} computes other gradients",
         };
 

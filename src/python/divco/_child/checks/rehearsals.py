@@ -34,6 +34,7 @@ class Plan:
         read_rows: Returns new tensors for the shard.
         repeats: True to compute each update twice, as a worker with several shards does.
         checks_writes: False if an earlier rehearsal has shown that no update writes to a weight.
+        endings: The errors that only end the rehearsal early. Its proof then has the state at that point.
     """
 
     updates: list[messages.RehearsedUpdate]
@@ -41,6 +42,7 @@ class Plan:
     read_rows: Callable[[], Mapping[str, Any]]
     repeats: bool = False
     checks_writes: bool = True
+    endings: tuple[type[Exception], ...] = ()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -95,6 +97,8 @@ class Rehearsals:
             savepoint = self.save()
             try:
                 proof, _ = self.run(plan, observe, surround)
+            except plan.endings:
+                proof = {"rows": checksum_batch(plan.read_rows()), "updates": {}, "state": self._checksum_state()}
             finally:
                 savepoint.restore()
         return proof

@@ -86,7 +86,7 @@ class Checks(messages.ChecksRole):
         batch: messages.TrainingBatch,
     ) -> messages.StateProof:
         with self.device.checking():
-            return self.rehearsals.rehearse(Plan(updates, decays, lambda: self.trainer.batches.read(batch)))
+            return self.rehearsals.rehearse(self._plan(updates, decays, batch))
 
     def audit(
         self,
@@ -101,7 +101,7 @@ class Checks(messages.ChecksRole):
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's updates
         if may_train:
             self.trainer.training.optimizers.check_rates(step)
-        plan = Plan(updates, decays, lambda: self.trainer.batches.read(batch))
+        plan = self._plan(updates, decays, batch)
         try:
             self.trainer.batches.audit(batch)
             with self.device.checking():
@@ -109,6 +109,9 @@ class Checks(messages.ChecksRole):
                 if isinstance(self.trainer.training, DeferredIteration):
                     direct_form.compare(self.trainer.training, self.rehearsals, plan, self.device)
                 return result
+        except plan.endings:
+            proof = self.prove(updates=updates, decays=decays, batch=batch)
+            return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
         except StepError as error:
             if type(error) is not StepError:  # a fault of a row or of this machine
                 raise
@@ -142,6 +145,14 @@ class Checks(messages.ChecksRole):
 
     def read_watched_state(self) -> messages.WatchedState:
         return require(self.trainer.watch, after="watch_state").found
+
+    def _plan(
+        self, updates: list[messages.RehearsedUpdate], decays: dict[str, float] | None, batch: messages.TrainingBatch
+    ) -> Plan:
+        """After the last step, an iteration's own schedule or table may be used up, as OneCycleLR is."""
+        is_past_end = decays is None and self.state.step.iteration
+        endings = (ArithmeticError, AssertionError, LookupError, ValueError) if is_past_end else ()
+        return Plan(updates, decays, lambda: self.trainer.batches.read(batch), endings=endings)
 
 
 def _describe_row(batch: Mapping[str, Any]) -> list[messages.TensorForm]:

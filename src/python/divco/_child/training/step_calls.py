@@ -98,8 +98,16 @@ class StepCalls:
             self._on_step = on_step
 
     def _note(self, optimizer: Optimizer, *_: object) -> None:
-        if not torch.compiler.is_compiling() and id(optimizer) not in self._entries:
+        if torch.compiler.is_compiling():
+            return
+        entry = self._entries.get(id(optimizer))
+        if entry is None:
             self._unknown.add(optimizer)
+        elif self._on_step is not None and not is_wrapper(optimizer):
+            raise StepError(
+                f"{self._step.iteration} steps the optimizer of {entry.name} through a method that it has stored "
+                "earlier, so divco can't check its gradient; call optimizer.step() itself"
+            )
 
     def _check_unknown(self) -> None:
         """An optimizer that ends with the iteration, such as that of an inner loop, has nothing to save."""
