@@ -213,7 +213,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 _ when MetricNames.IsEvaluated(name) =>
                     $". For {name}, the data needs held-out rows, and sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsLoss(name) =>
-                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward()",
+                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on",
                 _ => "",
             };
             yield return new(field, $"the step doesn't report {name}; {choice}{advice}");
