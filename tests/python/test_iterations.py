@@ -1,5 +1,6 @@
 """Tests @divco.iteration with one shard against plain loops."""
 
+import copy
 import functools
 import pathlib
 
@@ -118,6 +119,11 @@ def test_a_schedule_may_end_with_the_trial(monkeypatch):
     monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)  # as after the last step
     assert trial.audit() == loaded.prove()
     assert_same(trial, run_loop(OneCycle, range(4)))
+
+
+@pytest.mark.filterwarnings("error:.*optimizer.step")
+def test_the_schedulers_of_a_copied_instance_do_not_warn():
+    assert_same(Trial(lambda: copy.deepcopy(steps.WithTrainer())).train(4), run_loop(steps.WithTrainer, range(4)))
 
 
 def test_a_checkpoint_has_no_cleared_gradients():

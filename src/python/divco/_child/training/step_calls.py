@@ -57,6 +57,10 @@ class StepCalls:
         for entry in optimizers.entries:
             if not is_wrapper(entry.optimizer):
                 self._replace_step(entry.optimizer)
+
+                # Schedulers warn without these marks, which pickle and checkpoints drop, and a skip wouldn't set.
+                vars(entry.optimizer)["_opt_called"] = True
+                vars(entry.optimizer.step)["_wrapped_by_lr_sched"] = True
         for scaler in optimizers.scalers:
             self._replace_step(scaler)
 
