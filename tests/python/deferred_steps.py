@@ -390,6 +390,16 @@ class ForgetsToZero(Gan):
         self.g.step()  # refused: ForgetsToZero
 
 
+class WaitsForAPlateau(Gan):
+    def prepare(self):
+        self.scheduler = torch.optim.lr_scheduler.ReduceLROnPlateau(self.g)
+
+    def run(self, batch):  # refused: WaitsForAPlateau
+        loss = super().run(batch)
+        if batch["step"] >= 2:
+            self.scheduler.step(loss.item())
+
+
 class Thaws(Gan):
     def prepare(self):
         self.D.bias.requires_grad_(False)

@@ -72,6 +72,16 @@ class OwnAverage(Fit):
         return {"y": torch.func.functional_call(self.G, self.shadow, batch["x"])}
 
 
+class DeferredIteration(OwnAverage):
+    @divco.iteration(clip=0.5)
+    def g(self, batch):
+        self.sgd.zero_grad()
+        loss = super().g(batch)
+        loss.backward()
+        self.sgd.step()
+        return loss
+
+
 class DiffusersAverage(Fit):
     replicated = ("ema",)
 
@@ -304,6 +314,7 @@ STATEFUL = {
     kind.__name__: with_points(kind)
     for kind in (
         OwnAverage,
+        DeferredIteration,
         DiffusersAverage,
         Pool,
         EpochEnd,

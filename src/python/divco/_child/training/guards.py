@@ -133,6 +133,7 @@ class Guard(TorchFunctionMode):
 
     def __init__(self, step: Step, entries: list[Entry]):
         super().__init__()
+        _prevent_compiling(Guard.__torch_function__)
         [self._iteration] = step.updates
         self._step = step
         self._entries = entries
@@ -276,11 +277,14 @@ class Guard(TorchFunctionMode):
         self._stepped = {}
 
 
-# After a graph break, torch.compile would compile this method by itself, and reuse the result for other functions.
-_frames = torch._C._dynamo.eval_frame
-_frames.set_code_exec_strategy(
-    Guard.__torch_function__.__code__, _frames._FrameExecStrategy(_frames._FrameAction.SKIP, _frames._FrameAction.SKIP)
-)
+def _prevent_compiling(function: Function) -> None:
+    """Lets torch.compile inline a function, but never compile it alone, as it would after a graph break.
+
+    For a mode, it would then reuse the code of x.add(2) for x.mul(2).
+    """
+    frames = torch._C._dynamo.eval_frame
+    skip = frames._FrameAction.SKIP
+    frames.set_code_exec_strategy(function.__code__, frames._FrameExecStrategy(skip, skip))
 
 
 class _HiddenState(MutableMapping[object, object]):
