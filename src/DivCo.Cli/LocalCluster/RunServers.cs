@@ -9,9 +9,10 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
     private readonly CancellationTokenSource _abandon = CancellationTokenSource.CreateLinkedTokenSource(cancel);
 
     /// <summary>The folders that only exist because of these servers, the innermost first.</summary>
-    private readonly List<string> _unused = [];
+    private readonly List<string> _created = [];
     private ResultsFolder? _folder;
     private Task<ServerGroup>? _starting;
+    private volatile bool _isAwaited;
 
     public bool HasBegun => _starting is not null;
 
@@ -22,7 +23,7 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
         var bookkeeping = new ResultsLayout(Path.GetFullPath(results)).Bookkeeping;
         for (var path = bookkeeping; !Path.Exists(path); path = Path.GetDirectoryName(path)!)
         {
-            _unused.Add(path);
+            _created.Add(path);
         }
 
         _folder = new ResultsFolder(results);
@@ -39,7 +40,7 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
     /// <inheritdoc cref="ServerGroup.StartAsync" path="/exception"/>
     public async Task<(ServerGroup Servers, ResultsFolder Folder)> UseAsync()
     {
-        _unused.Clear();
+        _isAwaited = true;
         return (await _starting!, _folder!);
     }
 
@@ -54,7 +55,10 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
                 await (await _starting).DisposeAsync();
             }
 
-            RemoveUnused();
+            if (!_isAwaited && _created.Count > 0)
+            {
+                RemoveCreated();
+            }
         }
 
         _folder?.Dispose();
@@ -64,21 +68,27 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
     private async Task<ServerGroup> StartAsync(IReadOnlyList<LocalServerOptions> options)
     {
         var servers = await ServerGroup.StartAsync(options, log, _abandon.Token);
-        await WarmUpAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!_isAwaited)
+        {
+            await WarmUpAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         return servers;
 
-        // Both sides compile much code for their first call. If it fails, so will the next one.
+        // Both sides compile much code for their first calls. The answers don't matter.
         async Task WarmUpAsync()
         {
             using var connection = servers.Connect(_abandon.Token);
             await connection.ListDevices();
+            await connection.ListSweeps();
+            await connection.GetSweep("warm-up");
         }
     }
 
-    private void RemoveUnused()
+    private void RemoveCreated()
     {
         // Others may have begun to use the folder meanwhile.
-        if (_unused.Count == 0 || Directory.Exists(_folder!.Layout.KnownSweeps) || LeftoverServers.Exist(_folder.Path))
+        if (Directory.Exists(_folder!.Layout.KnownSweeps) || LeftoverServers.Exist(_folder.Path))
         {
             return;
         }
@@ -86,10 +96,10 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
         try
         {
             var renamed = Path.Combine(_folder.Path, $"{Deletion.Prefix}{Guid.NewGuid():N}");
-            Directory.Move(_unused[0], renamed);
+            Directory.Move(_created[0], renamed);
             _folder.Dispose(); // NFS can't delete an open file
             Deletion.Delete(new WorkingFolder(renamed));
-            _unused.ForEach(path => Deletion.Delete(new EmptyFolder(path)));
+            _created.ForEach(path => Deletion.Delete(new EmptyFolder(path)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

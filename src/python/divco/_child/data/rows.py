@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import functools
+import gc
 import itertools
 import os
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -255,6 +256,7 @@ class Rows:
         if self._process != os.getpid():
             self._process = os.getpid()
             forks.renew_pools()
+            gc.freeze()  # the collector would touch all inherited rows, and so copy their memory
         self._epochs.advance(epoch)
         if self._epochs.followers and not self.has_sampler and len(self._data.train) != self.count:
             raise StepError(
