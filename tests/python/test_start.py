@@ -71,7 +71,6 @@ def run(**settings):
 
 
 def list_servers():
-    """Returns the command lines that name a file in the working folder."""
     lines = []
     for file in pathlib.Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):

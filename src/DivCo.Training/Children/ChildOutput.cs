@@ -3,7 +3,7 @@ using System.Text;
 namespace DivCo.Training.Children;
 
 /// <summary>Reads what a child prints, line by line, on a thread of its own.</summary>
-internal sealed class ChildOutput : IDisposable
+internal sealed class ChildOutput
 {
     private const int MaxLineLength = 4000;
     private const int KeptLines = 1000;
@@ -12,15 +12,15 @@ internal sealed class ChildOutput : IDisposable
     private static readonly TimeSpan _endDeadline = TimeSpan.FromSeconds(2);
 
     private readonly Queue<string> _last = [];
-    private readonly CancellationTokenSource _stop = new();
     private readonly Stream _output;
     private readonly Thread _thread;
 
     /// <param name="printed">Gets each line that isn't empty. Long lines come in pieces. Of a progress bar, only the last state counts.</param>
-    public ChildOutput(Stream output, Action<string> printed)
+    /// <param name="stop">Leaves the stream open, with the rest of the output for another reader.</param>
+    public ChildOutput(Stream output, Action<string> printed, CancellationToken stop)
     {
         _output = output;
-        var letters = ReadLetters(_stop.Token);
+        var letters = ReadLetters(stop);
         _thread = new Thread(() => Read(letters, printed)) { Name = "output of a step", IsBackground = true };
         _thread.Start();
     }
@@ -28,20 +28,8 @@ internal sealed class ChildOutput : IDisposable
     /// <summary>Waits a moment for the output to end, and returns its last lines.</summary>
     public IReadOnlyList<string> Finish() => [.. WaitForLines().TakeLast(ShownLines)];
 
-    /// <summary>Leaves the rest of the output to another reader, and returns the lines so far.</summary>
-    public IReadOnlyList<string> Stop()
-    {
-        _stop.Cancel();
-        return WaitForLines();
-    }
-
-    public void Dispose()
-    {
-        _output.Dispose();
-        _stop.Dispose();
-    }
-
-    private List<string> WaitForLines()
+    /// <summary>Like <see cref="Finish"/>, but returns more lines than a message could show.</summary>
+    public IReadOnlyList<string> WaitForLines()
     {
         _thread.Join(_endDeadline);
         lock (_last)
@@ -85,6 +73,11 @@ internal sealed class ChildOutput : IDisposable
             {
                 yield return letter;
             }
+        }
+
+        if (!stop.IsCancellationRequested)
+        {
+            _output.Dispose();
         }
     }
 

@@ -164,7 +164,7 @@ public sealed class ForkServer
         {
             _process = Process.Start(ChildEnvironment.CreateCommand(["-u", main], instructions))!;
             _process.StandardOutput.Dispose(); // the fork server redirects it to its standard error
-            _output = new ChildOutput(_process.StandardError.BaseStream, _ => { });
+            _output = new ChildOutput(_process.StandardError.BaseStream, _ => { }, CancellationToken.None);
             _process.StandardInput.BaseStream.Write(Encoding.ASCII.GetBytes($"{Contact}\n"));
         }
         catch (Win32Exception e)

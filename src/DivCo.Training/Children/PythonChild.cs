@@ -18,6 +18,7 @@ internal sealed class PythonChild : IDisposable
     private readonly ChildMonitor? _monitor;
     private readonly ForkedProcess _process;
     private readonly ChildOutput _output;
+    private readonly CancellationTokenSource _released = new();
     private readonly CancellationTokenRegistration _onKill;
     private readonly IDisposable? _occupation;
     private ChildException? _failure;
@@ -31,7 +32,7 @@ internal sealed class PythonChild : IDisposable
         _monitor = host.Monitor;
         _process = process;
         _occupation = host.Occupy();
-        _output = new ChildOutput(process.Output, host.Printed);
+        _output = new ChildOutput(process.Output, host.Printed, _released.Token);
         _onKill = host.Kill.Register(Kill);
     }
 
@@ -83,10 +84,17 @@ internal sealed class PythonChild : IDisposable
     public void Release(Action<ForkedProcess, IReadOnlyList<string>> send)
     {
         _onKill.Dispose();
-        send(_process, _output.Stop());
+        _released.Cancel();
+        var printed = _output.WaitForLines();
+        if (_process.Output.CanRead) // otherwise, the child has just ended
+        {
+            send(_process, printed);
+        }
+
+        _process.Output.Dispose();
         _isDisposed = true;
         _occupation?.Dispose();
-        _output.Dispose();
+        _released.Dispose();
         _process.Dispose();
     }
 
@@ -104,7 +112,7 @@ internal sealed class PythonChild : IDisposable
         _process.WaitForExit(_exitDeadline);
         _occupation?.Dispose();
         _output.Finish();
-        _output.Dispose();
+        _released.Dispose();
         _process.Dispose();
     }
 

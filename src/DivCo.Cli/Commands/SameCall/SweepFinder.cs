@@ -116,7 +116,7 @@ internal sealed class SweepFinder(
             : await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
         return new(id, spec, Record(call, decision))
         {
-            Finished = decision.Action == CallAction.Continue && NeedsNoServer(old!, call, spec) ? old!.Sweep : null,
+            Finished = decision.Action == CallAction.Continue && NeedsNoServer(old!, spec) ? old!.Sweep : null,
             IsExplained = decision.Reason is not null || namesShards,
             TrainsAnew =
                 decision is { Action: CallAction.Begin, Sweep: not null }
@@ -129,17 +129,20 @@ internal sealed class SweepFinder(
         call.Step is { } step && step.Digest == old.Step?.Digest && step.ListDifferences(old.Step).Count > 0;
 
     /// <summary>Returns true if a sweep has succeeded, and a server would neither refuse the call, nor note new places, nor miss a checkpoint.</summary>
-    private bool NeedsNoServer(RecordedSweep old, SweepCall call, SweepSpec spec)
+    /// <remarks>With <c>--id</c>, the settings may differ or have been extended, so only a server can compare them.</remarks>
+    private bool NeedsNoServer(RecordedSweep old, SweepSpec spec)
     {
         var (sweep, recorded) = old;
-        var succeeded = sweep.Status.Trials.Where(trial => trial is { State: State.Succeeded, Deleted: false });
         return sweep.Status.State == State.Succeeded
+            && sweeps.Reader is { } reader
+            && Named is null
             && !source.CommandLine.GetValue(Arguments.Fresh)
-            && recorded.Settings == call.Settings
-            && (Named is null || SweepDefaults.Apply(spec).Limits.Equals(sweep.Spec.Limits))
             && recorded.Move(sweep.Spec, spec).Places.SequenceEqual(recorded.Places)
             && DatasetFields.PathsIn(sweep.Spec).SequenceEqual(DatasetFields.PathsIn(spec))
-            && succeeded.All(trial => trial.Checkpoint?.Step == trial.Step);
+            && sweep.Status.Trials.All(trial =>
+                trial.State != State.Succeeded
+                || (trial.Checkpoint is { } found && found.StateSha256 == reader.Find(trial.Id).Checkpoint?.StateSha256)
+            );
     }
 
     private static string GetStem(string id) => $"{id[..Math.Min(id.Length, MaxStem)]}-";
