@@ -136,6 +136,7 @@ internal sealed class SweepFinder(
         return sweep.Status.State == State.Succeeded
             && sweeps.Reader is { } reader
             && Named is null
+            && !sweep.Spec.Trial.HasStartFrom // a server verifies that checkpoint
             && !source.CommandLine.GetValue(Arguments.Fresh)
             && recorded.Move(sweep.Spec, spec).Places.SequenceEqual(recorded.Places)
             && DatasetFields.PathsIn(sweep.Spec).SequenceEqual(DatasetFields.PathsIn(spec))
