@@ -89,7 +89,7 @@ class Published(nn.Module):
 
     @divco.iteration
     def iterate(self, batch):
-        self.model.set_input({"A": batch["input"], "B": batch["target"], "A_paths": None})
+        self.model.set_input({"A": batch["input"], "B": batch["target"], "B_paths": None})
         self.model.optimize_parameters()
         return self.model.get_current_losses()
 
