@@ -152,12 +152,6 @@ class ReadsNoValues(Gan):
 
 
 @accepted
-class ChangesGradientsInAStepHook(Gan):
-    def prepare(self):
-        self.d.register_step_pre_hook(lambda *_: nn.utils.clip_grad_value_(self.D.parameters(), 0.05))
-
-
-@accepted
 class FollowsTheAdvice(Gan):
     @divco.iteration(clip=0.05)
     def run(self, batch):
@@ -286,6 +280,16 @@ def clipping(step, batch):
     nn.utils.clip_grad_norm_(step.D.parameters(), 1e9)
 
 
+@refused("a hook on the step of D.*clip=")
+def a_step_hook(step, batch):
+    step.d.register_step_pre_hook(lambda *_: nn.utils.clip_grad_value_(step.D.parameters(), 0.05))
+
+
+@refused("the memory of D.weight.*clone")
+def an_array(step, batch):
+    step.D.weight.detach().numpy()
+
+
 @refused(GRADIENT)
 def compiled_clipping(step, batch):
     torch.compile(lambda: step.D.weight.grad.clamp_(-1, 1), backend="eager")()
@@ -374,6 +378,15 @@ class StepsInOneShard(Gan):
         self.d.zero_grad()
 
 
+class DropsInOneShard(Gan):
+    def train_d(self, batch):
+        self.d.zero_grad()
+        self.backward_d(batch)
+        if batch["step"] == 2 and batch["shard"][0] == 1:
+            self.d.zero_grad(set_to_none=False)
+        self.d.step()
+
+
 class Accumulates(Gan):
     def run(self, batch):
         self.backward_g(batch)
@@ -412,12 +425,14 @@ class Thaws(Gan):
 
 
 class ReadsThroughNumPy(Gan):
+    def prepare(self):
+        self.array = self.G[0].weight.detach().numpy()
+
     def run(self, batch):
-        array = self.G[0].weight.detach().numpy()
         self.zero_grad()
         self.backward_g(batch)
         self.g.step()  # refused: ReadsThroughNumPy
-        self.train_d({"x": batch["x"] + float(array[0, 0])})
+        self.train_d({"x": batch["x"] + float(self.array[0, 0])})
 
 
 def train_with_ddp(rank):

@@ -103,6 +103,7 @@ class TestRefused:
             (steps.Accumulates, "an earlier iteration's gradient.*batch_size"),
             (steps.ForgetsToZero, "an earlier iteration's gradient.*zero_grad"),
             (steps.StepsInOneShard, "if or when the optimizer of D steps"),
+            (steps.DropsInOneShard, "whether D has gradients"),
             (steps.WaitsForAPlateau, "the rates and schedulers that it leaves"),
             (steps.Thaws, "D.bias, which was frozen"),
         ],

@@ -172,9 +172,10 @@ class TestRefusals:
         [
             (lambda step: setattr(step, "optimizer", torch.optim.SGD(step.parameters())), ["SGD", "G.0.weight"]),
             (lambda step: step.optimizer.add_param_group({"params": torch.ones(1)}), ["of G", "requires_grad"]),
+            (lambda step: setattr(step, "average", copy.deepcopy(step.G)), ["load_state_dict"]),
         ],
     )
-    def test_a_late_optimizer_or_group_is_named(self, change, words):
+    def test_a_late_optimizer_group_or_weight_is_named(self, change, words):
         class Late(steps.Plain):
             def run(self, batch):
                 if batch["step"] == 3:
@@ -212,6 +213,18 @@ class TestRefusals:
 
 
 class TestNotFinite:
+    def test_a_hook_may_repair_the_gradient(self):
+        class Repairing(steps.Plain):
+            def __init__(self):
+                super().__init__(bad_row=4)
+                self.optimizer.register_step_pre_hook(self.repair)
+
+            def repair(self, *_):
+                for weight in self.parameters():
+                    weight.grad.nan_to_num_()
+
+        assert_same(Trial(Repairing).train(3), run_loop(Repairing, range(3)))
+
     def test_a_bad_gradient_skips_its_optimizers_step(self):
         trial = Trial(steps.Plain, arguments={"bad_row": 4}).train(2)
         assert list_non_finite(trial) == []

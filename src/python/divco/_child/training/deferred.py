@@ -45,6 +45,7 @@ class _DeferredStep:
     changes: Changes
     lines: list[str]
     rates: dict[str, Tensor | float]
+    has_gradients: bool
 
 
 @dataclasses.dataclass
@@ -175,6 +176,9 @@ class DeferredIteration(Iteration):
         kind = type(call.entry.optimizer)
         if call.scaler:
             self.guard.refuse("lets a GradScaler read the gradients", Fix.SCALER)
+        if hooks := call.entry.hooks:
+            problem = f"has a hook on the step of {call.entry.name}, which would see the state of the iteration's end"
+            self.guard.refuse(problem, Fix.GRADIENT, guards.locate(hooks[0]) or None)
         calls_closure_once = kind.__module__.startswith("torch.optim.") and kind is not torch.optim.LBFGS
         if call.arguments and not calls_closure_once:
             self.guard.refuse(f"passes a closure or another argument to {kind.__name__}.step", Fix.OPTIMIZER)
@@ -185,11 +189,13 @@ class DeferredIteration(Iteration):
         """Notes a step, and returns its gradients."""
         trained = self.step.trained
         self.guard.mark_stepped(name for name in dict.fromkeys(entry.weights) if name in trained)
+        has_gradients = self._gradients.has_any(entry.weights)
         gradients = self._gradients.take(dict.fromkeys(entry.weights))
         if thawed := [name for name in gradients if name not in trained]:
             self.guard.refuse(f"trains {thawed[0]}, which was frozen at the start", Fix.THAW)
         vars(entry.optimizer)["_opt_called"] = True  # or a scheduler warns that it moves first
-        run.steps.append(_DeferredStep(entry, run.settings.take_changes(), guards.list_lines(), entry.read_rates()))
+        changes = run.settings.take_changes()
+        run.steps.append(_DeferredStep(entry, changes, guards.list_lines(), entry.read_rates(), has_gradients))
         return gradients
 
     def _check_agreement(self, notes: Mapping[int, _Note]) -> None:
@@ -222,6 +228,7 @@ def _list_choices(run: _Run) -> dict[str, tuple[object, list[str]]]:
     for position, step in enumerate(run.steps):
         settings = optimizer_settings.describe(step.changes)
         choices[f"if or when the optimizer of {step.entry.name} steps"] = (position, step.lines)
+        choices[f"whether {step.entry.name} has gradients at its step"] = (step.has_gradients, step.lines)
         choices[f"the rates or other settings at the step of {step.entry.name}"] = (settings, step.lines)
     choices["the rates and schedulers that it leaves"] = (optimizer_settings.describe(run.last_changes), [])
     choices["the weights that it leaves frozen"] = (run.leftovers["requires_grad"], [])

@@ -31,7 +31,8 @@ class GuardedSteps:
         self._rates = call.entry.read_rates() | self._rates
         if call.scaler:
             return self._run_scaled(call, call.scaler)
-        return self._run_closure(call) if call.has_closure else self._run(call)
+        has_pre_hook = bool(getattr(call.entry.optimizer, "_optimizer_step_pre_hooks", None))
+        return self._run_unguarded(call) if call.has_closure or has_pre_hook else self._run(call)
 
     def create_record(self, curves: Mapping[str, Tensor]) -> Record:
         return Record(
@@ -76,10 +77,11 @@ class GuardedSteps:
             self._note_step(call.entry, is_bad, has_overflowed=is_bad & (self._scale > 1))
         return result
 
-    def _run_closure(self, call: StepCall) -> object:
-        """The gradient only arises inside the optimizer, so nothing can be skipped."""
-        if self._clip is not None:
+    def _run_unguarded(self, call: StepCall) -> object:
+        """A closure only computes the gradient inside the step, and a hook may repair it. So nothing is skipped."""
+        if call.has_closure and self._clip is not None:
             raise StepError(f"clip= can't reach the gradient of {call.entry.name}; clip in its closure instead")
+        self._clip_gradients(call.entry)
         result = call.run()
         self._measure(call.entry)
         self._note_step(call.entry, is_skipped=False)

@@ -38,6 +38,7 @@ _METADATA = {
     *("get_device", "requires_grad_", "backward", "grad", "_is_view", "_has_compatible_shallow_copy_type"),
     *("is_floating_point", "is_complex", "is_contiguous", "is_inference", "is_conj", "is_neg", "untyped_storage"),
 }
+_EXPORTS = {"numpy", "__array__", "__dlpack__"}
 _ASSIGNMENTS = {"__setitem__", "__ipow__", "__ifloordiv__", "__imod__", "__iand__", "__ior__", "__ixor__"}
 
 Function = Callable[..., Any]
@@ -51,6 +52,7 @@ class Access(enum.Enum):
     READS_FIRST = enum.auto()
     READS_OTHERS = enum.auto()
     WRITES_FIRST = enum.auto()
+    EXPORTS = enum.auto()
     SETS_DATA = enum.auto()
     SETS_GRADIENT = enum.auto()
 
@@ -65,8 +67,9 @@ class Fix(enum.Enum):
     AFTER = 'Move that into a method with @divco.after("{0}")'
     GRADIENT = (
         "To clip the sum, write @divco.iteration(clip=1.0); the curves already have its norm. "
-        "For anything else, use the optimizer's register_step_pre_hook, which sees the sum"
+        "For anything else, write methods with @divco.update, whose optimizers' register_step_pre_hook sees the sum"
     )
+    COPY = "Call clone() first"
     SCALER = "Disable it and use autocast with bfloat16, or write methods with @divco.update and set precision: fp16"
     UPDATES = "Cut the iteration into methods with @divco.update, one for each step of an optimizer"
     ZERO = "Call zero_grad() in each iteration. To accumulate gradients, raise batch_size and shards.data instead"
@@ -116,6 +119,8 @@ def classify(function: Function) -> Access:
             return Access.SETS_GRADIENT if name in ("grad", "_grad") else Access.NONE
     if name in _METADATA or name.endswith("_like"):
         return Access.NONE
+    if name in _EXPORTS:
+        return Access.EXPORTS
     if name == "to" or name.endswith("_as"):
         return Access.READS_FIRST
     if name.startswith("new"):
@@ -220,6 +225,9 @@ class Guard(TorchFunctionMode):
             values = values[:1]
         elif access is Access.READS_OTHERS:
             values = values[1:]
+        elif access is Access.EXPORTS:
+            if (name := _find_name(values, self._protected)) in self._step.trained:
+                self.refuse(f"shares the memory of {name} with an array, whose uses can't be checked", Fix.COPY)
         elif access is Access.SETS_GRADIENT:
             if values[1] is not None and (name := _find_name(values[:1], self._protected)):
                 self.refuse(f"assigns the gradient of {name}", Fix.GRADIENT)

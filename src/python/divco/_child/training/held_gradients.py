@@ -62,6 +62,11 @@ class HeldGradients:
             for weight in self._weights.values():
                 weight.grad = None
 
+    def has_any(self, names: Iterable[str]) -> bool:
+        """Returns True if one of the weights has a gradient of this iteration that wasn't cleared."""
+        self._forget_removed()
+        return any(isinstance(self._held.get(name), Tensor) for name in names)
+
     def take(self, names: Iterable[str]) -> dict[str, Tensor]:
         """Returns the gradients with which an optimizer would step now."""
         self._forget_removed()

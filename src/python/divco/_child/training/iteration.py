@@ -38,6 +38,7 @@ class Iteration(Training):
         with torch.enable_grad(), self._calls.intercepting(on_step), interruption.allowed():
             result = getattr(self.step.module, self.name)(create_batch(rows, step))
         self.switches.check(self.name)
+        self.step.check_parameters(self.name)
         return read_reported(self.name, result)
 
 

@@ -83,10 +83,13 @@ class Entry:
     @property
     def is_plain(self) -> bool:
         """True if the optimizer's step runs only PyTorch's own code."""
-        optimizer = self.optimizer
-        if not type(optimizer).__module__.startswith("torch.optim."):
-            return False
-        return not optimizer._optimizer_step_pre_hooks and not optimizer._optimizer_step_post_hooks
+        return type(self.optimizer).__module__.startswith("torch.optim.") and not self.hooks
+
+    @property
+    def hooks(self) -> list[object]:
+        """The functions that run before or after the optimizer's step."""
+        tables = ("_optimizer_step_pre_hooks", "_optimizer_step_post_hooks")
+        return [hook for table in tables for hook in getattr(self.optimizer, table, {}).values()]
 
     @property
     def can_skip_on_device(self) -> bool:

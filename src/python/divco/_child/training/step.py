@@ -171,7 +171,7 @@ class Step:
         if new := [name for name, parameter in self.module.named_parameters() if id(parameter) not in known]:
             raise StepError(
                 f"{method} or an earlier method creates the parameter {new[0]}, which nothing would train or save; "
-                "create it in __init__, and renew a copy of a network with load_state_dict"
+                "create it in __init__, and renew it with .data.copy_(values), or a whole network with load_state_dict"
             )
 
     def check_thawed(self, update: str) -> None:
