@@ -102,11 +102,19 @@ def time_kill(photos):
         job.finish()
         return first, resumed - killed
 
-    sweep = describe_sweep(photos, steps=peer.LONG_STEPS, shards={"data": 2}, report_every=1)
-    ours = follow(Job(find_program(), "run", sweep, "--workers=2", "--devices=cpu:1", "--processes=2"), "silo-1")
+    def follow_ours(**resources):
+        sweep = describe_sweep(photos, steps=peer.LONG_STEPS, shards={"data": 2}, report_every=1, resources=resources)
+        return follow(Job(find_program(), "run", sweep, "--devices=cpu:1", "--processes=2"), "silo-1")
+
+    first, restarted = follow_ours(workers=2)
+    _, alone = follow_ours(workers=2, elastic={"min": 1, "max": 2})
     torchrun = [sys.executable, "-m", "torch.distributed.run", "--nproc-per-node=2", "--max-restarts=3"]
-    theirs = follow(Job(*torchrun, peer.__file__, "ddp", photos), "LOCAL_RANK=1")
-    return dict(zip(["first step on 2 workers", "from a kill to a new step"], zip(ours, theirs)))
+    their_first, theirs = follow(Job(*torchrun, peer.__file__, "ddp", photos), "LOCAL_RANK=1")
+    return {
+        "first step on 2 workers": (first, their_first),
+        "from a kill to a new step": (restarted, theirs),
+        "from a kill to a new step of the surviving worker": (alone, theirs),
+    }
 
 
 def time_python(photos):
