@@ -73,11 +73,11 @@ class Points(nn.Module):
 
 
 class Published(nn.Module):
-    """The DivCo authors' BicycleGAN with its default sizes. DIVCO_BICYCLE_GAN names its folder in their repository."""
+    """The DivCo authors' BicycleGAN with its default sizes. BICYCLE_GAN names its folder in their repository."""
 
     def __init__(self):
         super().__init__()
-        sys.path.insert(0, os.environ["DIVCO_BICYCLE_GAN"])
+        sys.path.insert(0, os.environ["BICYCLE_GAN"])
         torch.cuda.FloatTensor = torch.FloatTensor  # their code assumes a GPU
         parser = importlib.import_module("options.train_options").TrainOptions()
         parser.print_options = lambda _: None
