@@ -73,7 +73,7 @@ class Points(nn.Module):
 
 
 class Published(nn.Module):
-    """The DivCo authors' BicycleGAN with its default sizes. BICYCLE_GAN names its folder in their repository."""
+    """The DivCo authors' BicycleGAN at width 16 instead of 64. BICYCLE_GAN names its folder in their repository."""
 
     def __init__(self):
         super().__init__()
@@ -81,7 +81,7 @@ class Published(nn.Module):
         torch.cuda.FloatTensor = torch.FloatTensor  # their code assumes a GPU
         parser = importlib.import_module("options.train_options").TrainOptions()
         parser.print_options = lambda _: None
-        command = ["train.py", "--dataroot=none", "--gpu_ids=-1"]
+        command = ["train.py", "--dataroot=none", "--gpu_ids=-1", "--ngf=16", "--ndf=16", "--nef=16"]
         with mock.patch.object(sys, "argv", command), contextlib.redirect_stdout(sys.stderr):
             self.model = importlib.import_module("models").create_model(parser.parse())
         for name in self.model.model_names:
