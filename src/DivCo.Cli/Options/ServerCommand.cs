@@ -14,7 +14,11 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
     {
         foreach (var setting in Setting.All)
         {
-            var help = setting.Default is null ? setting.Description : $"{setting.Description} [{setting.Default}]";
+            var describesDefault = setting.Description.Contains("(default:", StringComparison.Ordinal);
+            var help =
+                setting.Default is null || describesDefault
+                    ? setting.Description
+                    : $"{setting.Description} [{setting.Default}]";
             Option option = setting.IsSwitch
                 ? new Option<bool>(setting.Flag)
                 : new Option<string?>(setting.Flag) { HelpName = "value" };

@@ -22,7 +22,9 @@ internal sealed class ServerSettings
     public ServerRole Role { get; init; }
 
     [
-        Description("Name of this server: 1 to 40 characters from a-z, 0-9 and -; must stay the same after a restart"),
+        Description(
+            "Name of this server: 1 to 40 characters from a-z, 0-9 and -; must stay the same after a restart (default: the host name)"
+        ),
         Required(ErrorMessage = Name40),
         RegularExpression(NamePattern, ErrorMessage = Name40)
     ]
