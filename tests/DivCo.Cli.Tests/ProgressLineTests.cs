@@ -92,6 +92,20 @@ public sealed class ProgressLineTests
     }
 
     [Fact]
+    public void A_slow_start_gets_one_line_which_leaves_the_quorums_to_why()
+    {
+        First.Start = "";
+        First.Reason = "quorum 1";
+        Take();
+        var line = Assert.Single(Take(seconds: 30));
+        Assert.Mentions(line, "starting", "divco why photos/0");
+        Assert.DoesNotContain("quorum", line, StringComparison.Ordinal);
+
+        First.Reason = "quorum 2";
+        Assert.Empty(Take(seconds: 30));
+    }
+
+    [Fact]
     public void Further_remarks_and_warnings_do_not_repeat_the_earlier_ones()
     {
         First.Remark = "first";

@@ -81,7 +81,12 @@ internal sealed class TrialLines(TimeProvider time)
             _wait = new ProgressClock(time, startsDue: trial.HasProblem);
         }
 
-        var reason = trial.Waiting == "" ? trial.Reason : trial.Waiting;
+        var reason = trial switch
+        {
+            { Waiting: not "" } => trial.Waiting,
+            { State: State.Running } => $"its workers are still starting; 'divco why {trial.Id}' has the details",
+            _ => trial.Reason,
+        };
         return _wait.TryTake(reason) ? TakeState(trial, trial.State, reason) : null;
     }
 
