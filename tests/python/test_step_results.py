@@ -283,7 +283,7 @@ class TestCommands:
         assert read_image("sized/target/odd.png").shape == (1, 3, 13, 21)
 
         table = command("get", sweep.id)
-        assert re.search("psnr.*loss_f", table)
+        assert re.search("psnr.*loss_f", table, re.DOTALL)
         assert "loss_d" not in table + sweep._repr_html_()
 
     def test_classes_with_random_samples(self):

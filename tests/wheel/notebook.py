@@ -17,9 +17,10 @@ assert torch.__version__.startswith({sys.argv[2]!r}), torch.__version__
 assert sweep.state == "succeeded" and list(sweep.trials()["state"]) == ["succeeded"] * 3
 assert sweep.best.history()["grey"].dropna().gt(0).all()
 
-# The module now has the trained weights.
+# The loaded step has the trained weights, and the original is as it was.
 torch.manual_seed(0)
-assert not torch.equal(G.embed.weight, Generator().embed.weight) and discs.std() > 0.1
+assert torch.equal(G.embed.weight, Generator().embed.weight)
+assert not torch.equal(trained.G.embed.weight, G.embed.weight) and discs.std() > 0.1
 
 # Only a built-in task needs libtorch.
 divco.run("shapes.pack", name="built-in", steps=2, model=dict(width=2))
