@@ -37,8 +37,12 @@ public sealed class BadNightTests(ITestOutputHelper output)
         scenario.Write("5.taken", AllMemory);
         await WaitForLog(scenario, "silo-1", "cuda:5", times: 1);
 
-        // The hung trial keeps the sweep from ending before this.
+        // The hung trial keeps the sweep from ending before this. The stop may hold up its grain, so that must count the stall first.
         await WaitForLog(scenario, "silo-0", "no progress", times: 1);
+        await Deadline.Until("blocked time", async () =>
+            Parse(await scenario.Run("get", "night", "-o", "json"))
+                .Status.Trials.FirstOrDefault(trial => trial.TimeSpent?.Blocked > 0)
+        );
         await Deadline.Until("a stopped server", () =>
             scenario.Processes.Servers("--name", "silo-1") is [var id] && Signals.Send(id, Signal.Stop)
         );
