@@ -32,6 +32,7 @@ public sealed class CommandLineErrorsTests : IDisposable
     [InlineData("run x.yaml --seed 3", "divco run", "--seed", "seed: 3")]
     [InlineData("run x.yaml --device cpu", "divco run", "--device", "--devices")]
     [InlineData("run x.yaml --gpus 0", "divco run", "--gpus", "--devices")]
+    [InlineData("generate x --step 5", "divco generate", "--step", "@200")]
     [InlineData("run --preview x.yaml", "divco run", "--preview", "'divco validate'")]
     [InlineData("validate --processes 2 x.yaml", "divco validate", "--processes", "'divco run'", "'divco verify'")]
     [InlineData("--results a run x.yaml", "--results", "divco run ... --results")]

@@ -39,6 +39,25 @@ public sealed class SweepSourceTests : IDisposable
         Assert.Null(spec.Trial.Evaluation);
     }
 
+    [Theory]
+    [InlineData("optimizer.clip=null", "max_grad_norm")]
+    [InlineData("optimizer={average: null}", "ema_decay")]
+    [InlineData("optimiser.lr=null", "optimizer")]
+    [InlineData("held_out=null", "divco.Data")]
+    [InlineData("step=100", "mean steps")]
+    [InlineData("parameters.step=[100]", "mean steps")]
+    public async Task A_misspelled_change_gets_the_right_name(string change, string meant)
+    {
+        var changed = await Resolve(Write("trial: {dataset: {name: modes}}"), change);
+        Assert.Mentions(Assert.Single(changed.Errors).Description, meant);
+    }
+
+    [Theory]
+    [InlineData("parameters.step=[1, 2]")]
+    [InlineData("parameters.step=[true]")]
+    public async Task Images_are_not_checked_for_trials_that_cannot_be_created(string change) =>
+        Assert.False((await Resolve(Write("trial: {dataset: {name: modes}}"), change)).HasUsableDataset);
+
     [Fact]
     public async Task A_search_replaces_a_fixed_value_and_the_other_way_round()
     {

@@ -112,6 +112,11 @@ internal static class CommandLineErrors
         }
 
         var start = $"{place} has no option {name}";
+        if (name is "--step" or "--at-step" && command.Arguments.Contains(Arguments.Checkpoint))
+        {
+            return $"{start}; add the step to the trial's name, as in SWEEP/0@200";
+        }
+
         var nearest =
             _meant.TryGetValue(name, out var meant) && own.Contains(meant)
                 ? meant

@@ -21,6 +21,9 @@ internal sealed class SpecReader(List<Finding> findings)
     /// <summary>Fields that could not be read. Such a field already has an error, so its value isn't checked against the rules.</summary>
     public List<string> UnreadableFields { get; } = [];
 
+    /// <summary>The errors about keys that name no field.</summary>
+    public List<Finding> UnknownKeys { get; } = [];
+
     /// <param name="hidden">Fields that aren't allowed here, because they are set elsewhere in the file.</param>
     public void Read(IMessage message, YamlTree tree, string path, params string[] hidden)
     {
@@ -72,6 +75,7 @@ internal sealed class SpecReader(List<Finding> findings)
             _ => $"known keys: {SweepFields.ListKeys(known, path)}",
         };
         AddError(key.Place, path.Length == 0 ? name : $"{path}.{name}", $"unknown key; {advice}");
+        UnknownKeys.Add(findings[^1]);
     }
 
     public void AddError(Place place, string field, string description)
@@ -107,6 +111,11 @@ internal sealed class SpecReader(List<Finding> findings)
         if (value is YamlTree.Argument)
         {
             return ReadValue(value, path);
+        }
+
+        if (RefuseNumberAsStep(value, path))
+        {
+            return null;
         }
 
         var typed = YamlValue.Convert(field, value, out var needs);
@@ -183,6 +192,11 @@ internal sealed class SpecReader(List<Finding> findings)
             return YamlArguments.Read(argument.Content, path, AddError);
         }
 
+        if (RefuseNumberAsStep(tree, path))
+        {
+            return Value.ForNull();
+        }
+
         if (YamlValue.ConvertSearched(tree, out var reason) is { } value)
         {
             return value;
@@ -190,6 +204,23 @@ internal sealed class SpecReader(List<Finding> findings)
 
         AddError(tree.Place, path, reason);
         return Value.ForNull(); // a placeholder, so that the other values keep their indices
+    }
+
+    /// <summary>Adds an error and returns true if <c>step</c> is a number, because the user then means <c>steps</c>.</summary>
+    private bool RefuseNumberAsStep(YamlTree tree, string path)
+    {
+        var isStep = path == "trial.step" || path.StartsWith("parameters.step.", StringComparison.Ordinal);
+        if (!isStep || YamlValue.ConvertSearched(tree, out _) is not { HasNumberValue: true })
+        {
+            return false;
+        }
+
+        AddError(
+            tree.Place,
+            path,
+            $"expected code such as train.py:Step, found {tree.Description}; did you mean steps?"
+        );
+        return true;
     }
 
     /// <summary>Returns false for text with surrogates, because protobuf rejects unpaired surrogates.</summary>

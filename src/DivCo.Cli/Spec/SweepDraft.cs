@@ -117,12 +117,14 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
 
     private SweepFile Combine(YamlTree? suggested)
     {
-        var settings = suggested.Merge(Given!);
+        // A null removes a field. But in a file, a key without a value is a mistake.
+        var merged = suggested.Merge(Given!);
+        var settings = merged.WithoutAll(value => value.IsNull() && value.Place.Kind != PlaceKind.File);
+        var misspelledRemovals = SweepFile.FindUnknownKeys(merged).Except(SweepFile.FindUnknownKeys(settings));
+        List<Finding> errors = [.. Errors, .. misspelledRemovals];
         while (true)
         {
-            // In a file, a key without a value is a mistake.
-            settings = settings.WithoutAll(value => value.IsNull() && value.Place.Kind != PlaceKind.File);
-            var file = SweepFile.Create(Path, settings, Errors, PackedSteps);
+            var file = SweepFile.Create(Path, settings, errors, PackedSteps);
             var suggestions = ListSuggestions(settings);
             var unfit = suggestions
                 .Keys.Where(path => path != "task" && file.Errors.Any(error => error.Field == $"trial.{path}"))

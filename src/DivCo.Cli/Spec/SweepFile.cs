@@ -144,8 +144,20 @@ internal sealed record SweepFile(
                 : Environment.CurrentDirectory;
     }
 
+    /// <summary>Returns an error for each key of a sweep file's content that names no field.</summary>
+    public static List<Finding> FindUnknownKeys(YamlTree tree)
+    {
+        var reader = new SpecReader([]);
+        ReadEnvelope(tree, new SweepSpec(), reader);
+        return reader.UnknownKeys;
+    }
+
     /// <summary>True if the images can be checked: the file has no errors, or only errors about its code or its weights.</summary>
-    public bool HasUsableDataset => Errors.All(error => UploadFields.Contains(error.Field));
+    public bool HasUsableDataset =>
+        Errors.All(error => UploadFields.Contains(error.Field))
+        && Spec.Parameters.Where(search => UploadFields.Contains($"parameters.{search.Key}"))
+            .SelectMany(search => search.Value.Values)
+            .All(value => value.HasStringValue);
 
     /// <summary>Returns a copy with an error for each image folder that this machine doesn't have.</summary>
     /// <param name="advice">Advice to add to the messages, with a leading semicolon.</param>

@@ -9,8 +9,10 @@ from divco._core.keywords import suggest
 
 __all__ = ["Data"]
 
+_WORKERS = 'divco.run(resources={"dataloader_workers": N})'
 
-@suggest(held_out="validation")
+
+@suggest(held_out="validation", loaders=_WORKERS, num_workers=_WORKERS, dataloader_workers=_WORKERS)
 @dataclasses.dataclass(frozen=True)
 class Data:
     """A Dataset with its options. Give it to `divco.run`, or return it from the step's method `load_data`.

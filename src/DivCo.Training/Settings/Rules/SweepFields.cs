@@ -369,6 +369,8 @@ public static class SweepFields
                 "the learning rate of the discriminator is optimizers.D.lr",
             [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
                 "your own networks train in Python: call divco.run(folder, step=divco.recipes.Classes(G, D, classes)), or name a step in trial.step; see docs/networks.md",
+            ["trial", "validation" or "held_out"] =>
+                "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
             _ => AdviseStep(name),
         };
 

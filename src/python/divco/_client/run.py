@@ -125,6 +125,8 @@ def run(
         )
     if source is None and step is None:
         raise TypeError("divco.run needs a source, such as a folder of images, or step= with a method load_data")
+    if isinstance(step, (int, float)):
+        raise TypeError(f"step: expected a torch.nn.Module or its class, found {step!r}; did you mean steps?")
     if not isinstance(resume, (bool, type(None))):
         raise TypeError(f"resume: expected True, False or None, found {resume!r}; for a checkpoint, use start_from=")
     if server is None and not wait:
