@@ -106,13 +106,19 @@ class TestOtherNames:
             (divco.update, "clip", "max_grad_norm"),
             (divco.iteration, "clip", "max_grad_norm"),
             (divco.Data, "held_out", "validation"),
+            (divco.Data, "loaders", "divco.run"),
             (divco.Trial.load, "step", "at_step"),
+            (lambda **keywords: divco.Trial.load_into(None, **keywords), "step", "at_step"),
             (divco.Trial.generate, "step", "at_step"),
         ],
     )
     def test_a_keyword_is_refused_with_the_right_one(self, function, keyword, meant):
         with pytest.raises(TypeError, match=f"{keyword}; did you mean {meant}"):
             function(**{keyword: 1})
+
+    def test_a_number_is_no_step(self):
+        with pytest.raises(TypeError, match="did you mean steps"):
+            divco.run(step=100)
 
 
 class TestHiddenState:

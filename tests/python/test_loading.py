@@ -250,6 +250,34 @@ def test_a_scripts_step_loads_there_and_without_its_files_and_names_its_unsaved_
         best.load_into(step)
 
 
+class RandomlySplit(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Linear(1, 1)
+
+    def load_data(self):
+        rows = [{"x": torch.tensor([numpy.random.rand() + random.random()])} for _ in range(24)]
+        return divco.Data(*torch.utils.data.random_split(rows, [16, 8]))
+
+    @divco.update("G")
+    def g(self, batch):
+        return self.G(batch["x"]).square()
+
+    def measure(self, batch, sample):
+        return {"result": self.G(batch["x"])}
+
+
+@pytest.mark.long
+def test_a_metric_of_randomly_split_data_can_be_computed_by_hand(tmp_path):
+    best = divco.run(step=RandomlySplit, results=tmp_path, devices="cpu:1", **SMALL).best
+    step = best.load()
+    before = describe_process()
+    rows = divco.load_data(step).validation
+    assert describe_process() == before
+    by_hand = step.G(torch.stack([row["x"] for row in rows])).mean()
+    assert by_hand.item() == pytest.approx(best.metrics["result"], abs=1e-6)
+
+
 def hold(value):
     module = nn.Sequential(nn.Linear(2, 2))
     module[0].held = value

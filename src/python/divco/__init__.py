@@ -36,6 +36,7 @@ __all__ = [
     "int_log_uniform",
     "int_uniform",
     "iteration",
+    "load_data",
     "load_export",
     "log_uniform",
     "manual_seed",
@@ -50,6 +51,7 @@ _SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "packs
 _IMPORTED_LATER = {
     "after": ".steps",
     "iteration": ".steps",
+    "load_data": "._client.local_worker",
     "load_export": "._client.weights",
     "manual_seed": "._client.local_worker",
     "number": ".steps",
@@ -67,7 +69,7 @@ if typing.TYPE_CHECKING:
     from divco import packs as packs
     from divco import recipes as recipes
     from divco import steps as steps
-    from divco._client.local_worker import manual_seed
+    from divco._client.local_worker import load_data, manual_seed
     from divco._client.weights import load_export
     from divco.packs import write_pack
     from divco.steps import after, iteration, number, update

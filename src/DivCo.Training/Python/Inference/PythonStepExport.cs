@@ -159,7 +159,7 @@ public sealed partial record PythonStepExport(
                 ? $" The large frozen tensors of {string.Join(", ", frozen)} are left out; `{FactsFile}` lists them."
                 : "";
         var state = names.Contains(StateFile)
-            ? $" They lack the declared and the extra state, which is in `{StateFile}.safetensors`; a network with `get_extra_state` needs `strict=False`."
+            ? $" These files lack the declared and the extra state, which is in `{StateFile}.safetensors`; a network with `get_extra_state` needs `strict=False`."
             : "";
         return $"""
             # Your networks after {CountText.Format(step, "training step")}
@@ -178,7 +178,7 @@ public sealed partial record PythonStepExport(
             {string.Join('\n', lines)}
             ```
 
-            Networks with a running average have the averaged weights.{state}{leftOut}
+            A network has averaged weights only if the trial gave it an `ema_decay`. An EMA in your own code is a separate network or declared state.{state}{leftOut}
             `{FactsFile}` has the trial's numbers. `divco.onnx.export(folder, step)` converts the networks to ONNX.
 
             """;

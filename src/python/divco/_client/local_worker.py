@@ -18,7 +18,7 @@ import torch._dynamo
 from divco import steps
 from divco._bundle import bundle
 from divco._child.process.device import Device
-from divco._child.training.seeds import Generators, seed_construction
+from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.worker import Worker
 from divco._core import messages, placement, switches
 from divco._core.keywords import suggest
@@ -85,6 +85,19 @@ def manual_seed(
     device = "cuda" if torch.cuda.is_initialized() else "cpu"
     roots = None if module is None else {"step": module}
     Generators(roots, device).seed_iteration(int(seed), int(at_step), int(shard))
+
+
+def load_data(step: Any) -> Any:
+    """Returns `step.load_data()` with the random numbers that it had in all trials, such as those of a `random_split`.
+
+    Use it to compute a metric by hand: `divco.load_data(trial.load()).validation`.
+    Afterwards, your random generators are as before. Random transforms of single rows use those.
+    """
+    with placement.preserve_seeds(), contextlib.ExitStack() as stack:
+        for generator in Generators().by_path.values():
+            _preserve_generator(stack, generator)
+        seed_data()
+        return step.load_data()
 
 
 @contextlib.contextmanager

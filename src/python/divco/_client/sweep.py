@@ -134,9 +134,9 @@ class Sweep:
         """Generates images with the best trial; see `Trial.generate`."""
         return self.best.generate(folder, **options)
 
-    def export(self, folder: AnyPath) -> list[pathlib.Path]:
+    def export(self, folder: AnyPath, **options: Any) -> list[pathlib.Path]:
         """Exports the networks of the best trial; see `Trial.export`."""
-        return self.best.export(folder)
+        return self.best.export(folder, **options)
 
     def wait(self) -> Sweep:
         """Shows the progress of a sweep that trains elsewhere, until it has ended.
@@ -321,7 +321,9 @@ class Trial:
         approximate: bool = False,
         trust_code: bool = False,
     ) -> Any:
-        """Returns your step as the trial has measured it: after `eval()`, with the averaged weights and its state.
+        """Returns your step as the trial has measured it: after `eval()`, with its weights and its state.
+
+        A network with `ema_decay` has the averaged weights. Apply an EMA of your own as you do in `sample`.
 
         The code that was packed for the trial builds it in this process, with the trial's arguments, numbers and seed.
         So its classes are copies of yours. It needs no data. Afterwards, your modules, working folder, switches and
@@ -349,7 +351,7 @@ class Trial:
 
         Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
         For your own step, give the whole step, its only network, or networks by their names: `load_into(G=module)`.
-        A network with a running average gets the averaged weights, which also made the pictures.
+        A network with `ema_decay` gets the averaged weights. For an EMA of your own, give the whole step.
         A module also gets the declared state, extra state, numbers and small frozen tensors that lie in it.
         You get a warning if its other attributes or its large frozen tensors differ from those of the training, or if
         it doesn't show whether it was built with the arguments that a search has chosen.
@@ -359,6 +361,8 @@ class Trial:
         """
         from divco._client.weights import Export
 
+        if isinstance(networks.get("step"), (int, str)):
+            raise TypeError("load_into() has no argument step; did you mean at_step?")
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
             self._sweep._call("export", self._address(at_step), *options)
