@@ -152,6 +152,22 @@ public sealed class ProgressLineTests
         Assert.Mentions(line, "progress", "photos/1", "best", "photos/0");
     }
 
+    [Theory]
+    [InlineData("minimize", true)]
+    [InlineData("maximize", false)]
+    public void The_last_table_says_why_a_better_value_of_an_earlier_step_is_not_the_best(string goal, bool isExplained)
+    {
+        _sweep.Spec.Metric = new() { Name = "image_distance", Goal = goal };
+        _sweep.Status.Trials[1].Value = 2;
+        First.State = State.Stopped;
+        First.Value = 1;
+        First.Checkpoint.Step = 10;
+        _sweep.Status.Trials[1].Checkpoint.Step = 20;
+        using var output = new StringWriter();
+        new Terminal(output, TextWriter.Null, live: false).WriteSummary(_sweep);
+        Assert.Equal(isExplained, $"{output}".Contains("fewer steps", StringComparison.Ordinal));
+    }
+
     private List<string> Take(int seconds = 0)
     {
         _time.Advance(TimeSpan.FromSeconds(seconds));

@@ -76,7 +76,7 @@ internal sealed class ExclusiveSweep(
             if (other.Id != id && other.Id != Call?.Continues && !other.HasEnded())
             {
                 terminal.WriteInfo(
-                    $"stopping {other.Id}, which an earlier run left {other.Status.State.Describe()}; its checkpoints are kept; to continue it later, use --id {other.Id}"
+                    $"stopping {other.Id}, which was interrupted; its checkpoints are kept; to continue it later, use --id {other.Id}"
                 );
                 await connection.Stop(other.Id);
             }

@@ -285,7 +285,25 @@ internal static class SweepTables
 
     /// <summary>Returns the reasons why the best trial may not be what the user wants.</summary>
     private static List<string> ListDoubts(Sweep sweep) =>
-        [.. new[] { WarnOfOtherRows(sweep), VarietyAdvice.Find(sweep) }.OfType<string>()];
+        [.. new[] { WarnOfOtherRows(sweep), ExplainEarlyValue(sweep), VarietyAdvice.Find(sweep) }.OfType<string>()];
+
+    /// <summary>Returns null unless an unfinished trial has a better value than the best one, but fewer steps.</summary>
+    private static string? ExplainEarlyValue(Sweep sweep)
+    {
+        if (sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best) is not { HasValue: true } best)
+        {
+            return null;
+        }
+
+        var isMaximized = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize;
+        var early = sweep
+            .Status.Trials.Where(trial => trial is { HasRank: true, HasValue: true, State: not State.Succeeded })
+            .Where(trial => trial.Checkpoint?.Step < best.Checkpoint?.Step)
+            .FirstOrDefault(trial => isMaximized ? trial.Value > best.Value : trial.Value < best.Value);
+        return early is null
+            ? null
+            : $"{early.Id} has a better {ComparedMetric(sweep)}, but fewer steps; a trial that got further ranks higher";
+    }
 
     /// <summary>Returns null unless finished trials differ in their measured rows. That happens if all rows are cheap for only some of them.</summary>
     private static string? WarnOfOtherRows(Sweep sweep)

@@ -10,7 +10,7 @@ namespace DivCo.Training.Evaluation;
 /// </summary>
 internal sealed class MeasureJudge(DataRows rows, bool isHeldOut)
 {
-    public string RowName => isHeldOut ? "test row" : "training row";
+    public string RowName => isHeldOut ? "validation row" : "training row";
 
     /// <summary>Measures more rows of a fixed random order, until there are <paramref name="most"/> or all.</summary>
     /// <param name="measured">The results so far, by row. It gets the new ones.</param>
@@ -97,7 +97,7 @@ internal sealed class MeasureJudge(DataRows rows, bool isHeldOut)
         return new(net, against, means) { BadRows = badRows };
     }
 
-    /// <summary>Describes the rows that checkpoints will use, such as "256 of 1000 test rows".</summary>
+    /// <summary>Describes the rows that checkpoints will use, such as "256 of 1000 validation rows".</summary>
     /// <param name="measured">Any number of rows, from which to estimate the size of the results.</param>
     /// <param name="last">The limit of the last checkpoint.</param>
     /// <exception cref="TrainingConfigException">The results would be too large.</exception>

@@ -54,7 +54,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         return (new WholePlan(sampler, tiled, rows), null);
     }
 
-    /// <summary>Describes the rows and the sizes that the metrics use, such as "12 of 100 test rows at their full size".</summary>
+    /// <summary>Describes the rows and the sizes that the metrics use, such as "12 of 100 validation rows at their full size".</summary>
     /// <param name="noun">The name of one row.</param>
     public string Describe(WholePlan plan, int most, string noun)
     {

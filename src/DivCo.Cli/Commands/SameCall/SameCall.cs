@@ -72,13 +72,13 @@ internal static class SameCall
                 CallAction.KeepTrials,
                 old,
                 $"{difference}, and goes on with its trials if their proofs hold; {old.Id} stays as it is. "
-                    + "Its checkpoints replace all initial weights and declared state; to train from new ones, use another name"
+                    + "The weights and the declared state come from its checkpoints; to train from new initial weights, use another name"
             ),
             null when isWorthAsking || hasOwnId => new(CallAction.Ask, old, Ask(old, difference)),
             null when hasWork => new(
                 CallAction.Begin,
                 old,
-                $"is a new sweep, because it {difference}; to go on from the checkpoints of {old.Id} instead, stop it, and add {Resume}"
+                $"is a new sweep, because it {difference}; to go on from the checkpoints of {old.Id} instead, interrupt this call, and repeat it with {Resume}"
             ),
             _ => new(CallAction.Begin, old, $"is a new sweep, because it {difference}; {old.Id} stays as it is"),
         };
