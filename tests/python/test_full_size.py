@@ -304,8 +304,9 @@ class TestTiles:
         rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43)]
         step = Measuring()
         step.tiling = {"multiple": 1, "largest": 64}
-        with pytest.raises((divco.InputError, RuntimeError), match="measure.* 43.*tiling = "):
-            run(divco.Data(rows[:4], validation=rows[4:]), step, **ONCE).best.metrics["length"]
+        best = run(divco.Data(rows[:4], validation=rows[4:]), step, **ONCE).best
+        assert re.search("measure.* 43.*tiling = ", best.remark)
+        assert "length" not in best.metrics
 
 
 def create_pairs(recipe=recipes.Pairs):
