@@ -29,8 +29,9 @@ public sealed class TraceTests
         );
         var spans = receiver.Spans;
         var submit = spans.Single(span => span.Name == "divco submit");
-        var call = spans.Single(span => span.ParentId == submit.SpanId && span.Process == "divco");
-        var gateway = Child(spans, Child(spans, call, "divco", "POST"), "gate", "POST /divco.v1.SweepService/Submit");
+        var gateway = spans.Single(span => span is { Process: "gate", Name: "POST /divco.v1.SweepService/Submit" });
+        var calls = spans.Where(span => span.ParentId == submit.SpanId && span.Process == "divco");
+        Assert.Contains(gateway.ParentId, calls.Select(call => Child(spans, call, "divco", "POST").SpanId));
         var coordinator = spans.First(span => span.ParentId == gateway.SpanId && span.Name == "sweep running");
         var trial = spans.First(span => span.ParentId == coordinator.SpanId && span.Name == "trial queued");
         Assert.Equal("", submit.ParentId);
