@@ -178,7 +178,8 @@ public sealed partial record PythonStepExport(
             {string.Join('\n', lines)}
             ```
 
-            A network has averaged weights only if the trial gave it an `ema_decay`. An EMA in your own code is a separate network or declared state.{state}{leftOut}
+            A network has averaged weights only if the trial gave it an `ema_decay`.
+            An EMA in your own code is a separate network or declared state.{state}{leftOut}
             `{FactsFile}` has the trial's numbers. `divco.onnx.export(folder, step)` converts the networks to ONNX.
 
             """;
