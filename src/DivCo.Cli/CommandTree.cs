@@ -47,13 +47,9 @@ internal static class CommandTree
                 Arguments.Workers,
                 Arguments.Results,
                 Arguments.Id,
-                Arguments.IdFromSettings,
                 Arguments.Resume,
                 Arguments.NoResume,
-                Arguments.Fresh,
                 Arguments.Inexact,
-                RunCommand.Extend,
-                Arguments.Approximate,
                 Arguments.TrustCode,
                 Arguments.Port,
                 Arguments.AllowedHosts,
@@ -89,12 +85,9 @@ internal static class CommandTree
                 Arguments.Set,
                 Arguments.Workers,
                 Arguments.Id,
-                Arguments.IdFromSettings,
                 Arguments.Resume,
                 Arguments.NoResume,
-                Arguments.Fresh,
                 Arguments.Inexact,
-                Arguments.Approximate,
                 Arguments.TrustCode,
             }.WithAction(invoke, SweepCommands.SubmitAsync),
             new Subcommand(
@@ -139,7 +132,6 @@ internal static class CommandTree
             {
                 Arguments.SweepOrTrial,
                 Arguments.Inexact,
-                Arguments.StartOver,
             }.WithAction(invoke, SweepCommands.ResumeAsync),
             new Subcommand(
                 "delete",
@@ -239,7 +231,7 @@ internal static class CommandTree
                 GenerateCommand.Truncation,
                 GenerateCommand.Seed,
                 GenerateCommand.Part,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
@@ -253,7 +245,7 @@ internal static class CommandTree
             )
             {
                 Arguments.Checkpoint,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
@@ -275,7 +267,7 @@ internal static class CommandTree
                 EvaluateCommand.Against,
                 EvaluateCommand.Real,
                 EvaluateCommand.Using,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
@@ -357,7 +349,7 @@ internal static class CommandTree
                 Arguments.Source,
                 Arguments.Set,
                 ValidateCommand.Preview,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Workers,
@@ -379,7 +371,7 @@ internal static class CommandTree
             {
                 Arguments.Trial,
                 Arguments.Step,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.Dataset,
                 Arguments.OutputDirectory,
@@ -390,7 +382,7 @@ internal static class CommandTree
             new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.")
             {
                 Arguments.Checkpoint,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
@@ -403,7 +395,7 @@ internal static class CommandTree
             {
                 Arguments.Trial,
                 Arguments.Step,
-                Arguments.Approximate,
+                Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,

@@ -3,7 +3,7 @@ namespace DivCo.Protocol;
 /// <summary>Names of a trial's metrics. They are part of the API.</summary>
 public static class MetricNames
 {
-    /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that no trial reuses the old values.</summary>
+    /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that cached statistics are computed again.</summary>
     public const int Version = 10;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>

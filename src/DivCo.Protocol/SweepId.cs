@@ -15,6 +15,19 @@ public static partial class SweepId
     /// <summary>Maximum length of a name. It leaves room for a hyphen and 6 random characters in the id.</summary>
     public const int MaxNameLength = 56;
 
+    /// <summary>The longest start of an id that leaves room for a hyphen and a number.</summary>
+    public const int MaxStemLength = MaxLength - 5;
+
+    /// <summary>Returns the start of the numbered ids that follow this one: <c>photos-</c> for <c>photos-2</c>.</summary>
+    public static string GetStem(string id) => $"{id[..Math.Min(id.Length, MaxStemLength)]}-";
+
+    /// <summary>Returns true if an id such as <c>photos-3</c> may follow another one, such as <c>photos</c> or <c>photos-2</c>.</summary>
+    public static bool AreNumberedAlike(string earlier, string later)
+    {
+        var stem = later.TrimEnd("0123456789".ToCharArray());
+        return stem.EndsWith('-') && GetStem(earlier).StartsWith(stem, StringComparison.Ordinal);
+    }
+
     public static bool IsValid(string? id) => id is not null && Pattern().IsMatch(id);
 
     /// <summary>Converts a text into a valid name for a sweep. Null if no letters or digits are left.</summary>

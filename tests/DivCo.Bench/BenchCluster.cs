@@ -63,7 +63,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         var stamps = TimeReportsAsync(Path.Combine(folder.Path, id, "trials", "0", "metrics.jsonl"), ended.Token);
         using var connection = servers.Connect(cancel);
-        await new ExclusiveSweep(connection, servers, id, terminal).StartAsync(spec, cancel, fresh: true);
+        await new ChosenSweep(id, spec, Call: null).StartHereAsync(connection, terminal, cancel);
         Sweep? last = null;
         await foreach (var sweep in servers.FollowAsync(id, cancel))
         {

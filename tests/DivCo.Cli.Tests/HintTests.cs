@@ -45,7 +45,7 @@ public sealed class HintTests : IDisposable
 
     [Theory]
     [InlineData("run \u2013devices cpu x.yaml", "U+2013", "--devices")]
-    [InlineData("run x.yaml \u200B--fresh", "U+200B", "--fresh")]
+    [InlineData("run x.yaml \u200B--resume", "U+200B", "--resume")]
     [InlineData("run x.yaml --devices\u00A0cpu", "U+00A0")]
     [InlineData("run x.yaml --id x\r", "U+000D")]
     [InlineData("validate \u201Cx.yaml\u201D", "U+201C", "U+201D")]

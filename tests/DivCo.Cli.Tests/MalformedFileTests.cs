@@ -36,7 +36,7 @@ public sealed class MalformedFileTests : IDisposable
           "trials": [{"id": "s/0", "parameters": {"tau": 1}, "state": "STATE_STOPPED", "reason": "r", "step": 2, "steps": 4, "rank": 1, "value": 1,
            "metrics": {"loss_g": 1, "image_distance": 2}, "devices": ["d"], "sample": "/r/s/a.png", "collapse": {"step": 1, "reason": "r"},
            "checkpoint": {"trial_id": "s/0", "name": "step-000002-e1", "step": 2, "written_at": "2026-01-02T03:04:05Z"},
-           "started_at": "2026-01-02T03:04:05Z", "ended_at": "2026-01-02T03:04:06Z", "repeats": 0, "from": 0, "reused": {"trial_id": "t/0", "steps": 2},
+           "started_at": "2026-01-02T03:04:05Z", "ended_at": "2026-01-02T03:04:06Z", "repeats": 0, "from": 0,
            "events": [{"at": "2026-01-02T03:04:05Z", "step": 1, "kind": "k", "text": "t"}], "time_spent": {"queued": 1, "training": 2, "repeating": 1}}]}}
         """;
 
@@ -398,7 +398,7 @@ public sealed class MalformedFileTests : IDisposable
     [Fact]
     public Task Observations_of_a_call()
     {
-        var call = new SweepCall("settings", "training")
+        var call = new SweepCall("settings")
         {
             Step = new([new(ObservationKind.Source, "train.py", "1")]),
             Bundles = ["train.py:Step"],

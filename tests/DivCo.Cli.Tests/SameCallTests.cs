@@ -2,127 +2,90 @@ using DivCo.Cli.Commands;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Tests of the rules for running again.</summary>
+/// <summary>Tests of the table in docs/reuse.md, and of the sweep to which it applies.</summary>
 public sealed class SameCallTests
 {
-    private static readonly bool?[] _answers = [null, true, false];
+    private static readonly bool?[] _columns = [null, true, false];
 
     [Theory]
-    [InlineData(60, false, true, true)]
-    [InlineData(60, false, false, true)]
-    [InlineData(60, true, true, true)]
-    [InlineData(60, true, null, true)]
-    [InlineData(60, true, false, false)]
-    [InlineData(1, false, true, false)]
-    [InlineData(1, true, true, false)]
-    public void A_difference_asks_if_a_long_training_is_unfinished_or_still_right(
-        int minutes,
-        bool isFinished,
-        bool? holdsProof,
-        bool asks
-    )
+    [InlineData("empty", false, "Continue Continue Begin", "Continue Continue Begin")]
+    [InlineData("empty", true, "Begin Begin Begin", "Begin Begin Begin")]
+    [InlineData("unfinished", false, "Continue Continue Begin", "Continue Continue Stop")]
+    [InlineData("unfinished", true, "Stop KeepTrials Begin", "Stop KeepTrials Stop")]
+    [InlineData("finished", false, "Begin Continue Begin", "Stop Continue Stop")]
+    [InlineData("finished", true, "Begin KeepTrials Begin", "Stop KeepTrials Stop")]
+    [InlineData("running", false, "Continue Continue Stop", "Continue Continue Stop")]
+    [InlineData("running", true, "Stop KeepTrials Begin", "Stop KeepTrials Stop")]
+    public void Each_row_has_its_three_outcomes(string state, bool differs, string bySettings, string byId)
     {
-        var old = Changed("old", minutes) with { IsFinished = isFinished, HoldsProof = holdsProof };
-        var decision = SameCall.Decide([old], resume: null);
-        Assert.Equal(asks ? CallAction.Ask : CallAction.Begin, decision.Action);
-        Assert.Mentions(decision.Reason!, "old", "train.py", "resume=True");
-        Assert.Equal(asks, decision.Reason!.Contains("resume=False", StringComparison.Ordinal));
-        Assert.Equal((CallAction.KeepTrials, "old"), Decide(true, old));
-        Assert.Equal((CallAction.Begin, "old"), Decide(false, old));
-    }
-
-    [Fact]
-    public void An_answer_only_acts_on_a_difference()
-    {
-        Assert.All(_answers, resume => Assert.Equal((CallAction.Continue, "old"), Decide(resume, Same("old", 60))));
-        Assert.All(_answers, resume => Assert.Equal((CallAction.Begin, null), Decide(resume)));
-    }
-
-    [Fact]
-    public void A_requeued_job_continues_the_sweep_that_its_answer_has_begun()
-    {
-        var old = Changed("old", 60);
-        Assert.Equal((CallAction.Continue, "new"), Decide(false, Same("new", 1) with { Replaces = "old" }, old));
-        Assert.Equal((CallAction.Continue, "new"), Decide(true, Same("new", 61) with { Continues = "old" }, old));
-    }
-
-    [Fact]
-    public void The_offer_of_a_new_sweep_holds_until_that_has_caught_up()
-    {
-        var old = Changed("old", 2);
-        var begun = Same("new", 1) with { Replaces = "old" };
-        Assert.Equal((CallAction.KeepTrials, "old"), Decide(true, begun, old));
-        Assert.Equal(
-            (CallAction.Continue, "kept"),
-            Decide(true, Same("kept", 2) with { Continues = "old" }, begun, old)
-        );
-        Assert.Equal((CallAction.Continue, "new"), Decide(true, begun with { IsFinished = true }, old));
-        Assert.Equal((CallAction.Continue, "new"), Decide(true, Same("new", 3) with { Replaces = "old" }, old));
-    }
-
-    [Fact]
-    public void Code_that_is_changed_back_loses_no_work()
-    {
-        var old = Same("old", 60);
-        var successor = Changed("new", 90) with { Continues = "old" };
-        Assert.Equal((CallAction.Ask, "new"), Decide(null, successor, old));
-        Assert.Equal((CallAction.KeepTrials, "new"), Decide(true, successor, old));
-        Assert.Equal((CallAction.Continue, "old"), Decide(true, successor, old with { IsFinished = true }));
-        Assert.Equal((CallAction.Continue, "old"), Decide(null, Changed("new", 90) with { Replaces = "old" }, old));
-    }
-
-    [Fact]
-    public void A_failed_proof_leaves_all_choices_open()
-    {
-        var old = Changed("old", 60);
-        var attempt = Same("new", 60) with { Continues = "old", IsUnchecked = true };
-        Assert.Equal((CallAction.Continue, "new"), Decide(true, attempt, old));
-        Assert.Equal((CallAction.Begin, "old"), Decide(false, attempt, old));
-        Assert.Equal((CallAction.Ask, "old"), Decide(null, attempt, old));
-        Assert.Equal((CallAction.KeepTrials, "old"), Decide(true, attempt, Changed("old", 70)));
-        Assert.Equal(
-            (CallAction.Continue, "old"),
-            Decide(true, attempt with { Differences = ["train.py"] }, Same("old", 60))
-        );
-    }
-
-    [Fact]
-    public void More_steps_continue_kept_trials_and_ask_after_a_change()
-    {
-        var shorter = Same("old", 60) with { HasSameSettings = false, IsFinished = true };
-        Assert.Equal((CallAction.Begin, null), Decide(false, shorter));
-        Assert.Equal((CallAction.KeepTrials, "old"), Decide(null, shorter with { IsReusable = false }));
-        Assert.Equal((CallAction.Ask, "old"), Decide(null, shorter with { Differences = ["train.py"] }));
-    }
-
-    [Fact]
-    public void A_quick_try_of_the_new_code_does_not_hide_the_long_training()
-    {
-        var quick = Same("quick", 61) with { HasSameSettings = false, Steps = 10 };
-        Assert.Equal((CallAction.Ask, "old"), Decide(null, quick, Changed("old", 60)));
-    }
-
-    [Fact]
-    public void An_own_id_never_gets_another_sweep_without_an_answer() =>
-        Assert.Equal(CallAction.Ask, SameCall.Decide([Changed("old", 1)], resume: null, hasOwnId: true).Action);
-
-    private static (CallAction, string?) Decide(bool? resume, params EarlierSweep[] sweeps)
-    {
-        var decision = SameCall.Decide(sweeps, resume);
-        return (decision.Action, decision.Sweep?.Id);
-    }
-
-    private static EarlierSweep Changed(string id, int minutes) =>
-        Same(id, minutes) with
+        var old = Create("old", minute: 1, differs) with
         {
-            Differences = ["train.py"],
+            HasWork = state != "empty",
+            IsFinished = state == "finished",
+            IsRunning = state == "running",
         };
+        Assert.Equal(bySettings, string.Join(' ', _columns.Select(resume => SameCall.Decide([old], resume).Action)));
+        Assert.Equal(byId, string.Join(' ', _columns.Select(resume => SameCall.Decide([old], resume, "old").Action)));
+    }
 
-    private static EarlierSweep Same(string id, int minutes) =>
-        new(id, Differences: [])
+    [Fact]
+    public void Messages_name_the_difference_and_the_choices()
+    {
+        var old = Create("old", minute: 1, differs: true);
+        Assert.Mentions(SameCall.Decide([old], null).Reason!, "old", "model.py", "resume=True", "resume=False");
+        Assert.Mentions(SameCall.Decide([old], true).Reason!, "old", "model.py");
+        Assert.Mentions(SameCall.Decide([old], false, "old").Reason!, "another id");
+        Assert.Mentions(SameCall.Decide([old with { IsFinished = true }], null).Reason!, "--resume --id old");
+    }
+
+    [Fact]
+    public void Trials_are_never_kept_with_other_settings_of_the_training()
+    {
+        var decision = SameCall.Decide([Create("old", 1, differs: true) with { Conflicts = ["batch_size"] }], true);
+        Assert.Equal(CallAction.Stop, decision.Action);
+        Assert.Mentions(decision.Reason!, "batch_size", "start_from");
+    }
+
+    [Fact]
+    public void Settings_mean_the_nearest_sweep_and_an_id_means_the_newest()
+    {
+        var first = Create("a", 1, differs: false) with { IsFinished = true };
+        var longer = Create("a-2", 2, differs: true) with { Continues = "a" };
+        Assert.Equal("a", SameCall.Decide([first, longer], true).Sweep!.Id);
+        Assert.Equal("a-2", SameCall.Decide([first, longer], true, "a").Sweep!.Id);
+        Assert.Equal("a-2", SameCall.Decide([first with { IsFinished = false }, longer], true).Sweep!.Id);
+    }
+
+    [Fact]
+    public void An_interrupted_new_training_is_not_answered_with_the_old_result()
+    {
+        EarlierSweep[] sweeps =
+        [
+            Create("a", 1, differs: false) with
+            {
+                IsFinished = true,
+            },
+            Create("b", 2, differs: false),
+        ];
+        Assert.Equal("b", SameCall.Decide(sweeps, true).Sweep!.Id);
+    }
+
+    [Fact]
+    public void Only_the_same_attempt_takes_up_one_whose_proof_has_failed()
+    {
+        var old = Create("a", 1, differs: true);
+        var attempt = Create("a-2", 2, differs: false) with { Continues = "a", IsUnchecked = true, HasFailed = true };
+        Assert.Equal("a-2", SameCall.Decide([old, attempt], true, "a").Sweep!.Id);
+        Assert.Equal("a", SameCall.Decide([old, attempt], null, "a").Sweep!.Id);
+        Assert.Equal("a", SameCall.Decide([old, attempt with { Differences = ["x"] }], true, "a").Sweep!.Id);
+        Assert.Equal("a", SameCall.Decide([old with { SavedAt = DateTimeOffset.MaxValue }, attempt], true).Sweep!.Id);
+    }
+
+    private static EarlierSweep Create(string id, int minute, bool differs) =>
+        new(id, differs ? ["model.py"] : [])
         {
-            Steps = 1000,
-            TrainingTime = TimeSpan.FromMinutes(minutes),
-            SavedAt = DateTimeOffset.UnixEpoch.AddMinutes(minutes),
+            HasWork = true,
+            SubmittedAt = DateTimeOffset.UnixEpoch.AddMinutes(minute),
+            SavedAt = DateTimeOffset.UnixEpoch.AddMinutes(minute + 0.5),
         };
 }

@@ -2,7 +2,6 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
@@ -83,9 +82,8 @@ public sealed class ShardsAndThreadsTests
     {
         var usual = Complete("seed=1").Trial;
         Assert.Equal(usual, Complete("seed=1 threads=1 gradient_accumulation=1").Trial);
-        Assert.NotEqual(
-            ResultReuse.KeyOf(usual, "code"),
-            ResultReuse.KeyOf(Complete("seed=1 threads=2").Trial, "code")
+        Assert.Contains(SettingChanges.List(Complete("seed=1"), Complete("seed=1 threads=2"), _ => true), one =>
+            !one.KeepsTrials
         );
     }
 

@@ -166,7 +166,12 @@ public sealed class SweepSourceTests : IDisposable
         var earlier = SweepDefaults.Apply(began);
         earlier.Limits.MaxTrials += 3;
         Assert.NotEqual(earlier.Trial.Steps, source.Resolve().Spec.Trial.Steps);
-        Assert.Equal(earlier, SweepDefaults.Apply(source.Continue(source.Resolve(), earlier)));
+        Assert.Equal(
+            earlier,
+            SweepDefaults.Apply(
+                source.Continue(source.Resolve(), new(new() { Spec = earlier }, CallObserver.Observe(source.Resolve())))
+            )
+        );
     }
 
     [Theory]
@@ -236,14 +241,25 @@ public sealed class SweepSourceTests : IDisposable
         Assert.True(SweepId.IsValid(SweepFinder.CreateId(name, await Observe($"{{name: {name}}}"))));
     }
 
-    [Fact]
-    public async Task More_steps_are_other_settings_of_the_same_training()
+    [Theory]
+    [InlineData("resources.workers=2", null)]
+    [InlineData("note=again", null)]
+    [InlineData("steps=5000", true)]
+    [InlineData("limits.max_trials=50", true)]
+    [InlineData("checkpoint.every=7", true)]
+    [InlineData("evaluation={}", true)]
+    [InlineData("parameters.tau=[0.1, 0.5, 1]", true)]
+    [InlineData("model.image_size=[32, 32]", true)]
+    [InlineData("parameters.tau=[0.1, 0.5]", false)]
+    [InlineData("parameters.radius=[0.1]", false)]
+    [InlineData("optimizer.lr=0.01", false)]
+    [InlineData("seed=3", false)]
+    public async Task Trials_are_kept_unless_a_change_concerns_their_weights(string change, bool? keepsTrials)
     {
-        var first = await Observe("{steps: 100}");
-        var longer = await Observe("{steps: 5000}", "resources.workers=2");
-        Assert.NotEqual(first.Settings, longer.Settings);
-        Assert.Equal(first.Training, longer.Training);
-        Assert.NotEqual(first.Training, (await Observe("{steps: 100}", "optimizer.lr=0.01")).Training);
+        const string Sweep = "{steps: 100, shards.data: 2, model.image_size: 32, parameters.tau: [0.5, 1]}";
+        var before = SweepDefaults.Apply((await Resolve(Sweep)).Spec);
+        var changes = SettingChanges.List(before, SweepDefaults.Apply((await Resolve(Sweep, change)).Spec), _ => true);
+        Assert.Equal(keepsTrials, changes.Count == 0 ? null : changes.TrueForAll(one => one.KeepsTrials));
     }
 
     [Fact]
@@ -317,13 +333,7 @@ public sealed class SweepSourceTests : IDisposable
 
     private Task<SweepSource> Open(string source, params string[] changes)
     {
-        string[] words =
-        [
-            "run",
-            source,
-            "--id-from-settings",
-            .. changes.SelectMany(change => new[] { "--set", change }),
-        ];
+        string[] words = ["run", source, .. changes.SelectMany(change => new[] { "--set", change })];
         return SweepSource.OpenAsync(
             CommandTree.Parse(CommandTree.Build(new Invocation(Terminal)), words),
             Terminal,
@@ -338,6 +348,6 @@ public sealed class SweepSourceTests : IDisposable
     {
         var file = await Resolve(source, changes);
         Assert.Empty(file.Errors);
-        return CallObserver.Observe(file, origin: null);
+        return CallObserver.Observe(file);
     }
 }

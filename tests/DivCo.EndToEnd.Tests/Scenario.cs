@@ -37,12 +37,6 @@ internal sealed class Scenario : IAsyncDisposable
     /// </summary>
     public bool ServersFindRecords { get; init; }
 
-    /// <summary>
-    /// True if a sweep may reuse the results of an earlier one. Most scenarios
-    /// compare training runs, so they need every sweep to be really trained.
-    /// </summary>
-    public bool TakesEarlierResults { get; init; }
-
     /// <summary>Results folder of all servers and commands.</summary>
     public string Results => Path.Combine(Folder, "results");
 
@@ -118,8 +112,10 @@ internal sealed class Scenario : IAsyncDisposable
     public async Task<SweepDriver> Submit(string spec, params string[] options)
     {
         var file = Write($"{Guid.NewGuid():N}.yaml", spec);
-        string[] fresh = TakesEarlierResults ? [] : ["--fresh"];
-        var submitted = await Run(["submit", file, "--output", "json", .. fresh, .. options]);
+
+        // Most scenarios compare trainings, so each gets its own sweep, even if an equal one is running.
+        string[] id = options.Intersect(["--id", "--resume"]).Any() ? [] : ["--id", Protocol.SweepId.Create("sweep")];
+        var submitted = await Run(["submit", file, "--output", "json", .. id, .. options]);
         submitted.MustSucceed();
         return new SweepDriver(this, submitted.Json.GetProperty("id").GetString()!);
     }

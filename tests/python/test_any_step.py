@@ -111,8 +111,8 @@ class Way:
     def assert_only_approximates(self, address, reason):
         answer, messages = self.export(address)
         assert answer.code == 1, messages
-        assert re.search(f"{reason}.*--approximate", messages)
-        answer, messages = self.export(address, "--approximate")
+        assert re.search(f"{reason}.*--inexact", messages)
+        answer, messages = self.export(address, "--inexact")
         assert re.search(f"warning.*approximation.*{reason}", messages)
         assert re.search(reason, answer.result["approximation"])
         assert read_manifest(answer.result["checkpoint"])["inexact"]
@@ -162,7 +162,7 @@ class Checkpoints(Way):
             pathlib.Path("copy", *file.parts[1:]).write_text(unsigned.replace('"content_sha256": ""', signature))
             answer, messages = self.export(f"{self.sweep.id}/0@11", "--results", "copy")
             assert answer.code == 1, messages
-            assert re.search(f"{reason}.*--approximate", messages)
+            assert re.search(f"{reason}.*--inexact", messages)
 
 
 class Folders(Way):
@@ -240,7 +240,7 @@ class TestBuiltIn(Checkpoints, Folders):
         shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
         start = to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
         spec = f"own/{self.sweep.id}/spec.yaml"
-        _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1", fresh=True))
+        _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1"))
         assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256
 
     def test_a_trial_that_continues_another_one_opens_after_both_have_dropped_that_checkpoint(self):

@@ -65,7 +65,7 @@ def write_images():
 
 
 class Features:
-    """The tests of all ways. Each test has its own seed, so that it reuses no trial of another one."""
+    """The tests of all ways. Each test has its own seed, so that it continues no sweep of another one."""
 
     source: object
     own_settings: dict
@@ -80,18 +80,23 @@ class Features:
 
     def train(self, **settings):
         common = {"name": "ways", "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2, "keep_last": 9}}
+        common["resume"] = True
         return divco.run(self.source, server=self.server, progress=False, **(common | self.own_settings | settings))
 
     def train_again(self, sweep):
         """Trains the same sweep from step 0, on one worker."""
-        options = _program.to_options(fresh=True, workers=1, server=self.server)
+        options = _program.to_options(no_resume=True, workers=1, server=self.server)
         id = _program.call("submit", f"results/{sweep.id}/spec.yaml", *options)["id"]
         again = divco.Sweep(id, server=self.server, progress=False).wait()
-        assert "reused" not in self.get_status(again)
+        assert self.find_first_step(again) == 0
         return again
 
     def get_status(self, sweep):
         return _program.call("get", f"{sweep.id}/0", "--server", self.server)
+
+    def find_first_step(self, sweep):
+        checkpoint = re.search(r"step-(\d+)", self.get_status(sweep)["start"])
+        return int(checkpoint[1]) if checkpoint else 0
 
     def read_checkpoint(self, sweep, step, file):
         [path] = pathlib.Path("results", sweep.id).glob(f"trials/0/checkpoints/step-{step:06}-*/{file}.safetensors")
@@ -99,9 +104,9 @@ class Features:
 
     def test_more_steps_and_workers_continue_with_the_hash_of_one_training(self):
         settings = {"seed": 1, "optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
-        first = self.train(steps=3, **settings)
+        self.train(steps=3, **settings)
         longer = self.train(steps=6, resources={"workers": 2}, **settings)
-        assert {"trial_id": f"{first.id}/0", "steps": 3} == self.get_status(longer)["reused"]
+        assert self.find_first_step(longer) == 3
         whole = self.train_again(longer)
         assert whole[0].weights_sha256 == longer[0].weights_sha256
         assert whole[0].value == longer[0].value
@@ -110,8 +115,8 @@ class Features:
         self.train(seed=2, steps=4, optimizer={"schedule": "cosine", "decay_from": 2})
         longer = self.train(seed=2, steps=6, optimizer={"schedule": "cosine", "decay_from": 4})
         status = self.get_status(longer)
-        assert status["reused"]["steps"] == 2
-        assert re.search("learning rates after step 2", status["remark"])
+        assert self.find_first_step(longer) == 2
+        assert re.search("step 2.*schedule", status["remark"])
         assert self.train_again(longer)[0].weights_sha256 == longer[0].weights_sha256
 
     def test_each_network_gets_AdamW_its_limit_and_its_rate(self):
@@ -141,9 +146,9 @@ class Features:
         assert sweep[0].weights_sha256 != sweep[1].weights_sha256
 
     def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
-        first = self.train(seed=7, steps=2)
+        self.train(seed=7, steps=2)
         sweep = self.train(seed=7, steps=2, evaluation={"samples": 100}, goal="frechet_distance")
-        assert f"{first.id}/0" == self.get_status(sweep)["reused"]["trial_id"]
+        assert self.find_first_step(sweep) == 2
         assert sweep.best.value > 0
         assert sweep.best.metrics["frechet_distance"] == sweep.best.value
 
@@ -161,8 +166,7 @@ class TestStepWithFolder(Features):
     def test_a_schedule_of_the_step_itself_cannot_continue(self):
         first = self.train(seed=5, steps=2, arguments={"schedule": "linear"})
         status = self.get_status(self.train(seed=5, steps=3, arguments={"schedule": "linear"}))
-        assert "reused" not in status
-        assert re.search(f"schedule.*start_from: {first.id}/0", status["remark"])
+        assert re.search(f"step 0.*{first.id}/0.*schedule.*start_from", status["remark"])
 
 
 class TestStepWithDataset(Features):
@@ -177,15 +181,7 @@ class TestStepWithDataset(Features):
         file.unlink(missing_ok=True)
 
     def test_a_step_that_computes_other_values_does_not_continue(self, switch):
-        first = self.train(seed=6, steps=2)
+        self.train(seed=6, steps=2)
         switch.touch()
-        second = self.train(seed=6, steps=2, resources={"dataloader_workers": 2})
-        status = self.get_status(second)
-        assert "reused" not in status
-        assert first[0].weights_sha256 != second[0].weights_sha256
-        assert first[0].value != second[0].value
-
-        # The newer result replaces the older one.
-        third = self.train(seed=6, steps=2, resources={"dataloader_workers": 0})
-        assert f"{second.id}/0" == self.get_status(third)["reused"]["trial_id"]
-        assert second[0].value == third[0].value
+        with pytest.raises(RuntimeError, match="update g.*inexact=True.*resume=False"):
+            self.train(seed=6, steps=4)

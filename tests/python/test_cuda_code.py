@@ -79,7 +79,7 @@ if __name__ == "__main__":
     assert best.metrics["tf32"] == alone.metrics["tf32"] == 1
     assert best.weights_sha256 == alone.weights_sha256
 
-    assert best.load(device="cpu").alphas.is_cpu and best.batch(1, approximate=True)["image"].is_cpu
+    assert best.load(device="cpu").alphas.is_cpu and best.batch(1, inexact=True)["image"].is_cpu
     assert best.load(device="cpu").net(torch.ones(1, 3, 8, 8, device="cpu")).is_cpu
     assert not torch.cuda.is_initialized()
     assert best.load(device="cuda:4").alphas.device.index == 4

@@ -419,7 +419,7 @@ class Inputs:
                 shutil.copy(twin / file.name, file)
                 os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
 
-            # The epoch in the name must be the manifest's. It's 0 if the source has reused the results of another test.
+            # The epoch in the name must be the manifest's.
             checkpoint.rename(checkpoint.with_name(twin.name))
 
         # The hash of sent images is a setting, so the twin's checkpoint then doesn't count for this trial.

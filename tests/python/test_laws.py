@@ -121,6 +121,7 @@ def train_sweep(server, name, cases, steps, every, shards, workers):
         method="grid",
         parameters={"arguments.case": list(cases)},
         seed=0,
+        resume=True,
         steps=steps,
         batch_size=8,
         shards={"data": shards},
@@ -158,8 +159,8 @@ def list_measured_steps(trial):
     return sorted({line["step"] for line in read_reports(trial) if "trace" in line["metrics"]} - {0})
 
 
-def count_reused_steps(trial):
-    return read_statuses(trial._sweep)[trial.index].get("reused", {}).get("steps", 0)
+def is_continued(trial):
+    return f"step-{STOP:06}" in read_statuses(trial._sweep)[trial.index]["start"]
 
 
 @functools.cache
@@ -217,7 +218,7 @@ class TestProgram:
 
     @pytest.mark.parametrize("case", CASES)
     def test_two_workers_continue_with_the_results_of_one(self, case, whole, continued):
-        assert count_reused_steps(continued[case]) == STOP, continued[case].remark
+        assert is_continued(continued[case]), continued[case].remark
         assert read_results(continued[case], STEPS) == read_results(whole[case], STEPS)
 
     @pytest.mark.parametrize("case", KILLED)
@@ -232,7 +233,6 @@ class TestProgram:
 
     @pytest.mark.parametrize("case", CASES)
     def test_measuring_every_step_keeps_the_hash(self, case, whole, stopped):
-        assert count_reused_steps(stopped[case]) == count_reused_steps(whole[case]) == 0
         assert list_measured_steps(stopped[case]) == list(range(1, STOP + 1))
         assert list_measured_steps(whole[case]) == [STOP, STEPS]
         assert read_results(stopped[case], STOP)[0] == read_results(whole[case], STOP)[0]

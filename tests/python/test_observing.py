@@ -337,7 +337,7 @@ class TestTheProgram(Editing):
         call("generate", sweep.id, "--results=moved/results", "--count=1")
         call("export", sweep.id, "--results=moved/results")
 
-    def test_only_the_trial_whose_config_is_the_same_is_reused(self, project, monkeypatch):
+    def test_a_config_of_a_later_trial_is_a_difference(self, project, monkeypatch, capsys):
         def run():
             settings = {"method": "grid", "parameters": {"arguments.size": ["a", "b"]}, "goal": "recent_loss"}
             return self.run(project, monkeypatch, "open(f'configs/{size}.json')", "pass", **settings)
@@ -346,8 +346,7 @@ class TestTheProgram(Editing):
         project.write("configs/b.json", "2")
         second = run()
         assert second.id != first.id
-        assert ["reused" in trial for trial in second._get()["status"]["trials"]] == [True, False]
-        assert "b.json" in second[1].remark
+        assert "b.json" in capsys.readouterr().err
 
     @pytest.mark.parametrize(
         ("construct", "edited", "name"),

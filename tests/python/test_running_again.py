@@ -2,7 +2,6 @@
 
 import contextlib
 import io
-import json
 import pathlib
 import shutil
 
@@ -11,7 +10,6 @@ import numpy as np
 import PIL.Image
 import pytest
 from assertions import assert_mentions
-from divco import _program
 
 pytestmark = pytest.mark.long
 
@@ -70,23 +68,11 @@ def run(source=None, **settings):
     return sweep, shown.getvalue()
 
 
-def pretend_hours_of_training(sweep):
-    file = pathlib.Path("results", sweep.id, "sweep.json")
-    summary = json.loads(file.read_text())
-    summary["status"]["time_spent"]["training"] = 7200
-    file.write_text(json.dumps(summary))
-
-
 class TestHere:
-    def test_a_changed_measure_asks_and_then_measures_again(self):
+    def test_a_changed_measure_measures_again_and_resume_false_trains_anew(self):
         write_step()
         first, _ = run()
-        pretend_hours_of_training(first)
         write_step(DOUBLE_ERROR)
-        with pytest.raises(divco.InputError) as question:
-            run()
-        assert_mentions(str(question.value), first.id, "model.py", "resume=True", "resume=False")
-
         second, _ = run(resume=True)
         old, kept = first.best, second.best
         assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (old.weights_sha256, [8], False)
@@ -95,15 +81,36 @@ class TestHere:
         with pytest.raises(LookupError, match=old.id):
             kept.export("before", at_step=6)
 
-        again, shown = run(resume=False)
+        again, shown = run(resume=True)
         assert again.id == second.id
         assert_mentions(shown, second.id, "compared", "rows")
+        assert run(resume=False)[0].best.changed_at == []
+
+    def test_a_finished_result_only_returns_on_request(self):
+        """Nothing observes a file that only `measure` opens."""
+        write_step(("1 * (", "float(open('factor.txt').read()) * ("))
+        pathlib.Path("factor.txt").write_text("1")
+        first, _ = run()
+        pathlib.Path("factor.txt").write_text("100")
+        second, shown = run()
+        assert second.best.value == pytest.approx(100 * first.best.value)
+        assert_mentions(shown, second.id, f'resume=True, id="{first.id}"')
+        assert run(resume=True, id=first.id)[0].id == first.id
+
+    @pytest.mark.parametrize("instructions", ["", "avx2"])
+    def test_a_dated_folder_is_no_difference_on_any_cpu(self, folder, monkeypatch, instructions):
+        write_step()
+        monkeypatch.setenv("DIVCO_CPU_INSTRUCTIONS", instructions)
+        first, _ = run(arguments={"config": {"roots": [None], "output": str(folder / "10-00")}})
+        monkeypatch.delenv("DIVCO_CPU_INSTRUCTIONS")
+        second, _ = run(arguments={"config": {"roots": [None], "output": str(folder / "11-30")}}, resume=True)
+        assert second.id == first.id
 
     def test_data_are_read_from_their_new_place(self, folder):
         write_step()
         pathlib.Path("job1").mkdir()
         pathlib.Path("job1/count.txt").write_text("16")
-        search = {"parameters": {"optimizer.lr": divco.uniform(0.01, 0.1)}, "trials": 1}
+        search = {"parameters": {"optimizer.lr": divco.uniform(0.01, 0.1)}, "trials": 1, "resume": True}
         first, _ = run(arguments={"config": {"roots": (str(folder / "job1"),)}}, **search)
         shutil.move("job1", "job2")
         second, shown = run(arguments={"config": {"roots": (str(folder / "job2"),)}}, **search)
@@ -123,6 +130,8 @@ class TestOnServer:
             run(**search)
 
         write_step()
+        with pytest.raises(divco.InputError, match="(?s)model.py.*resume=True.*resume=False"):
+            run(**search)
         fixed, _ = run(**search, resume=True)
         [change] = fixed[0].changed_at
         assert 4 <= change <= 6
@@ -130,9 +139,7 @@ class TestOnServer:
         longer = run(**search, resume=True, steps=12)[0][0]
         assert longer.changed_at == [change]
 
-        # This sweep has an equal trial, but must not take the kept one.
         equal = run(server=server, name="fixed", optimizer={"lr": 0.1}, steps=12)[0][0]
-        assert "reused" not in _program.call("get", equal.id, "--server", server)
         assert equal.weights_sha256 == longer.weights_sha256
 
     def test_a_failed_proof_offers_to_go_on_as_inexact(self, server):
@@ -194,10 +201,16 @@ class TestOnServer:
         call = {"server": server, "step": None, "model": {"width": 2}, "negatives": 2, "steps": 2}
         first, _ = run("here/photos", **call)
         shutil.move("here", "there")
-        assert run("there/photos", **call)[0].id == first.id
+        assert run("there/photos", **call, resume=True)[0].id == first.id
 
         draw("there/photos/cats/0.png", 9)
         with pytest.raises(RuntimeError, match="training images.*inexact=True"):
             run("there/photos", **call, resume=True)
         kept = run("there/photos", **call, resume=True, inexact=True)[0].best
         assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (first.best.weights_sha256, [2], True)
+
+        # With a hundred images, divco suggests a validation split.
+        for number in range(100):
+            draw(f"there/photos/cats/more-{number}.png", number)
+        with pytest.raises(divco.InputError, match="(?s)dataset.validation.*resume=False"):
+            run("there/photos", **call, resume=True)

@@ -150,8 +150,8 @@ internal sealed class JobRun(
             terminal.WriteInfo($"using one of the job's {job.Nodes} nodes; to use all, run: srun divco run ...");
         }
 
-        // 1. Check the sweep, and divide the devices of all tasks. The sweep's id isn't random, so that the next job finds the sweep.
-        var chosen = await _run.PrepareAsync(isJob: true, sweep =>
+        // 1. Check the sweep, and divide the devices of all tasks.
+        var chosen = await _run.PrepareAsync(sweep =>
         {
             _code = SweepCode.Of(sweep);
             _growsTrials = sweep.Resources.Grow;

@@ -17,18 +17,10 @@ using Grpc.Core;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// <c>divco run</c>: starts servers on this machine and trains one sweep. With the id and the file of an earlier sweep, continues that sweep.
+/// <c>divco run</c>: starts servers on this machine and trains one sweep. <see cref="SameCall"/> decides whether it continues an earlier one.
 /// </summary>
 internal sealed class RunCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
 {
-    public static readonly Option<bool> Extend = new("--extend")
-    {
-        Description = "Apply a changed file, such as one with more trials, to the sweep that --id names",
-    };
-
-    /// <inheritdoc cref="ExclusiveSweep.Source"/>
-    private WrittenCheckpoint? _start;
-
     /// <summary>The CPU instructions that the servers will most likely get. If the check of a step has the same, PyTorch is only imported once.</summary>
     private string? _instructions = CpuInstructions.Wanted;
 
@@ -38,14 +30,12 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             : new RunCommand(arguments, terminal, cancel).RunHereAsync();
 
     /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
-    /// <param name="isJob">True if the sweep's name is its id, unless the command line chooses one.</param>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
-    /// <param name="foundNew">Gets the spec before the check of a Python step, if servers may already start.</param>
+    /// <param name="beforeSlowCheck">Gets the spec before the check of a Python step, and the sweep that the call might continue.</param>
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
     public async Task<ChosenSweep> PrepareAsync(
-        bool isJob,
         Func<SweepSpec, Task> checkMachine,
-        Func<SweepSpec, Task>? foundNew = null
+        Func<SweepSpec, RecordedSweep?, Task>? beforeSlowCheck = null
     )
     {
         using var snapshot = new FolderSnapshot();
@@ -55,31 +45,23 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
         var written = (isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve()).RequireTrust();
         using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
+        var finder = new SweepFinder(source, sweeps, terminal, cancel);
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Spec));
-            var finder = new SweepFinder(source, sweeps, terminal, cancel) { Named = own?.Id };
-            if (
-                foundNew is not null
-                && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck
-                && finder.IsSurelyNew(written.Spec)
-            )
+            if (beforeSlowCheck is not null && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
             {
-                await foundNew(written.Spec);
+                await beforeSlowCheck(written.Spec, await finder.PredictAsync(written));
             }
         }
 
         var file = await CheckAsync(written);
-        if ((isOwnSpec || arguments.GetValue(Extend)) && File.Exists(own?.SpecPath))
+        if (isOwnSpec)
         {
-            return new(own.Id, source.Continue(file, SweepFile.Read(own.SpecPath).Spec, isNamed: true), Call: null);
+            return new(own!.Id, file.Spec, Call: null) { IsInexact = arguments.GetValue(Arguments.Inexact) };
         }
 
-        var named = own?.Id ?? (isJob && !arguments.GetValue(Arguments.IdFromSettings) ? file.Spec.Name : null);
-        _start = await RecomputedStart.FindAsync(sweeps, file.Spec, named, arguments, terminal, cancel);
-        return await new SweepFinder(source, sweeps, terminal, cancel) { Named = named, Start = _start }.ChooseAsync(
-            file
-        );
+        return await finder.ChooseAsync(file);
     }
 
     /// <summary>Returns a sweep's own spec.yaml with the places of its latest call.</summary>
@@ -138,14 +120,14 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var machine = choice;
         if (!LocalMachine.MayUseGpus(choice))
         {
-            _instructions = CpuInstructions.ForNewSweep;
+            _instructions = CpuInstructions.Predict(hardwareClass: null);
         }
 
         // 1. Check the devices, the sweep and the images. The servers of a new sweep start meanwhile.
         var results = arguments.GetValue(Arguments.Results)!;
         await using var start = new RunServers(results, terminal.WriteInfo, cancel);
         List<string> remarks = [];
-        var chosen = await PrepareAsync(isJob: false, CheckMachineAsync, BeginEarlyAsync);
+        var chosen = await PrepareAsync(CheckMachineAsync, BeginEarlyAsync);
         if (chosen.Finished is { } finished)
         {
             await terminal.ShowAsync(new[] { finished }.ToAsyncEnumerable());
@@ -175,11 +157,21 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             CheckMachine(complete, machine, processes);
         }
 
-        // A server must know which GPUs have hung in the check, and a recomputed start chooses the CPU instructions.
-        Task BeginEarlyAsync(SweepSpec spec) =>
-            machine.Gpus.Count > 0 || spec.Trial is { HasStartFrom: true }
-                ? Task.CompletedTask
-                : BeginAsync(spec, continued: null);
+        async Task BeginEarlyAsync(SweepSpec spec, RecordedSweep? earlier)
+        {
+            // A server must know which GPUs have hung in the check.
+            if (machine.Gpus.Count > 0)
+            {
+                return;
+            }
+
+            // A proof can only be compared with the instructions that have made it. Checkpoints choose those of the servers.
+            _instructions = CpuInstructions.Predict(earlier?.Call.Step?.HardwareClass);
+            if (earlier is null && spec.Trial is not { HasStartFrom: true })
+            {
+                await BeginAsync(spec, continued: null);
+            }
+        }
 
         Task BeginAsync(SweepSpec spec, string? continued) =>
             start.BeginAsync(locked => PlanServers(spec, continued, machine, locked, remarks.Add));
@@ -244,9 +236,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// <summary>Trains the sweep on running servers, and shows its progress. When cancelled, stops the sweep with checkpoints.</summary>
     public async Task<ExitCode> TrainAsync(ChosenSweep chosen, ServerGroup servers, ResultsFolder folder)
     {
-        // Submit or resume the sweep. Stop all other sweeps first, so that this one can use all devices.
-        var (id, spec, call) = chosen;
-        IReadOnlyList<Sweep> earlier;
+        var (id, spec, _) = chosen;
         var hasCode = UploadFields.ListCode(spec).Any();
         var output = hasCode ? new PrintedOutput(folder.Layout.GetSweep(id), terminal.WriteRemark) : null;
         output?.SkipEarlierLines();
@@ -260,19 +250,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
 
             await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
-            var exclusive = new ExclusiveSweep(connection, servers, id, terminal, arguments.GetValue(Extend))
-            {
-                Call = call,
-                TrainsAnew = chosen.TrainsAnew,
-                Source = _start,
-            };
-            await exclusive.StartAsync(
-                spec,
-                cancel,
-                arguments.GetValue(Arguments.Inexact),
-                arguments.GetValue(Arguments.Fresh)
-            );
-            earlier = chosen.IsExplained ? [] : exclusive.Earlier;
+            await chosen.StartHereAsync(connection, terminal, cancel);
             await ShowBoardAsync(connection.Address, $"sweeps/{id}");
         }
 
@@ -286,8 +264,8 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         });
         try
         {
-            var decisions = new PendingDecisions(servers, arguments.GetValue(Arguments.Fresh));
-            var revisions = EarlierRun.WatchAsync(servers.FollowAsync(id, giveUp.Token), earlier, terminal.WriteInfo);
+            var decisions = new PendingDecisions(servers);
+            var revisions = servers.FollowAsync(id, giveUp.Token);
             revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
             var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
             await stopping;
@@ -296,8 +274,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                 terminal.WriteSweep(sweep!);
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"{trial.Id} can't continue, and nothing was deleted: {trial.Waiting.Replace("waiting: ", "", StringComparison.Ordinal)}\n"
-                        + $"add the option to this command: {BuildContinueCommand(id)}"
+                    $"{trial.Id} can't continue, and nothing was deleted: {trial.Waiting.Replace("waiting: ", "", StringComparison.Ordinal)}"
                 );
             }
 
@@ -321,7 +298,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                         ? "; after a fix of the code or the data, add resume=True (--resume)"
                         : "";
                 terminal.WriteInfo(
-                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {DescribeContinuation(id)}{afterFix}"
+                    $"{(hasStarted ? "to continue from the last checkpoints" : "to try again")}: {DescribeContinuation()}{afterFix}"
                 );
             }
             else
@@ -338,7 +315,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
                     ? ExitCode.Cancelled
                     : ExitCode.Failed,
                 servers.Failure is { } failure
-                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {DescribeContinuation(id)}"
+                    ? $"{failure.Message}\nthe progress of {id} is saved; to continue: {DescribeContinuation()}"
                     : $"{id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; logs: {folder.Log("*")}"
             );
         }
@@ -409,17 +386,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         ResultsFolder.ThrowIfUsed(arguments.GetValue(Arguments.Results)!);
     }
 
-    /// <summary>Returns the command that continues this sweep: the command that the user typed, with the sweep's id at the end.</summary>
-    private string BuildContinueCommand(string id)
-    {
-        string[] words = [Display.Program, .. arguments.Tokens.Select(token => token.Value)];
-        var findsSweep = arguments.GetValue(Arguments.Id) is not null || arguments.GetValue(Arguments.IdFromSettings);
-        return string.Join(' ', (findsSweep ? words : [.. words, "--id", id]).Select(Quote));
-    }
-
-    /// <summary>Python finds its sweep by the settings, and its user has never seen this command.</summary>
-    private string DescribeContinuation(string id) =>
-        arguments.GetValue(Arguments.IdFromSettings) ? "repeat the same call" : BuildContinueCommand(id);
+    private string DescribeContinuation() =>
+        arguments.GetValue(Arguments.NoResume)
+            ? "repeat the call without resume=False (--no-resume)"
+            : "repeat the same call";
 
     /// <summary>Puts a word of a shell command into quotes if it contains special characters.</summary>
     private static string Quote(string word) =>

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -29,48 +28,13 @@ internal static class SweepCommands
         }
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
-        var named = arguments.GetValue(Arguments.Id);
-        var start = await RecomputedStart.FindAsync(connection, file.Spec, named, arguments, terminal, cancel);
-        var chosen = await new SweepFinder(source, connection, terminal, cancel)
-        {
-            Named = named,
-            Start = start,
-        }.ChooseAsync(file);
-        var (id, spec, call) = chosen;
-        await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
-        var request = new SubmitRequest
-        {
-            Spec = await SweepUpload.SendAsync(connection, spec, terminal, cancel, isNew: true),
-            Id = id,
-            Call = ByteString.CopyFrom(call!.Encode()),
-            Fresh = arguments.GetValue(Arguments.Fresh) || chosen.TrainsAnew,
-            SourceManifest = await new Transfer(connection, terminal, cancel).UploadSourceAsync(start),
-        };
-        if (call.Continues is { } old && !(await connection.GetSweep(old)).HasEnded())
-        {
-            terminal.WriteRemark($"stopping {old}, whose trials save checkpoints first");
-            await StopAndWaitAsync(connection, old, cancel);
-        }
-
+        var chosen = await new SweepFinder(source, connection, terminal, cancel).ChooseAsync(file);
+        var id = chosen.Id;
+        await BestCheckpoint.MentionStartAsync(connection, id, chosen.Spec, terminal);
+        var uploaded = await SweepUpload.SendAsync(connection, chosen.Spec, terminal, cancel, isNew: true);
         try
         {
-            var sweep = await connection.Sweeps.SubmitAsync(request, connection.CheckDeadline);
-            if (sweep.SubmitRemark != "")
-            {
-                terminal.WriteRemark(sweep.SubmitRemark);
-            }
-
-            var canContinue = sweep.Status.State is State.Stopped or State.Failed && !sweep.Status.HasDiverged();
-            var inexact = arguments.GetValue(Arguments.Inexact);
-            var wantsToContinue = source.FindsBySettings || source.Resume is not null || inexact;
-            if ((wantsToContinue && canContinue) || (inexact && sweep.Status.State == State.Running))
-            {
-                sweep = await connection.Sweeps.ResumeAsync(
-                    new ResumeRequest { Id = id, Inexact = inexact },
-                    connection.Deadline
-                );
-            }
-
+            var sweep = await chosen.StartAsync(connection, uploaded, terminal, cancel);
             terminal.WriteResult(sweep, Display.FormatState(sweep));
             if (!terminal.Json && !sweep.IsOnThisMachine())
             {
@@ -199,7 +163,6 @@ internal static class SweepCommands
         {
             Id = arguments.GetValue(Arguments.SweepOrTrial),
             Inexact = arguments.GetValue(Arguments.Inexact),
-            Fresh = arguments.GetValue(Arguments.StartOver),
         };
         using var connection = NearestServer.Connect(arguments, cancel);
         var (sweep, trial) = await connection.GetSweepOrTrial(request.Id!);
@@ -225,18 +188,6 @@ internal static class SweepCommands
     /// <summary>Returns the exit code for a sweep that has ended. A stopped sweep counts as failed.</summary>
     public static ExitCode GetExitCode(Sweep sweep) =>
         sweep.Status.State == State.Succeeded ? ExitCode.Ok : ExitCode.Failed;
-
-    /// <summary>Stops a sweep, and waits a limited time for its end. The server refuses to keep the trials of a sweep that hasn't ended.</summary>
-    private static async Task StopAndWaitAsync(ClusterApi cluster, string id, CancellationToken cancel)
-    {
-        var start = TimeProvider.System.GetTimestamp();
-        var sweep = await cluster.Stop(id);
-        while (!sweep.HasEnded() && TimeProvider.System.GetElapsedTime(start) < ServerGroup.StopTimeout)
-        {
-            await Task.Delay(TimeSpan.FromMilliseconds(300), cancel);
-            sweep = await cluster.GetSweep(id);
-        }
-    }
 
     /// <summary>Returns the state of a trial, or those of a sweep and all its trials. Some may have failed, even if the sweep has succeeded.</summary>
     private static IEnumerable<State> ListStates(Sweep sweep, Trial? trial) =>

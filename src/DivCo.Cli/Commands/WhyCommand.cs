@@ -71,7 +71,6 @@ internal static class WhyCommand
             ("parameters", Display.FormatParameters(trial)),
             ("chosen", trial.SearchReason),
             ("early stopping", trial.StoppingReason),
-            ("reused", DescribeReuse(trial)),
             ("workers", trial.DevicesReason),
             ("remark", trial.Remark),
             ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
@@ -125,9 +124,4 @@ internal static class WhyCommand
 
     private static IEnumerable<string> Explain(TimeSpent? time) =>
         time is null ? ["  time        unknown"] : TimeTable.Explain(time).Select(line => $"  {line}");
-
-    private static string DescribeReuse(Trial trial) =>
-        trial.Reused is { } reused
-            ? $"{CountText.Format(reused.Steps, "step")} of {reused.TrialId}, which has the same settings, data and hardware class; to train them again, submit the sweep with --fresh"
-            : "";
 }

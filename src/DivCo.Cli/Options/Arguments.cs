@@ -87,15 +87,6 @@ internal static class Arguments
     {
         Description = "Keep printing new lines until the trial has ended; Ctrl-C detaches",
     };
-    public static readonly Option<bool> Fresh = new("--fresh")
-    {
-        Description =
-            "Train every trial, even if an earlier one has its results; a trial that can't continue from its checkpoints here starts over, and sets them aside",
-    };
-    public static readonly Option<bool> StartOver = new("--fresh")
-    {
-        Description = "If a trial can't continue from its checkpoints here, set them aside and train it from step 0",
-    };
     public static readonly Option<bool> TrustCode = new("--trust-code")
     {
         Description =
@@ -104,13 +95,7 @@ internal static class Arguments
     public static readonly Option<bool> Inexact = new("--inexact")
     {
         Description =
-            "If necessary, continue from checkpoints of another hardware class (GPU model, libtorch) or arithmetic, or whose proof fails; the weights then can't be reproduced bit for bit, and later checkpoints say so",
-    };
-
-    public static readonly Option<bool> Approximate = new("--approximate")
-    {
-        Description =
-            "Recompute a step without a checkpoint even if other hardware, code or data give other bits than the trial had; the result is marked as an approximation",
+            "Continue or recompute a trial even if other hardware, code or data give other bits than it had; the result is marked as inexact",
     };
 
     public static readonly Argument<int> Step = new("step") { Description = "Number of a step, counted from 1" };
@@ -189,26 +174,19 @@ internal static class Arguments
     public static readonly Option<string?> Id = new Option<string?>("--id")
     {
         Description =
-            "Id of the sweep (default: its name and 6 random characters; for run in a Slurm job, its name); with the id and spec of an earlier sweep, continues it",
+            "Id of the experiment; it always means its newest continuation (default: find the sweep by its name and settings)",
         HelpName = "id",
     }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
-
-    public static readonly Option<bool> IdFromSettings = new("--id-from-settings")
-    {
-        Description =
-            "Find the sweep by its name and settings, so that the same command continues it; see docs/reuse.md",
-    };
 
     public static readonly Option<bool> Resume = new("--resume")
     {
         Description =
-            "If the code or the data differ from those of the earlier sweep, go on from its checkpoints; without --id, implies --id-from-settings",
+            "Return or continue the earlier sweep, even if it has finished or something differs; see docs/reuse.md",
     };
 
     public static readonly Option<bool> NoResume = new("--no-resume")
     {
-        Description =
-            "If the code or the data differ from those of the earlier sweep, train anew and delete nothing; without --id, implies --id-from-settings",
+        Description = "Train anew, even if the earlier sweep is unfinished; nothing is deleted",
     };
 
     public static readonly Option<string?> Tag = new("--tag")

@@ -314,7 +314,7 @@ internal static class SweepTables
             .ToList();
         return counts.Min() < counts.Max()
             ? $"warning: measure got {counts.Min()} rows in some trials and {counts.Max()} in others, so its metrics can't rank them; "
-                + $"run the sweep with validation_rows: {counts.Max()}, which reuses the weights of equal trials"
+                + $"run the sweep with validation_rows: {counts.Max()} and resume=True (--resume), which only measures again"
             : null;
     }
 

@@ -75,7 +75,7 @@ internal sealed class VerificationRun(
         servers.MayBeKilled = true; // no clean shutdown needed: nobody uses the state of a failed run
         using var connection = servers.Connect(cancel);
         var begun = Stopwatch.GetTimestamp();
-        await new ExclusiveSweep(connection, servers, Id, terminal).StartAsync(spec, cancel);
+        await new ChosenSweep(Id, spec, Call: null).StartHereAsync(connection, terminal, cancel);
         var trial = await WaitForEndAsync(servers, cancel);
         servers.MayBeKilled = false;
         if (stage.KillAtUpdate is { } killed && servers.Crashes == 0)

@@ -11,7 +11,7 @@ internal static class InterruptedSweep
         var sweep = lastKnown.Clone();
         var status = sweep.Status;
         status.State = State.Interrupted;
-        status.Reason = $"to continue, repeat its call of divco.run, or its command with --id {sweep.Id}";
+        status.Reason = $"to continue, repeat its call, or run divco resume {sweep.Id}";
         status.Revision++; // open pages only load what has a new revision
         foreach (var trial in status.Trials.Where(IsLive))
         {

@@ -60,7 +60,7 @@ internal static class OptunaJournal
             ["op_code"] = CreateTrial,
             ["worker_id"] = Worker,
             ["study_id"] = 0,
-            ["datetime_start"] = Time(trial.StartedAt ?? trial.EndedAt), // A trial that reused earlier results has no start time.
+            ["datetime_start"] = Time(trial.StartedAt ?? trial.EndedAt), // A trial that ended in the queue has no start time.
             ["state"] = state,
             ["value"] = state is Complete or Pruned ? value : null,
             ["values"] = null,

@@ -122,7 +122,7 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     private IEnumerable<(int Step, string Path)> ListPictures(int afterStep) =>
         folders.ListPictures().Where(picture => picture.Step > afterStep);
 
-    /// <summary>Exports everything again if the trial has started over. After --fresh on other hardware, the same steps have other values.</summary>
+    /// <summary>Exports everything again if the trial has started over. Without a checkpoint, it may get other hardware, and so other values.</summary>
     private async Task NoticeStartOver()
     {
         var first = await new MetricsReader(folders.Metrics, afterStep: 0)

@@ -21,7 +21,7 @@ internal static class CheckpointLedger
     )
     {
         var all = ledger.ToDictionary(entry => entry.Name);
-        foreach (var proposal in proposals.Where(proposal => !proposal.HasOnlyMetrics))
+        foreach (var proposal in proposals)
         {
             if (!all.TryGetValue(proposal.Name, out var known) || proposal.Completes(known))
             {

@@ -5,6 +5,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -67,7 +68,7 @@ internal sealed class CoordinatorGrain(
         SweepSpec spec,
         string? trace,
         string? submitter,
-        bool fresh,
+        bool inexact,
         string? team,
         string? source,
         byte[]? call
@@ -87,16 +88,14 @@ internal sealed class CoordinatorGrain(
 
         if (FindConflict(spec) is { } conflict)
         {
-            return new SweepChange(
-                null,
-                $"{conflict}; choose another --id. More steps then continue it, as far as its schedule allows; with other changes, take its weights with start_from: {Id}"
-            );
+            return new SweepChange(null, $"{conflict}; choose another id");
         }
 
         var lost = LostResults.Judge(State, Folder, await _removal.FindLost(State));
         if (_record.IsKnown || lost.Refusal is not null)
         {
             await SaveCall(observed);
+            await Write(lost.Refusal is null && !spec.Equals(State.Spec) ? State with { Spec = spec } : State);
             return lost;
         }
 
@@ -109,7 +108,7 @@ internal sealed class CoordinatorGrain(
         var folder = Folder;
         var owner = await Task.Run(() => SweepFiles.FindSubmitter(folder, (submitter, team)));
         var submitted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
-        await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team, Fresh = fresh });
+        await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team, Inexact = inexact || State.Inexact });
         await SaveCall(observed);
         return new SweepChange(null) { Remark = _record.Remark ?? lost.Remark };
     }
@@ -180,14 +179,14 @@ internal sealed class CoordinatorGrain(
 
     public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepControl.Stop(state, trial), null));
 
-    public async Task<SweepChange> Resume(int? trial, string? trace, bool inexact, bool fresh)
+    public async Task<SweepChange> Resume(int? trial, string? trace, bool inexact)
     {
         await RequireFolder();
         var named = State.Trials.ElementAtOrDefault(trial ?? -1);
         var needsRepair =
             named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
             && !await _removal.IsIntact(State, named.Index, last.Name);
-        return await Change(trial, state => SweepControl.Resume(state, trial, trace, inexact, fresh, needsRepair));
+        return await Change(trial, state => SweepControl.Resume(state, trial, trace, inexact, needsRepair));
     }
 
     public Task<SweepChange> Extend(ExtendRequest request)
@@ -340,6 +339,7 @@ internal sealed class CoordinatorGrain(
     /// <summary>Returns why this id can't be given to a sweep with this spec. Null if it can.</summary>
     private string? FindConflict(SweepSpec spec)
     {
+        spec = SettingChanges.WithResourcesOf(spec, State.Spec ?? spec);
         if (!_record.IsKnown)
         {
             return Folder.FindRefusal(spec);

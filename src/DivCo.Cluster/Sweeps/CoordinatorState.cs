@@ -69,9 +69,6 @@ public sealed record CoordinatorState
 
     /// <summary>True until all <see cref="KeptTrials"/> have passed their check.</summary>
     public bool ChecksKeptTrials { get; init; }
-
-    /// <summary>True to train every trial, even if it could reuse the results of an earlier one.</summary>
-    public bool Fresh { get; init; }
 }
 
 /// <summary>A trial that a user asked for.</summary>
@@ -107,7 +104,7 @@ internal static class SweepPhases
 
     /// <summary>
     /// Returns the origins of these trials that no trial needs any more. An unfinished trial needs its origin even if it has
-    /// checkpoints, because a user may start it over. The sweep's own origin stays for trials that users add later.
+    /// checkpoints, because a successor may train it again. The sweep's own origin stays for trials that users add later.
     /// </summary>
     public static IEnumerable<string> FindUnusedSources(this CoordinatorState state, IEnumerable<int> trials)
     {
@@ -134,8 +131,8 @@ internal static class SweepPhases
         trial is { Phase: TrialPhase.Queued, Stop: false }
         && trial.Report.Conflict switch
         {
-            TrialConflict.NotExact => !state.Inexact && !trial.MayStartOver,
-            TrialConflict.Unusable => !trial.MayStartOver,
+            TrialConflict.NotExact => !state.Inexact,
+            TrialConflict.Unusable => true,
             _ => false,
         };
 

@@ -13,10 +13,10 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Reads the sweep anew if a user has removed, renamed or replaced its folder. The methods that only read call this by themselves.</summary>
     Task Refresh();
 
-    /// <summary>Saves the sweep and starts it. Submitting the same spec again changes nothing.</summary>
+    /// <summary>Saves the sweep and starts it. Submitting it again only changes its resources, tags and note.</summary>
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
     /// <param name="submitter">Name of the caller.</param>
-    /// <param name="fresh">True to train every trial, even if it could reuse the results of an earlier one.</param>
+    /// <param name="inexact">See <see cref="CoordinatorState.Inexact"/>.</param>
     /// <param name="team">Team of the caller. Null if the caller has none.</param>
     /// <param name="source">Path of the checkpoint that a new sweep starts from. Null if there is none.</param>
     /// <param name="call">The encoded <see cref="SweepCall"/> to save. Null to keep the present one.</param>
@@ -25,7 +25,7 @@ public interface ICoordinatorGrain : ISweepReports
         SweepSpec spec,
         string? trace = null,
         string? submitter = null,
-        bool fresh = false,
+        bool inexact = false,
         string? team = null,
         string? source = null,
         byte[]? call = null
@@ -54,7 +54,7 @@ public interface ICoordinatorGrain : ISweepReports
     Task<SweepChange> Stop(int? trial);
 
     /// <summary>Resumes one trial, or all stopped and failed trials if <paramref name="trial"/> is null.</summary>
-    Task<SweepChange> Resume(int? trial, string? trace = null, bool inexact = false, bool fresh = false);
+    Task<SweepChange> Resume(int? trial, string? trace = null, bool inexact = false);
 
     /// <summary>Deletes a sweep that has ended, and its results. Its id is then free.</summary>
     Task<SweepChange> Delete();

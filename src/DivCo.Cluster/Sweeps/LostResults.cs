@@ -20,10 +20,13 @@ internal static class LostResults
         var trials = Violation.Shorten(string.Join(", ", lost));
         var message =
             $"in {folder.Root}, the last checkpoint of trial {trials} is gone, damaged or from another trial; "
-            + $"put it back, train it again with divco resume {folder.Id}/N --fresh, or give it up with divco delete {folder.Id}/N";
+            + $"put it back, repeat its steps since an earlier one with divco resume {folder.Id}/N, or give it up with divco delete {folder.Id}/N";
         var lacksBest = TrialRanking.FindBest(state) is not { } best || lost.Contains(best.Index);
         return state.Phase == SweepPhase.Succeeded && lacksBest
-            ? new SweepChange(null, $"{message}; to train the whole sweep again, remove its folder")
+            ? new SweepChange(
+                null,
+                $"{message}; to train the whole sweep again, pass resume=False (--no-resume), and another id or none"
+            )
             : new SweepChange(null) { Remark = message };
     }
 }

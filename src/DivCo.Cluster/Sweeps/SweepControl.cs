@@ -79,37 +79,24 @@ internal static class SweepControl
     /// </summary>
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
     /// <param name="inexact">True to let trials continue from checkpoints of another hardware class or arithmetic, if they have to.</param>
-    /// <param name="fresh">True to let the queued trials start over if they can't continue. Trials that can continue do so.</param>
     /// <param name="needsRepair">True if the trial has succeeded, but its last checkpoint is gone or damaged. It then repeats its last steps.</param>
     public static (CoordinatorState? Next, string? Refusal) Resume(
         CoordinatorState state,
         int? index,
         string? trace,
         bool inexact,
-        bool fresh = false,
         bool needsRepair = false
     )
     {
         // A queued trial needs no new run, only the decision.
-        var isQueued = (inexact || fresh) && index is { } one && state.Trials[one].Phase == TrialPhase.Queued;
+        var isQueued = inexact && index is { } one && state.Trials[one].Phase == TrialPhase.Queued;
         if (!isQueued && !needsRepair && FindResumeRefusal(state, index) is { } refusal)
         {
             return (null, refusal);
         }
 
         state = isQueued ? state : Resume(state, index);
-        var mayStartOver = state
-            .Live()
-            .Where(trial => fresh && trial.Phase == TrialPhase.Queued && trial.Index == (index ?? trial.Index))
-            .Select(trial => trial with { MayStartOver = true });
-        return (
-            state.With(mayStartOver) with
-            {
-                Trace = trace ?? state.Trace,
-                Inexact = inexact || state.Inexact,
-            },
-            null
-        );
+        return (state with { Trace = trace ?? state.Trace, Inexact = inexact || state.Inexact }, null);
     }
 
     /// <summary>Returns the reason why the sweep, or the trial with this index, can't be resumed now. Null if it can.</summary>

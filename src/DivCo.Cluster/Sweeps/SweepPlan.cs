@@ -45,8 +45,6 @@ internal static class SweepPlan
                     return report.Run < trial.Run ? trial : trial with { Run = report.Run + 1 };
                 }
 
-                trial = report.FirstEpoch > trial.FirstEpoch ? StartOver(trial, report.FirstEpoch) : trial;
-
                 var resolved = Resolve(state.Spec!, trial);
                 var (ledger, dropped) = CheckpointLedger.Update(
                     trial.Checkpoints,
@@ -76,12 +74,10 @@ internal static class SweepPlan
                     {
                         Identity = null,
                         Proposals = [],
-                        Reused = report.Reused ?? trial.Report.Reused,
                         Remark = report.Remark ?? trial.Report.Remark,
                         Times = report.Times ?? trial.Report.Times,
                     },
                     Step = report.Step,
-                    MayStartOver = trial.MayStartOver && report.Phase == TrialPhase.Queued,
                     Checkpoints = ledger,
                     Collapse = collapse,
                     StartedAt = report.StartedAt,
@@ -92,22 +88,6 @@ internal static class SweepPlan
             .ToList();
         return state.With(trials) with { CheckpointsToDelete = [.. toDelete.Distinct()] };
     }
-
-    /// <summary>Forgets the results of a trial that a user has started over.</summary>
-    private static TrialRecord StartOver(TrialRecord trial, uint firstEpoch) =>
-        trial with
-        {
-            FirstEpoch = firstEpoch,
-            MayStartOver = false,
-            Checkpoints = [],
-            Values = [],
-            ValuesFrom = 0,
-            Changes = [],
-            Collapse = new(),
-            Report = trial.Report with { Reused = null },
-            LastCheckedStep = trial.LastCheckedStep == TrialRecord.NeverCheck ? trial.LastCheckedStep : 0,
-            Rung = 0,
-        };
 
     /// <summary>Applies the keep rules to intact checkpoints of an ended trial that no worker has reported.</summary>
     public static CoordinatorState AddUnlisted(
@@ -123,14 +103,8 @@ internal static class SweepPlan
 
         var trial = state.Trials[index];
         var resolved = Resolve(state.Spec!, state.Trials[index]);
-        List<CheckpointEntry> own =
-        [
-            .. unlisted.Where(entry =>
-                !entry.IsBorrowed && entry.Epoch >= trial.FirstEpoch && entry.Step <= resolved.Steps
-            ),
-        ];
+        var own = unlisted.Where(entry => entry.Step <= resolved.Steps).ToList();
         var (ledger, dropped) = CheckpointLedger.Update(trial.Checkpoints, own, state.Spec!, resolved);
-        var toDelete = dropped.Concat(unlisted.Where(entry => entry.IsBorrowed));
         return state.With([
             trial with
             {
@@ -141,7 +115,7 @@ internal static class SweepPlan
         {
             CheckpointsToDelete =
             [
-                .. state.CheckpointsToDelete.Union(toDelete.Select(entry => new DroppedCheckpoint(index, entry.Name))),
+                .. state.CheckpointsToDelete.Union(dropped.Select(entry => new DroppedCheckpoint(index, entry.Name))),
             ],
         };
     }
@@ -154,7 +128,6 @@ internal static class SweepPlan
     {
         var trial = state.Trials[index];
         var replaced = damaged
-            .Where(entry => entry.Epoch >= trial.FirstEpoch)
             .Where(entry => trial.Checkpoints.Any(kept => kept.Epoch > entry.Epoch && kept.Step >= entry.Step))
             .Select(entry => new DroppedCheckpoint(index, entry.Name))
             .ToList();
@@ -181,15 +154,9 @@ internal static class SweepPlan
         )
         {
             Identity = state.Identity,
-            SweepName = state.Spec.Name,
             Trace = state.Trace,
-            FirstEpoch = trial.FirstEpoch,
-            MayStartOver = trial.MayStartOver,
             Inexact = state.Inexact,
             MaxConcurrent = state.Spec.Limits.MaxConcurrent,
-            // Population-based training compares trials while they train, and starts them from
-            // each other's checkpoints. So its trials can't reuse results of earlier trials.
-            Fresh = state.Fresh || Population.IsUsed(state.Spec),
             PauseStep = trial.PauseStep,
             StopsAs = trial switch
             {
@@ -197,9 +164,6 @@ internal static class SweepPlan
                 { Halt: TrialHalt.Pause } or { Stop: false, PauseStep: not null } => State.Paused,
                 _ => State.Stopped,
             },
-            HasChanged = trial.Changes.Count > 0,
-            Needs = [.. EarlyStopping.ListNeeds(state.Spec, resolved.Steps)],
-            MaxHours = state.Spec.Limits.HasMaxTrialHours ? state.Spec.Limits.MaxTrialHours : null,
             Owner = state.SubmittedBy,
             Team = state.Team,
             Times = trial.Report.Times,
@@ -369,9 +333,7 @@ internal static class SweepPlan
         || before.IsDeleted != after.IsDeleted
         || before.Former != after.Former
         || before.Collapse != after.Collapse
-        || before.MayStartOver != after.MayStartOver
         || before.Report.Conflict != after.Report.Conflict
-        || before.FirstEpoch != after.FirstEpoch
         || !before.Checkpoints.Select(entry => entry.Name).SequenceEqual(after.Checkpoints.Select(entry => entry.Name))
         // A checkpoint may get more metrics after it was reported.
         || before.Checkpoints.Count(entry => entry.HasMetrics) != after.Checkpoints.Count(entry => entry.HasMetrics)

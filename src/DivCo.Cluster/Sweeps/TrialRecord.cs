@@ -58,12 +58,6 @@ public sealed record TrialRecord
     /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
     public DateTimeOffset? EndedAt { get; init; }
 
-    /// <summary>True if a user has allowed the queued trial to start over, in case it can't continue from its checkpoints.</summary>
-    public bool MayStartOver { get; init; }
-
-    /// <summary>First quorum epoch after a user started the trial over with --fresh. 0 if that never happened.</summary>
-    public uint FirstEpoch { get; init; }
-
     /// <summary>Why the search chose these parameters, as shown to users.</summary>
     public string SearchReason { get; init; } = "";
 

@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -31,12 +32,6 @@ public sealed record CheckpointEntry(
     public string? BadRows { get; init; }
 
     /// <summary>
-    /// True if this checkpoint has metrics but no files. The metrics come from an earlier trial with the same weights, whose
-    /// checkpoint was already deleted. Sweeps use such metrics to compare trials, but no trial can resume from this checkpoint.
-    /// </summary>
-    public bool HasOnlyMetrics { get; init; }
-
-    /// <summary>
     /// False if the checkpoint lacks the metrics of its sample images. A trial can resume from it, but no rule may judge it. Unless it
     /// <see cref="IsForRecovery"/>, the trial's next run computes the metrics and reports the checkpoint again.
     /// </summary>
@@ -46,7 +41,7 @@ public sealed record CheckpointEntry(
     public bool IsUnmeasured { get; init; }
 
     /// <summary>Returns true if the clock or a shutdown has chosen this step, so that it gets no metrics.</summary>
-    public bool IsForRecovery(TrialSpec trial) => !HasMetrics && !ResultReuse.HasCheckpoint(trial, Step);
+    public bool IsForRecovery(TrialSpec trial) => !HasMetrics && !CheckpointSteps.Contain(trial, Step);
 
     /// <summary>Returns true if the trial will still add metrics: those of the sample images, or those of an evaluation that is due at this step.</summary>
     public bool AwaitsMetrics(TrialSpec trial)
@@ -65,9 +60,6 @@ public sealed record CheckpointEntry(
 
     /// <summary>True if the training has moved to another hardware class or arithmetic on its way here.</summary>
     public bool IsInexact { get; init; }
-
-    /// <summary>True if the checkpoint was copied from another trial. No quorum has the epoch 0.</summary>
-    internal bool IsBorrowed => Epoch == 0;
 
     /// <summary>
     /// Returns the checkpoints that lead to the one with the highest epoch and step, oldest first. Leaves out a

@@ -16,7 +16,7 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time, Sw
     /// <summary>The <see cref="FoundCheckpoints.Warning"/> of the last scan.</summary>
     public string Warning => _last?.Found.Warning ?? "";
 
-    /// <exception cref="IOException">The folder can't be listed, or old checkpoints can't be set aside.</exception>
+    /// <exception cref="IOException">The folder can't be listed.</exception>
     public FoundCheckpoints Read(TrialState state)
     {
         if (claim?.Check() is { IsOwn: false } lost)
@@ -24,7 +24,6 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time, Sw
             return FoundCheckpoints.CreateUnavailable(lost.Reason);
         }
 
-        SetAside(state);
         var order = state.Order!;
         var names = _folder.ListNames();
         var key = $"{order.TrialHash} {order.Run} {state.Quorum.Epoch} {string.Join(' ', names)}";
@@ -48,48 +47,5 @@ internal sealed class CheckpointScan(TrialFolders folders, TimeProvider time, Sw
         return _last.Value.Found;
 
         static bool IsTemporary(UnusableCheckpoint one) => one.Fault == CheckpointFault.Storage;
-    }
-
-    /// <summary>
-    /// Moves the results of a training that a user has replaced with --fresh to a folder beside the new ones. The
-    /// checkpoints go last, so that the next call completes the work if a crash interrupts this one.
-    /// </summary>
-    private void SetAside(TrialState state)
-    {
-        var replaced = _folder
-            .ListNames()
-            .Where(name => state.IsReplaced(FoundCheckpoints.Locate(name).Epoch))
-            .ToList();
-        if (replaced.Count > 0)
-        {
-            claim.Write(folders.Root, pinned => MoveAside(new TrialFolders(pinned), state.FirstEpoch, replaced));
-        }
-    }
-
-    private static void MoveAside(TrialFolders folders, uint firstEpoch, List<string> replaced)
-    {
-        var aside = folders.GetReplaced(firstEpoch);
-        if (!Directory.Exists(aside.Checkpoints))
-        {
-            Directory.CreateDirectory(aside.Root);
-            if (File.Exists(folders.Metrics))
-            {
-                File.Copy(folders.Metrics, aside.Metrics, overwrite: true);
-            }
-
-            if (File.Exists(folders.Skips))
-            {
-                File.Copy(folders.Skips, aside.Skips, overwrite: true);
-            }
-
-            if (Directory.Exists(folders.Samples) && !Directory.Exists(aside.Samples))
-            {
-                Directory.Move(folders.Samples, aside.Samples);
-            }
-
-            Directory.CreateDirectory(aside.Checkpoints);
-        }
-
-        replaced.ForEach(name => Directory.Move(folders.GetCheckpoint(name), aside.GetCheckpoint(name)));
     }
 }

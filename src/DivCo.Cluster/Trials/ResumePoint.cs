@@ -12,8 +12,6 @@ namespace DivCo.Cluster.Trials;
 /// <param name="Checkpoint">Null if the trial starts at step 0, or from its source.</param>
 internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
 {
-    private const string StartOver = "to train it again from step 0 and set its checkpoints aside, use --fresh";
-
     /// <summary>The hardware class that the trial's devices must have. Null if any class will do.</summary>
     public string? HardwareClass { get; private init; }
 
@@ -38,7 +36,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         var known = state.GetKnownCheckpoints();
         var news = CheckpointEntry
             .ToHistory(found.Intact)
-            .Where(entry => !entry.IsBorrowed && entry.Step <= state.Order!.Trial.Steps && !entry.IsStale(known))
+            .Where(entry => entry.Step <= state.Order!.Trial.Steps && !entry.IsStale(known))
             .ToList();
         state = news.Aggregate(state, TrialLifecycle.AddProposal);
 
@@ -80,9 +78,12 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
         var newest = found
             .Intact.Where(entry => entry.Step <= order.Trial.Steps)
             .MaxBy(entry => (entry.Epoch, entry.Step));
-        if (newest is null or { IsBorrowed: true } && FindLostWork(state, found) is { } lost)
+        if (newest is null && FindLostWork(state, found) is { } lost)
         {
-            return Wait(TrialConflict.Unusable, $"{lost}; {StartOver}");
+            return Wait(
+                TrialConflict.Unusable,
+                $"{lost}; to go on without this trial, stop it and run divco delete on it"
+            );
         }
 
         if (newest is null)
@@ -151,13 +152,13 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     /// <summary>Describes the training that a new start would repeat, although a user might still recover it. Null if there is none.</summary>
     private static string? FindLostWork(TrialState state, FoundCheckpoints found)
     {
-        if (found.Unusable.FirstOrDefault(one => FoundCheckpoints.Locate(one.Name).Epoch > 0) is { } unusable)
+        if (found.Unusable is [var unusable, ..])
         {
             return $"none of its checkpoints can be used; {unusable.Name} {unusable.Reason}; if you have a copy, restore it";
         }
 
         var last = state.GetKnownCheckpoints().MaxBy(entry => (entry.Epoch, entry.Step));
-        return last is { IsBorrowed: false }
+        return last is not null
             ? $"the trial has trained {last.Step} steps, but its folder has none of its checkpoints; if you moved them, move them back"
             : null;
     }
@@ -168,8 +169,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     private static ResumePoint WaitUnlessInexact(string problem) =>
         Wait(
             TrialConflict.NotExact,
-            $"{problem}; to continue from it with weights that can't be reproduced bit for bit, use --inexact; {StartOver} "
-                + "(both are options of divco resume and divco run)"
+            $"{problem}; to continue from it with weights that can't be reproduced bit for bit, add inexact=True (--inexact)"
         );
 
     private static string AdviseInstructions(string needed, string offered) =>

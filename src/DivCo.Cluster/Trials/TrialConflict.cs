@@ -5,9 +5,9 @@ public enum TrialConflict
 {
     None,
 
-    /// <summary>The newest checkpoint needs another hardware class or arithmetic. Both --inexact and --fresh help.</summary>
+    /// <summary>The newest checkpoint needs another hardware class or arithmetic. --inexact helps.</summary>
     NotExact,
 
-    /// <summary>The checkpoints are gone or damaged, or this trial can't read them. Only --fresh helps.</summary>
+    /// <summary>The checkpoints are gone or damaged, or this trial can't read them.</summary>
     Unusable,
 }

@@ -32,9 +32,6 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <inheritdoc cref="LeaseExtension.Offer"/>
     public DeviceOffer? Offer { get; init; }
 
-    /// <summary>Results of an earlier trial that has the same weights. Null if there are none.</summary>
-    public ReusedResults? Reused { get; init; }
-
     /// <summary>Returns the view of a trial that must not have devices, because it can't continue from its checkpoints.</summary>
     public static TrialView Blocked(ResumePoint resume, DateTimeOffset now) =>
         new(null, resume.Problem!, null, now) { HasProblem = true, Conflict = resume.Conflict };
@@ -75,11 +72,6 @@ internal sealed record TrialDecision(TrialState State, string Reason)
 
     /// <inheritdoc cref="QuorumDecision.Warning"/>
     public string? Warning { get; init; }
-
-    /// <summary>
-    /// True if the trial must wait before its next decision: the sweep first compares the trial's new results with those of other trials.
-    /// </summary>
-    public bool EndsTurn { get; init; }
 
     /// <summary>True if the trial can't continue until it gets devices, or until its workers have read their images.</summary>
     public bool IsWaiting { get; init; }

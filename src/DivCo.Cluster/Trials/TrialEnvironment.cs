@@ -8,13 +8,11 @@ namespace DivCo.Cluster.Trials;
 /// Everything that a trial reads and changes outside its record: the device pool, its workers and its checkpoints. This class makes no decisions.
 /// </summary>
 /// <param name="claim">The right to write into the sweep's folder. Null until the trial has instructions.</param>
-/// <param name="earlier">Finds results of earlier trials. Null on simulated devices.</param>
 internal sealed class TrialEnvironment(
     TrialId id,
     TrialFolders folders,
     TrialMetrics metrics,
     SweepClaim? claim,
-    ReuseSearch? earlier,
     IGrainFactory grains,
     ActiveSilos silos,
     TimeProvider time
@@ -72,11 +70,6 @@ internal sealed class TrialEnvironment(
             return new TrialView(state.Lease, "", null, now);
         }
 
-        if (await FindEarlier(state, device: null) is { } same)
-        {
-            return same;
-        }
-
         var resume = found is null ? null : ResumePoint.Choose(state, found).On(state.Lease?.GetClass(), order);
         if (resume is { Problem: not null })
         {
@@ -86,9 +79,7 @@ internal sealed class TrialEnvironment(
         if (state.Phase == TrialPhase.Queued)
         {
             var decision = await Pool.Acquire(resume!.CreateRequest(_trial, state));
-            return decision.Lease is { } granted && await FindEarlier(state, granted.Devices[0]) is { } shorter
-                ? shorter
-                : resume.CreateView(state, decision, now);
+            return resume.CreateView(state, decision, now);
         }
 
         _extension ??= await Pool.Extend(
@@ -119,30 +110,6 @@ internal sealed class TrialEnvironment(
             MakeRoomFor = _extension.MakeRoomFor,
             Offer = _extension.Offer,
         };
-    }
-
-    /// <summary>Searches for results of an earlier trial that this one can reuse. Null if the trial has to train.</summary>
-    /// <param name="device">One of the devices on which the trial would train now. Null if the trial has no devices yet.</param>
-    private async Task<TrialView?> FindEarlier(TrialState state, Device? device)
-    {
-        var needsDevices = device is null && ResultReuse.NeedsProof(state.Order!.Trial);
-        if (earlier is null || needsDevices || !TrialLifecycle.MayReuseResults(state))
-        {
-            return null;
-        }
-
-        var (hasEnded, results) = await earlier.Find(state, device);
-        return hasEnded && results is null
-            ? null
-            : new TrialView(
-                null,
-                "reads its data to check whether an earlier trial has the same results",
-                null,
-                time.GetUtcNow()
-            )
-            {
-                Reused = results,
-            };
     }
 
     /// <summary>Carries out a decision that was already saved.</summary>

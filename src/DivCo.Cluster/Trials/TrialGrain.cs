@@ -35,12 +35,6 @@ internal sealed class TrialGrain(
     private readonly TrialMeter _meter = new(time);
     private readonly ProgressClock _waitLog = new(time, startsDue: true);
 
-    /// <summary>
-    /// Finds results of earlier trials. Null on simulated devices: a simulation
-    /// shows how a sweep behaves, so every trial has to simulate its training.
-    /// </summary>
-    private readonly ReuseIndex? _reuseIndex = options.Simulation is null ? new ReuseIndex(options, time, log) : null;
-
     private TrialId _id;
     private TrialMetrics _metrics = null!;
     private TrialEnvironment _environment = null!;
@@ -48,9 +42,6 @@ internal sealed class TrialGrain(
     private TrialDecision? _lastDecision;
     private Obstacle? _writeObstacle;
     private TrialTimes _times = null!;
-    private ReuseSearch? _reuseSearch;
-    private bool _isIndexed;
-    private bool _differs;
 
     private TrialState State => record.State;
 
@@ -115,7 +106,7 @@ internal sealed class TrialGrain(
         }
 
         var firstStep = State.Order is { } order ? StartFields.GetFirstStep(order.Trial) : 0;
-        return await AcceptProof() ?? await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
+        return await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
     }
 
     public async Task<Obstacle?> ReportSkips(uint epoch, TrialSkip[] skips) =>
@@ -137,16 +128,6 @@ internal sealed class TrialGrain(
             return null;
         }
 
-        if (await AcceptProof() is { } unwritable)
-        {
-            return unwritable;
-        }
-
-        if (checkpoint.Name == State.Start?.Name)
-        {
-            return null;
-        }
-
         checkpoint = RetryLimit.MarkUnmeasured(State, checkpoint);
 
         // Each quorum reports all checkpoints on disk. Either metrics.jsonl or the record may have one already, so check them separately.
@@ -154,7 +135,6 @@ internal sealed class TrialGrain(
             async () =>
             {
                 await _metrics.Add(epoch, checkpoint);
-                await CompareWithEarlier(checkpoint);
                 await Write(TrialLifecycle.AddProposal(State, checkpoint));
             },
             log
@@ -203,11 +183,8 @@ internal sealed class TrialGrain(
         logged.Add(claim);
         _metrics?.Close();
         _metrics = await TrialMetrics.Open(_id, folders.Metrics, time, claim);
-        _reuseSearch = _reuseIndex is null ? null : new ReuseSearch(_id, _reuseIndex, GrainFactory, time, log);
-        _environment = new TrialEnvironment(_id, folders, _metrics, claim, _reuseSearch, GrainFactory, silos, time);
+        _environment = new TrialEnvironment(_id, folders, _metrics, claim, GrainFactory, silos, time);
         _lastDecision = null;
-        _isIndexed = false;
-        _differs = false;
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes(_metrics.ReportedAt);
         _meter.Record(null, State);
@@ -279,7 +256,6 @@ internal sealed class TrialGrain(
         }
 
         var before = State.Phase;
-        var needsSweepDecision = false;
         _environment.Refresh();
         var shouldContinue = true;
         for (var round = 0; shouldContinue && round < MaxRounds; round++)
@@ -296,11 +272,6 @@ internal sealed class TrialGrain(
             }
 
             UpdateStatus(decision, _writeObstacle);
-            if (view.Reused is { } reused)
-            {
-                await _metrics.StartWith(reused.Reports);
-                await _metrics.AddSkips(reused.Skips);
-            }
 
             await Write(decision.State);
             _meter.Record(decision.Cause, State.Quorum.Phase);
@@ -310,15 +281,9 @@ internal sealed class TrialGrain(
             }
 
             var isNew = await _environment.Execute(decision, state.Lease);
-            if (State.Start is { } start && decision.Done?.Proposals.Contains(start) == true)
-            {
-                await _metrics.Add(State.Quorum.Epoch, start);
-            }
 
             await Write(decision.Done ?? State);
-            shouldContinue =
-                decision is { LeavesPool: false, EndsTurn: false } && (isNew || !ReferenceEquals(state, State));
-            needsSweepDecision = decision.EndsTurn;
+            shouldContinue = !decision.LeavesPool && (isNew || !ReferenceEquals(state, State));
         }
 
         if (State is { Phase: var phase, Lease: null } && phase.HasEnded())
@@ -326,7 +291,7 @@ internal sealed class TrialGrain(
             Rest();
         }
 
-        if (State.Phase != before || needsSweepDecision)
+        if (State.Phase != before)
         {
             NotifySweep();
         }
@@ -345,48 +310,6 @@ internal sealed class TrialGrain(
 
         await Write(next);
         return found;
-    }
-
-    private Task<Obstacle?> AcceptProof() => Obstacle.TryWrite(() => Write(TrialLifecycle.AcceptProof(State)), log);
-
-    /// <summary>Lets other trials find a new checkpoint, even if this trial never ends. Reports it if they have other weights at the same step.</summary>
-    private async Task CompareWithEarlier(CheckpointEntry checkpoint)
-    {
-        if (_reuseIndex is null || _differs || State.Order!.HasChanged || checkpoint.Step <= State.Reused?.Steps)
-        {
-            return;
-        }
-
-        var order = State.Order!;
-        if (!_isIndexed)
-        {
-            _reuseIndex.Add(_id, order.Trial, took: null, order.SweepName, order.Owner);
-            _isIndexed = true;
-        }
-
-        if (await Task.Run(() => _reuseIndex.FindDifference(_id, order, checkpoint.Name)) is { } difference)
-        {
-            log.LogWarning("{Trial} {Difference}", _id, difference);
-            await Write(State with { Remark = difference });
-            _differs = true;
-        }
-    }
-
-    /// <summary>Lets later trials with the same settings find the results of this one, which has ended.</summary>
-    private void AddToReuseIndex()
-    {
-        var order = State.Order!;
-        if (State.Proposals.Count + order.Checkpoints.Count > 0 && !order.HasChanged)
-        {
-            var isFromStart = order.Run == 1 && State.Reused is null;
-            _reuseIndex?.Add(
-                _id,
-                order.Trial,
-                isFromStart ? State.EndedAt - State.StartedAt : null,
-                order.SweepName,
-                order.Owner
-            );
-        }
     }
 
     private async Task Write(TrialState next)
@@ -412,7 +335,7 @@ internal sealed class TrialGrain(
             _times = (first.Times ?? TrialTimes.Begin(now, hasTrained: _metrics.Step > 0)) with { Until = now };
         }
 
-        next = next with { Remark = next.Remark ?? before.Remark ?? _reuseSearch?.Remark };
+        next = next with { Remark = next.Remark ?? before.Remark };
         next = TrialEvents.AddEvents(before, next, _metrics.Step, time.GetUtcNow()) with { Times = _times };
         using var span = Traces
             .Begin($"trial {next.StateName}", next.Trace)
@@ -435,10 +358,6 @@ internal sealed class TrialGrain(
         _writeObstacle = null;
         _metrics.BumpRevision();
         _meter.Record(before, next);
-        if (next.Phase.HasEnded() && !before.Phase.HasEnded())
-        {
-            AddToReuseIndex(); // before the devices are free: the next trial on them may have the same settings
-        }
 
         if (before.Phase != next.Phase || before.Reason != next.Reason)
         {

@@ -91,12 +91,10 @@ internal static class TrialLifecycle
             return state;
         }
 
-        var firstEpoch = Math.Max(state.FirstEpoch, order.FirstEpoch);
-
         // The quorum epoch keeps increasing over all runs, even after a record was lost. So workers and trial can recognize outdated messages.
         var epoch = Math.Max(
             state.Quorum.Epoch,
-            order.Checkpoints.Select(checkpoint => checkpoint.Epoch).Append(order.FirstEpoch).Max()
+            order.Checkpoints.Select(checkpoint => checkpoint.Epoch).DefaultIfEmpty().Max()
         );
         var ofThisTrial = state.Order is null || state.Order.TrialHash == order.TrialHash;
         List<CheckpointEntry> proposals = ofThisTrial
@@ -112,15 +110,12 @@ internal static class TrialLifecycle
                 Proposals = proposals,
                 Reason = "requests devices",
                 Trace = order.Trace,
-                FirstEpoch = firstEpoch,
             };
         }
 
         var isKnown =
             order.Stop == state.Order.Stop
             && order.Inexact == state.Order.Inexact
-            && order.MayStartOver == state.Order.MayStartOver
-            && firstEpoch == state.FirstEpoch
             && order.Resources.Grow == state.Order.Resources.Grow
             && order.Resources.Priority == state.Order.Resources.Priority
             && (state.Phase != TrialPhase.Queued || order.Resources.Equals(state.Order.Resources))
@@ -136,7 +131,6 @@ internal static class TrialLifecycle
                 Order = order,
                 Quorum = state.Quorum with { Epoch = epoch },
                 Proposals = proposals,
-                FirstEpoch = firstEpoch,
             };
     }
 
@@ -167,38 +161,11 @@ internal static class TrialLifecycle
         };
     }
 
-    /// <summary>
-    /// Proposes the reused checkpoints of a Python step. Call it at each report of a worker, because workers only report after they have reproduced
-    /// the proof. Returns the same state object if no proof was due.
-    /// </summary>
-    public static TrialState AcceptProof(TrialState state) =>
-        state.Unproven is { } proven ? state with { Proposals = proven, Unproven = null } : state;
-
-    /// <summary>Returns true if the trial hasn't started yet and may reuse the results of an earlier one instead of training.</summary>
-    public static bool MayReuseResults(TrialState state) =>
-        state is { Phase: TrialPhase.Queued, StartedAt: null, Reused: null, Order: { Stop: false, Fresh: false } order }
-        && state.FirstEpoch == 0
-        && state.Proposals.Count + order.Checkpoints.Count == 0;
-
     private static TrialDecision NextWhileQueued(TrialState state, TrialView view)
     {
         if (state.Order is { Stop: true })
         {
             return new(state, "") { LeavesPool = true, Done = StopWaiting(state) };
-        }
-
-        if (view.Reused is { } reused)
-        {
-            return ReuseResults(state, reused);
-        }
-
-        if (state.Order!.MayStartOver && view.Conflict is TrialConflict.NotExact or TrialConflict.Unusable)
-        {
-            var aside = TrialFolders.NameReplaced(state.Quorum.Epoch + 1);
-            return new(
-                StartOver(state, $"starts over, as --fresh asks; its results so far move to its folder {aside}"),
-                ""
-            );
         }
 
         if (view.Lease is not { } lease)
@@ -213,20 +180,6 @@ internal static class TrialLifecycle
 
         return view.Alone is { } source ? Begin(state, lease, source, view.Now) : new(AssignLease(state, lease), "");
     }
-
-    /// <summary>Replaces the trial's training by a new one. The next scan of its folder sets the old checkpoints aside.</summary>
-    private static TrialState StartOver(TrialState state, string remark) =>
-        state with
-        {
-            FirstEpoch = state.Quorum.Epoch + 1,
-            Quorum = new QuorumState { Epoch = state.Quorum.Epoch },
-            Proposals = [],
-            Reused = null,
-            Start = null,
-            Unproven = null,
-            Reason = "requests devices",
-            Remark = remark,
-        };
 
     private static TrialDecision NextWhileRunning(TrialState state, TrialView view, QuorumTimeouts timeouts)
     {
@@ -266,28 +219,6 @@ internal static class TrialLifecycle
                 Done = state with { Lease = null },
             }
             : new(state, "");
-
-    /// <summary>
-    /// Reuses the results of an earlier trial. If some steps must still be trained, the trial
-    /// keeps its devices, but the sweep first compares the results with those of other trials. Those of a Python step need a proof first.
-    /// </summary>
-    private static TrialDecision ReuseResults(TrialState state, ReusedResults reused) =>
-        new(
-            state with
-            {
-                Phase = reused.IsWhole ? TrialPhase.Succeeded : TrialPhase.Queued,
-                Reason = reused.Reason,
-                Reused = new ReusedSteps(reused.Found.From.ToString(), reused.Found.Step),
-                Proposals = ResultReuse.NeedsProof(state.Order!.Trial) ? [] : reused.Checkpoints,
-                Unproven = ResultReuse.NeedsProof(state.Order.Trial) ? reused.Checkpoints : null,
-                Start = reused.Start,
-            },
-            ""
-        )
-        {
-            LeavesPool = reused.IsWhole,
-            EndsTurn = true,
-        };
 
     /// <summary>Starts a trial that needs only one device. The lease and the quorum are saved in one write.</summary>
     private static TrialDecision Begin(TrialState state, Lease lease, QuorumSource source, DateTimeOffset now)
@@ -408,10 +339,6 @@ internal static class TrialLifecycle
                 Reason =
                     $"stopped on request while it {obstacle.Text}; when it resumes, it repeats the steps since its last checkpoint",
             },
-            _ when decision.Cause == QuorumCause.Refused && state.Unproven is not null => StartOver(
-                Requeue(next, decision.Reason),
-                $"trains from the beginning, and takes nothing from {state.Reused!.TrialId}: {decision.Reason}"
-            ),
             _ when decision.Cause == QuorumCause.Refused => next with
             {
                 Phase = TrialPhase.Failed,
@@ -437,21 +364,11 @@ internal static class TrialLifecycle
         before.Phase.HasEnded()
         && after with { Lease = before.Lease, Order = before.Order, Proposals = before.Proposals } == before;
 
-    /// <summary>
-    /// Stops a trial that no quorum is training. If the trial was about to continue
-    /// from a state of an earlier trial, that state becomes its last checkpoint.
-    /// </summary>
+    /// <summary>Stops a trial that no quorum is training.</summary>
     public static TrialState StopWaiting(TrialState state) =>
         state with
         {
             Phase = TrialPhase.Stopped,
             Reason = "stopped on request while it waited for devices",
-            Proposals = IsAtStart(state) ? [.. state.Proposals, state.Start!] : state.Proposals,
-            Start = null,
         };
-
-    /// <summary>Returns true if the state that the trial reused from an earlier one is newer than all checkpoints of the trial itself.</summary>
-    public static bool IsAtStart(TrialState state) =>
-        state is { Start: { } start, Unproven: null }
-        && state.Order!.Checkpoints.Concat(state.Proposals).All(checkpoint => checkpoint.Step < start.Step);
 }

@@ -6,7 +6,6 @@ namespace DivCo.Cluster.Trials;
 /// <summary>The report that a trial returns to the coordinator.</summary>
 /// <param name="Proposals">Saved checkpoints that the sweep hasn't recorded yet, oldest first.</param>
 /// <param name="Revision">A number that changes whenever the trial changes.</param>
-/// <param name="FirstEpoch">See <see cref="TrialState.FirstEpoch"/>.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record TrialReport(
     int Run,
@@ -17,8 +16,7 @@ public sealed record TrialReport(
     Dictionary<string, double> Metrics,
     IReadOnlyList<string> Devices,
     IReadOnlyList<CheckpointEntry> Proposals,
-    long Revision,
-    uint FirstEpoch = 0
+    long Revision
 )
 {
     /// <summary>Stands for the report of a trial that hasn't reported yet.</summary>
@@ -62,11 +60,6 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialMetrics.FirstSkip"/>
     public string? FirstSkip { get; init; }
 
-    /// <summary>
-    /// The steps that the trial didn't train in this run, because it reused the results of an earlier trial. Null if there are none.
-    /// </summary>
-    public ReusedSteps? Reused { get; init; }
-
     /// <inheritdoc cref="TrialState.Remark"/>
     public string? Remark { get; init; }
 
@@ -93,8 +86,7 @@ public sealed record TrialReport(
                     : [],
             ],
             state.Proposals,
-            metrics.Revision,
-            state.FirstEpoch
+            metrics.Revision
         )
         {
             Identity = state.Order?.Identity,
@@ -110,7 +102,6 @@ public sealed record TrialReport(
             HasDiverged = state.HasDiverged,
             StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
-            Reused = state.Reused,
             Remark = state.Remark,
             DevicesReason = state.Growth.Describe(),
             Advice = state.Order is { } order
@@ -131,9 +122,6 @@ public sealed record TrialReport(
 
         var step = source.Commit.Updates / Tasks.UpdatesPerStep(state.Order!.Trial);
         var origin = source.Member is null ? $"{source}" : $"step {step}";
-        var reuse = state.Reused is { } reused
-            ? $"; it has reused {CountText.Format(reused.Steps, "step")} of {reused.TrialId}"
-            : "";
-        return $"trains on {CountText.Format(state.Quorum.Members.Count, "device")} from {origin}{reuse}";
+        return $"trains on {CountText.Format(state.Quorum.Members.Count, "device")} from {origin}";
     }
 }

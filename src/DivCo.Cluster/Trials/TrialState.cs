@@ -38,25 +38,7 @@ public sealed record TrialState
     /// <summary>When the trial's last run ended. Null while the trial is queued or running.</summary>
     public DateTimeOffset? EndedAt { get; init; }
 
-    /// <summary>First quorum epoch after a user started the trial over with --fresh. 0 if that never happened.</summary>
-    public uint FirstEpoch { get; init; }
-
-    /// <summary>The steps that the trial didn't train, because it reused the results of an earlier trial. Null if there are none.</summary>
-    public ReusedSteps? Reused { get; init; }
-
-    /// <summary>
-    /// The checkpoint from which the trial continues after it has reused steps of an
-    /// earlier trial. Null if it reused none, or if the checkpoint is also one of its own.
-    /// </summary>
-    public CheckpointEntry? Start { get; init; }
-
-    /// <summary>
-    /// The reused checkpoints of a Python step, until a worker has reproduced their proof. The sweep doesn't learn of them before. Null if no proof
-    /// is due.
-    /// </summary>
-    public IReadOnlyList<CheckpointEntry>? Unproven { get; init; }
-
-    /// <summary>Why the trial repeats the training of an earlier one, or that its result differs from it. Null if there is nothing to say.</summary>
+    /// <summary>A message that stays with the trial, such as the tensors that it took from another one. Null if there is none.</summary>
     public string? Remark { get; init; }
 
     /// <summary>The part of <see cref="Remark"/> about a step's undeclared state. Null if there is none.</summary>
@@ -158,23 +140,10 @@ public sealed record TrialState
             };
     }
 
-    /// <summary>Returns true if the checkpoints of an epoch belong to a training that a user has replaced.</summary>
-    internal bool IsReplaced(uint epoch) => epoch < FirstEpoch;
-
     /// <summary>Returns the checkpoints that the records of the trial and its sweep list. The folder may have others.</summary>
     internal List<CheckpointEntry> GetKnownCheckpoints() =>
-        [
-            .. Proposals
-                .UnionBy(Order!.Checkpoints, entry => entry.Name)
-                .Where(entry => !entry.HasOnlyMetrics && !IsReplaced(entry.Epoch)),
-        ];
+        [.. Proposals.UnionBy(Order!.Checkpoints, entry => entry.Name)];
 }
-
-/// <summary>
-/// Steps that a trial reused from an earlier trial. Both have the same settings and data, and the devices compute equal results bit for bit.
-/// </summary>
-[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record ReusedSteps(string TrialId, int Steps);
 
 /// <summary>The events that have disturbed a trial's run, such as a lost worker.</summary>
 /// <param name="Latest">The last few, oldest first. One fault often causes several, of which the first has the cause.</param>

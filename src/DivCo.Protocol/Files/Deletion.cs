@@ -137,7 +137,7 @@ public static partial class Deletion
               | call\.json
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
               | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?
-              | trials (/\d+ (/replaced-e\d+)? (
+              | trials (/\d+ (
                     /(metrics|skips)\.jsonl
                   | /deleted
                   | /logs (/[^/]+\.jsonl)?

@@ -27,9 +27,6 @@ public sealed record ResultsLayout(string Root)
     /// <summary>File that names the folder of the records if they are elsewhere.</summary>
     public string RecordsNote => Path.Combine(Bookkeeping, "records.json");
 
-    /// <summary>Folder in which trials find earlier trials with the same settings.</summary>
-    public string ReuseIndex => Path.Combine(Bookkeeping, "trained");
-
     /// <summary>Folder in which the tasks of each job find each other.</summary>
     public string Jobs => Path.Combine(Bookkeeping, "jobs");
 

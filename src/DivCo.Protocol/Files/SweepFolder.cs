@@ -250,14 +250,7 @@ public sealed partial record SweepFolder(string Root)
             var folder = folders.Root;
             var mark = Resolve(folders.DeletedMark);
             List<string> entries = request.OnlyCheckpoints
-                ?
-                [
-                    .. folders
-                        .ListReplaced()
-                        .Append(folders)
-                        .Where(one => Deletion.IsRealFolder(one.Root))
-                        .Select(one => one.Checkpoints),
-                ]
+                ? [folders.Checkpoints]
                 : [.. ListEntries(folder).Except([folders.DeletedMark]), GetEvents(trial)];
             response.Bytes += entries.Sum(CountBytes);
             if (!request.DryRun)

@@ -6,7 +6,6 @@ public readonly record struct TrialFolders(string Root)
     public const string LogEnding = ".jsonl";
 
     private const string PicturePrefix = "step-";
-    private const string ReplacedPrefix = "replaced-e";
 
     public string Checkpoints => Path.Combine(Root, "checkpoints");
 
@@ -26,8 +25,6 @@ public readonly record struct TrialFolders(string Root)
     /// <summary>Returns the name of a step's picture in <see cref="Samples"/>.</summary>
     public static string NamePicture(int step) => $"{PicturePrefix}{step:D6}.png";
 
-    public static string NameReplaced(uint firstEpoch) => $"{ReplacedPrefix}{firstEpoch}";
-
     public string GetCheckpoint(string name) => Path.Combine(Checkpoints, name);
 
     public string GetPicture(int step) => Path.Combine(Samples, NamePicture(step));
@@ -37,15 +34,6 @@ public readonly record struct TrialFolders(string Root)
     /// <summary>Checks the trial's folder before it's used, see <see cref="SweepFolder.CheckLinks"/>.</summary>
     /// <inheritdoc cref="SweepFolder.CheckLinks" path="/exception"/>
     public void CheckLinks() => SweepFolder.Containing(GetCheckpoint("any")).CheckLinks(Path.GetFullPath(Root));
-
-    /// <summary>Returns the place for the results of a training that a user has replaced with --fresh.</summary>
-    /// <param name="firstEpoch">First quorum epoch of the new training.</param>
-    public TrialFolders GetReplaced(uint firstEpoch) => new(Path.Combine(Root, NameReplaced(firstEpoch)));
-
-    /// <summary>Lists the results of all trainings that a user has replaced with --fresh.</summary>
-    public IEnumerable<TrialFolders> ListReplaced() =>
-        from path in Directory.Exists(Root) ? Directory.GetDirectories(Root, $"{ReplacedPrefix}*") : []
-        select new TrialFolders(path);
 
     /// <summary>Lists the pictures of samples, ordered by step.</summary>
     public IEnumerable<(int Step, string Path)> ListPictures() =>

@@ -39,8 +39,6 @@ internal sealed class HalvingRule : IStoppingRule
         return verdict ?? new StoppingDecision(TrialAction.Continue, DescribeProgress(last)) { Rung = last };
     }
 
-    public IReadOnlyList<int> ListNeededSteps(Curves curves, int steps) => [.. Rungs(curves, steps)];
-
     private static string DescribeProgress(int rung) =>
         rung == 0 ? "hasn't reached the first rung yet" : $"was compared at step {rung}; continues to the next rung";
 

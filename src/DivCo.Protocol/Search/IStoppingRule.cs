@@ -8,9 +8,6 @@ public interface IStoppingRule
     /// <summary>Decides whether a running or paused trial continues, from its own progress and that of the others.</summary>
     StoppingDecision Decide(Curves curves, Curve trial);
 
-    /// <summary>Lists the steps whose scores the rule needs from a trial with this many steps. Null if it needs all scores.</summary>
-    IReadOnlyList<int>? ListNeededSteps(Curves curves, int steps) => null;
-
     /// <summary>
     /// Estimates, before anything trains, which share of all steps the trials will make. Also returns the reason in words.
     /// </summary>

@@ -232,26 +232,14 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
     /// copies if the file system doesn't support links. So either checkpoint can be deleted without damaging the other.
     /// </summary>
     /// <param name="other">Checkpoint folder of the other trial.</param>
-    /// <param name="found">The other trial's checkpoint, with the metrics to copy.</param>
+    /// <param name="found">The other trial's checkpoint. Its metrics aren't copied, and its readers verify it.</param>
     /// <param name="own">Facts of this trial: its id, hash, epoch and <c>trial.json</c>. The rest is taken from the other checkpoint.</param>
-    /// <param name="verifies">False to leave it to the readers of the files to find damage.</param>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be read or written, for example because the other one was deleted. The message names the file and the reason.
     /// </exception>
-    public WrittenCheckpoint LinkFrom(
-        CheckpointFolder other,
-        WrittenCheckpoint found,
-        CheckpointFacts own,
-        bool verifies = true
-    )
+    public WrittenCheckpoint LinkFrom(CheckpointFolder other, WrittenCheckpoint found, CheckpointFacts own)
     {
-        WrittenCheckpoint shared = Publish(found.Manifest.Step, own.Epoch, LinkFiles);
-        shared = found.Samples is { } samples
-            ? AddSampleMetrics(shared, samples.Metrics, samples.TestSha256, claim, samples.BadRows)
-            : shared;
-        return found.Evaluation is { } figures
-            ? AddEvaluation(shared, figures.Metrics, figures.LeftOut, figures.TestSha256, claim)
-            : shared;
+        return Publish(found.Manifest.Step, own.Epoch, LinkFiles);
 
         CheckpointManifest LinkFiles(string folder)
         {
@@ -264,11 +252,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
                 if (!DurableFiles.TryLink(Path.Combine(other.PathOf(found.Name), file), Path.Combine(folder, file)))
                 {
                     throw new CheckpointException(CheckpointFault.Missing, found.Path, "was deleted meanwhile");
-                }
-
-                if (verifies)
-                {
-                    CheckpointReader.VerifyFile(folder, file, found.Manifest);
                 }
             }
 

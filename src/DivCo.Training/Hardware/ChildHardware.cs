@@ -12,18 +12,21 @@ public static class ChildHardware
     /// <summary>Returns the class of a device of this machine.</summary>
     /// <param name="gpu">A description of everything about the GPU that affects its results. Null for a CPU thread.</param>
     /// <exception cref="TorchUnusableException">The value of <see cref="CpuInstructions.Variable"/> isn't allowed here.</exception>
-    public static string DescribeClass(string? gpu)
+    public static string DescribeClass(string? gpu) => DescribeClass(gpu, CpuInstructions.Wanted);
+
+    /// <summary>Returns the class of a device whose child gets other instructions than this process has.</summary>
+    public static string DescribeClass(string? gpu, string? instructions)
     {
         // MKL chooses kernels by the maker, and oneDNN by the caches. The host of a GPU only draws weights and prepares rows.
-        var processor = $"{ReadInstructions()}; made by {ReadMaker()}";
+        var processor = $"{ReadInstructions(instructions)}; made by {ReadMaker()}";
         return gpu is null
             ? $"cpu {processor}; caches {ProcessorCaches.Describe()}; Python"
             : $"{gpu}; host {processor}; Python";
     }
 
-    private static string ReadInstructions()
+    private static string ReadInstructions(string? wanted)
     {
-        if (CpuInstructions.UsesAvx512(CpuInstructions.Wanted, CpuInstructions.HasAvx512))
+        if (CpuInstructions.UsesAvx512(wanted, CpuInstructions.HasAvx512))
         {
             return "avx512";
         }

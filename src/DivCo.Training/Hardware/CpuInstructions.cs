@@ -29,8 +29,8 @@ public static class CpuInstructions
     /// <summary>The value of <see cref="Variable"/>. Null if it isn't set.</summary>
     public static string? Wanted => Environment.GetEnvironmentVariable(Variable);
 
-    /// <summary>The instructions that <see cref="Select"/> would give a sweep without checkpoints.</summary>
-    public static string ForNewSweep => Choose(Wanted, hardwareClass: null, HasAvx512).Name;
+    /// <summary>Returns the instructions that <see cref="Select"/> would set.</summary>
+    public static string Predict(string? hardwareClass) => Choose(Wanted, hardwareClass, HasAvx512).Name;
 
     /// <summary>Sets the instructions of this process and its children by <see cref="Choose"/>. Call it before libtorch is loaded.</summary>
     /// <inheritdoc cref="Choose" path="/param"/>

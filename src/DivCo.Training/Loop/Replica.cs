@@ -147,7 +147,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         };
         LoadTensors(checkpoints, path, manifest, history);
         var change = FindChange(checkpoints.PathOf(path), manifest);
-        if (change is not null && (!acceptsInexact || manifest.Epoch == 0))
+        if (change is not null && !acceptsInexact)
         {
             throw change;
         }
@@ -333,16 +333,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private protected static string DescribeChange(CheckpointManifest manifest, string change, bool fits)
     {
         var problem = $"the trial can't continue exactly from step {manifest.Step}: {change}";
-
-        // A checkpoint that was copied from an equal trial has the epoch 0. The trial then starts over by itself.
-        if (manifest.Epoch == 0)
-        {
-            return problem;
-        }
-
         var inexact = fits ? "go on as inexact by adding inexact=True (--inexact), " : "";
-        var anew = manifest.KeptFrom is null ? "" : "train anew with resume=False (--no-resume), ";
-        return $"{problem}. Its checkpoints are kept. You can undo the change, {inexact}{anew}"
+        return $"{problem}. Its checkpoints are kept. You can undo the change, {inexact}train anew with resume=False (--no-resume), "
             + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
     }
 

@@ -6,14 +6,13 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Python;
 
 /// <summary>The facts that decide whether another trial of the same Python step can continue from a checkpoint. Reading them runs no code.</summary>
-/// <param name="HasProof">False if nothing would show that the step's files or libraries have changed.</param>
-public sealed record PythonCheckpoint(bool HasProof, TrainedNetworks Networks)
+public static class PythonCheckpoint
 {
     /// <summary>Returns true if a folder has the checkpoint of a Python step.</summary>
     public static bool Exists(string folder) => File.Exists(Path.Combine(folder, CheckpointReader.StepFile));
 
     /// <exception cref="CheckpointException">The checkpoint's step.json is missing or damaged.</exception>
-    public static PythonCheckpoint Read(WrittenCheckpoint checkpoint)
+    public static TrainedNetworks ReadNetworks(WrittenCheckpoint checkpoint)
     {
         var outline = PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest);
         var defaults = outline.Defaults.ToDictionary(one => one.Key, one => PythonStepFit.ToValue(one.Value));
@@ -29,6 +28,6 @@ public sealed record PythonCheckpoint(bool HasProof, TrainedNetworks Networks)
             }
         }
 
-        return new(outline.Proof is not null, new(outline.Starts, ParameterPath.With(new TrialSpec(), defaults)));
+        return new(outline.Starts, ParameterPath.With(new TrialSpec(), defaults));
     }
 }

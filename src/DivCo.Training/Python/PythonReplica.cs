@@ -377,12 +377,9 @@ public sealed class PythonReplica : Replica
     {
         var outline = PythonStepOutline.Read(folder, manifest);
         var isKept = manifest.KeptFrom is not null;
-        var otherInputs = new StepObservations(Inputs).ListDifferences(new(outline.Inputs));
         var change = outline switch
         {
             _ when !ComputesAlike(manifest) => null,
-            _ when manifest.Epoch == 0 && otherInputs is [var input, ..] =>
-                $"it differs in {ChildFinding.Clean(input.Name)}",
 
             // The proof would hold, because it's computed with the checkpoint's values.
             _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>
@@ -444,7 +441,7 @@ public sealed class PythonReplica : Replica
             $"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})"
         );
         var message = DescribeChange(manifest, cause.Message, fits);
-        var mayFitElsewhere = versions.Count > 0 && manifest is { Epoch: > 0, KeptFrom: null };
+        var mayFitElsewhere = versions.Count > 0 && manifest.KeptFrom is null;
         return mayFitElsewhere ? ChildException.Missing(message, cause) : new TrainingConfigException(message, cause);
     }
 

@@ -58,7 +58,7 @@ internal sealed record PythonStepOutline(
     /// <summary>True if the optimizer's file has declared or extra state, which belongs to the model.</summary>
     public bool HasDeclaredState { get; init; }
 
-    /// <summary>The files and variables that the trial has read, and its initial weights. Another trial needs the same to reuse the checkpoint.</summary>
+    /// <summary>The files and variables that the trial has read, and its initial weights.</summary>
     public IReadOnlyList<Observation> Inputs { get; init; } = [];
 
     /// <summary>The step of each network's first update.</summary>

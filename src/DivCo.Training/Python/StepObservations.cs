@@ -1,5 +1,4 @@
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -20,20 +19,6 @@ public sealed record StepObservations(
 )
 {
     public const int MaxBytes = 1 << 20;
-
-    /// <summary>A digest of the code, its variables, the libraries and the rows. Seeds, rates and the hardware don't change it.</summary>
-    [JsonIgnore]
-    public string Digest
-    {
-        get
-        {
-            var lines =
-                from item in Items
-                where !IsComputed(item) && !IsRead(item)
-                select $"{item.Kind} {item.Name} {item.Value}";
-            return $"{Data.Packs.Digest.Of(string.Join('\n', lines.Order(StringComparer.Ordinal)))}";
-        }
-    }
 
     /// <summary>Reads the result of <see cref="Encode"/>.</summary>
     /// <exception cref="InvalidDataException">It's damaged or too large.</exception>
@@ -72,7 +57,7 @@ public sealed record StepObservations(
             {
                 { Kind: ObservationKind.File, Value: not StepRead.Absent } when !hasCache => true,
                 _ when IsRead(item) => now.Contains(item.Name) && before.Contains(item.Name),
-                _ => !IsComputed(item) || HardwareClass == earlier.HardwareClass,
+                _ => !IsComputed(item) || (HardwareClass == earlier.HardwareClass && Items.Any(IsComputed)),
             };
     }
 
@@ -93,6 +78,9 @@ public sealed record StepObservations(
         var declared = HasDeclaredData ? ", and their declared files or version" : "";
         return Rows == 0 ? null : $"{SampledRows} of {CountText.Format(Rows, "row")} of the data{declared}";
     }
+
+    /// <summary>Leaves out the results of the first trial, for a comparison with a search that may begin with another one.</summary>
+    public StepObservations WithoutComputed() => this with { Items = [.. Items.Where(item => !IsComputed(item))] };
 
     /// <summary>Adds the facts about another step of the same sweep.</summary>
     public StepObservations Join(StepObservations other) => this with { Items = [.. Items.Union(other.Items)] };

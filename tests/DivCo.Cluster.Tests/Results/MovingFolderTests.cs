@@ -63,7 +63,7 @@ public sealed class MovingFolderTests : IDisposable
                 TimeProvider.System,
                 _own
             );
-            await metrics.StartWith([MetricsLines.OfLosses(step, ("loss_g", 1))]);
+            await metrics.AddLosses(1, [(step, new() { ["loss_g"] = 1 })], firstStep: 0);
             metrics.Close();
         });
 

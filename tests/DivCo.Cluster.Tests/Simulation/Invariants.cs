@@ -80,18 +80,7 @@ internal sealed class Invariants(SimulatedCluster cluster, bool isWatched, bool 
         }
     }
 
-    /// <summary>Checks that a user has asked a trial to start over. If so, its checkpoints so far don't count any more.</summary>
-    public void CheckStartOver(int trial)
-    {
-        if (!cluster.HasAskedForFresh)
-        {
-            Report($"trial {trial} starts over, although no user asked for it");
-        }
-
-        cluster.Disk.Intact(trial).ForEach(checkpoint => Excuse(trial, checkpoint.Name));
-    }
-
-    /// <summary>Exempts a checkpoint that is damaged, or that a user has replaced.</summary>
+    /// <summary>Exempts a checkpoint that is damaged.</summary>
     public void Excuse(int trial, string name)
     {
         cluster.Disk.Excused.Add((trial, name));

@@ -124,8 +124,6 @@ internal sealed class SimulatedCluster
 
     public bool HasAllowedInexact { get; private set; }
 
-    public bool HasAskedForFresh { get; private set; }
-
     /// <summary>Activations of the trials' grains, including those that another activation has replaced.</summary>
     public IReadOnlyList<SimulatedTrial> Trials => _trials;
 
@@ -179,7 +177,6 @@ internal sealed class SimulatedCluster
 
         // The user's decisions are part of the folder.
         HasAllowedInexact |= other.HasAllowedInexact;
-        HasAskedForFresh |= other.HasAskedForFresh;
         return other.Disk;
     }
 
@@ -417,11 +414,16 @@ internal sealed class SimulatedCluster
     /// <summary>Lets the user answer a trial that can't continue from its checkpoints.</summary>
     private void Decide(TrialRecord trial)
     {
-        var isFresh = trial.Report.Conflict != TrialConflict.NotExact || _chance.Next(2) == 0;
-        Log(() => $"the user resumes trial {trial.Index} with {(isFresh ? "--fresh" : "--inexact")}");
-        HasAskedForFresh |= isFresh;
-        HasAllowedInexact |= !isFresh;
-        _sweep!.Change(state => SweepControl.Resume(state, trial.Index, null, inexact: !isFresh, isFresh).Next!);
+        if (trial.Report.Conflict == TrialConflict.Unusable)
+        {
+            Log(() => $"the user restores the checkpoints of trial {trial.Index}");
+            Disk.Restore(trial.Index, trial.Checkpoints);
+            return;
+        }
+
+        Log(() => $"the user resumes trial {trial.Index} with --inexact");
+        HasAllowedInexact = true;
+        _sweep!.Change(state => SweepControl.Resume(state, trial.Index, null, inexact: true).Next!);
     }
 
     private void Submit(int node)

@@ -77,7 +77,7 @@ internal sealed class SimulatedDisk
     /// <summary>The sweep in decisions.jsonl. Null if there is no such file.</summary>
     public CoordinatorState? Decisions { get; set; }
 
-    /// <summary>Checkpoints that the invariants don't ask for, because they are damaged or a user has replaced them.</summary>
+    /// <summary>Checkpoints that the invariants don't ask for, because they are damaged.</summary>
     public HashSet<(int Trial, string Name)> Excused { get; private init; } = [];
 
     public SimulatedDisk Copy()
@@ -137,13 +137,18 @@ internal sealed class SimulatedDisk
 
     public void Delete(int trial, string name) => _trials[trial].Remove(name);
 
-    /// <summary>Reads a trial's folder, after setting aside the checkpoints that a user has replaced.</summary>
+    /// <summary>Repairs a trial's checkpoints from a backup.</summary>
+    public void Restore(int trial, IEnumerable<CheckpointEntry> recorded)
+    {
+        _damaged.RemoveWhere(one => one.Trial == trial);
+        foreach (var entry in recorded)
+        {
+            _trials[trial].TryAdd(entry.Name, entry);
+        }
+    }
+
     public FoundCheckpoints Scan(int trial, TrialState state)
     {
-        _trials[trial]
-            .Values.Where(entry => state.IsReplaced(entry.Epoch))
-            .ToList()
-            .ForEach(entry => Delete(trial, entry.Name));
         return FoundCheckpoints.Read(_trials[trial].Keys, state.GetKnownCheckpoints(), name =>
             FindIntact(trial, name) ?? throw new CheckpointException(CheckpointFault.Damaged, name, "is damaged")
         );

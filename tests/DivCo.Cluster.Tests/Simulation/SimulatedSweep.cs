@@ -85,8 +85,6 @@ internal sealed class SimulatedSweep
             )
             {
                 Identity = State.Identity,
-                FirstEpoch = trial.FirstEpoch,
-                MayStartOver = trial.MayStartOver,
                 Inexact = State.Inexact,
             };
             if (_cluster.TrialOf(trial.Index, Node).Advance(order) is { } report && !_cluster.Happens(0.05))

@@ -66,8 +66,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             [],
             [],
             State.Proposals,
-            0,
-            State.FirstEpoch
+            0
         )
         {
             Identity = State.Order?.Identity,
@@ -307,7 +306,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         {
             case Outcome.Written:
                 cluster.Log(() =>
-                    $"trial {index} at node {node}: {next.Phase}, {next.Quorum.Phase} in epoch {next.Quorum.Epoch}, from epoch {next.FirstEpoch}, {next.Reason}"
+                    $"trial {index} at node {node}: {next.Phase}, {next.Quorum.Phase} in epoch {next.Quorum.Epoch}, {next.Reason}"
                 );
                 if (
                     next.Quorum.Phase is QuorumPhase.Syncing or QuorumPhase.Running
@@ -320,11 +319,6 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
                 if (next.Phase == TrialPhase.Failed && cluster.FaultyDevices is { HasUnexplainedCrash: false })
                 {
                     cluster.Invariants.Report($"trial {index} has failed because of a device: {next.Reason}");
-                }
-
-                if (next.FirstEpoch > State.FirstEpoch)
-                {
-                    cluster.Invariants.CheckStartOver(index);
                 }
 
                 _version = _version + 1;

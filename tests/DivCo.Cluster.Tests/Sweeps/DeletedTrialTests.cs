@@ -32,7 +32,7 @@ public sealed class DeletedTrialTests
         var trials = TrialList.From(_ended.Trials).With([_ended.Trials[2] with { Phase = phase, Halt = halt }]);
         var state = SweepControl.MarkDeleted(_ended with { Trials = trials }, [2]);
 
-        Assert.NotNull(SweepControl.Resume(state, 2, null, inexact: false, fresh: true).Refusal);
+        Assert.NotNull(SweepControl.Resume(state, 2, null, inexact: true).Refusal);
         Assert.All([SweepControl.Resume(state, null), SweepControl.Reopen(state, "extended")], continued =>
         {
             var next = SweepPlan.Next(continued);

@@ -25,7 +25,7 @@ public sealed class KeptTrialsTests
         Assert.Equal([100, 30, 50], state.Trials.SelectMany(trial => trial.Changes).Select(change => change.Step));
         Assert.Equal(
             [true, false, false],
-            state.Live().Select(trial => SweepPlan.CreateOrder(state, trial).HasChanged)
+            state.Trials.Take(3).Select(trial => trial.LastCheckedStep == TrialRecord.NeverCheck)
         );
     }
 

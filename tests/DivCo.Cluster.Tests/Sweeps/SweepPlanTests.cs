@@ -220,49 +220,6 @@ public sealed class SweepPlanTests
         Assert.True(SweepPlan.IsDecision(Begun(), state));
     }
 
-    /// <summary>
-    /// If a trial reuses the results of an earlier one, stopping rules and collapse detection must treat it like a trial that was trained.
-    /// </summary>
-    [Fact]
-    public void Metrics_of_checkpoints_that_an_earlier_trial_deleted_count_but_are_in_no_ledger()
-    {
-        var spec = Specs.Random();
-        spec.EarlyTerminate = new EarlyTerminate
-        {
-            Type = "asha",
-            MinSteps = 10,
-            Eta = 3,
-        };
-        var begun = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
-        var trained = Fold(false);
-        var taken = Fold(true);
-        Assert.Equal([(10, 10), (20, 20), (30, 30)], taken.Values.Select(value => (value.Step, value.Values[0])));
-        Assert.Equal(trained.Collapse.Window, taken.Collapse.Window);
-        Assert.Equal([30], taken.Checkpoints.Select(entry => entry.Step));
-
-        TrialRecord Fold(bool hasOnlyMetrics)
-        {
-            var proposals = new[] { 10, 20, 30 }
-                .Select(step => Specs.Checkpoint(step, step) with { HasOnlyMetrics = hasOnlyMetrics && step < 30 })
-                .ToArray();
-            var reports = new Dictionary<int, TrialReport> { [0] = Specs.Report(TrialPhase.Queued, 1, proposals) };
-            return SweepPlan.ApplyReports(begun, reports).Trials[0];
-        }
-    }
-
-    [Fact]
-    public void Members_of_a_population_are_always_trained()
-    {
-        var spec = Specs.Random();
-        Assert.False(IsFresh(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch)));
-        Assert.True(IsFresh(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch) with { Fresh = true }));
-        spec.Method = "pbt";
-        Assert.True(IsFresh(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch)));
-
-        static bool IsFresh(CoordinatorState state) =>
-            SweepPlan.CreateOrder(state, new TrialRecord { Index = 0, Parameters = new() }).Fresh;
-    }
-
     private static Dictionary<int, TrialReport> Reports(params (int Index, TrialPhase Phase)[] trials) =>
         trials.ToDictionary(trial => trial.Index, trial => Specs.Report(trial.Phase));
 }

@@ -119,26 +119,6 @@ public sealed class ResumePointTests : IDisposable
         Assert.Equal(TrialConflict.Unusable, Choose(Queued()).Conflict);
     }
 
-    [Fact]
-    public void Starting_over_sets_the_results_aside_and_deletes_nothing()
-    {
-        var old = CheckpointEntry.From(Write(50, epoch: 2));
-        File.WriteAllText(Folders.Metrics, "history");
-        var state = Queued(old);
-        var view = TrialView.Blocked(Choose(state).On("gpu", state.Order!), default);
-        Assert.Same(state, TrialLifecycle.Next(state, view, QuorumTimeouts.Default).State);
-
-        state = TrialLifecycle.ApplyOrder(state, state.Order! with { MayStartOver = true });
-        state = TrialLifecycle.Next(state, view, QuorumTimeouts.Default).State;
-        Assert.Equal(new ResumePoint(Checkpoint: null), Choose(state));
-        var aside = Folders.GetReplaced(3);
-        new CheckpointFolder(aside.Checkpoints).Verify(old.Name, TrialHash.Of(_trial));
-        Assert.Equal("history", File.ReadAllText(aside.Metrics));
-
-        Write(10, epoch: 3);
-        Assert.Equal(10, Choose(state).Checkpoint!.Step);
-    }
-
     public void Dispose() => _folder.Dispose();
 
     private static TrialState Queued(params CheckpointEntry[] recorded) =>

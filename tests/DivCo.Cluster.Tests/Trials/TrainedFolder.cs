@@ -4,7 +4,6 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -35,12 +34,9 @@ internal sealed class TrainedFolder : IDisposable
             SiloPort = 0,
             GatewayPort = 0,
         };
-        Trained = new ReuseIndex(Options, TimeProvider.System, NullLogger.Instance);
     }
 
     public ServerOptions Options { get; }
-
-    public ReuseIndex Trained { get; }
 
     /// <summary>Writes a checkpoint with its picture and sample metrics. It claims to be trained on the data set "images".</summary>
     public WrittenCheckpoint Write(TrialId id, TrialSpec trial, int step, float weight = 0, uint epoch = 4)

@@ -92,48 +92,6 @@ public sealed class TrialLifecycleTests
         Assert.False(TrialLifecycle.ApplyOrder(queued, Order(run: 2)).WasInterrupted);
     }
 
-    [Theory]
-    [InlineData(true, TrialPhase.Succeeded)]
-    [InlineData(false, TrialPhase.Queued)]
-    public void A_new_trial_takes_the_results_of_an_earlier_one_once(bool isWhole, TrialPhase phase)
-    {
-        var state = TrialLifecycle.ApplyOrder(new TrialState(), Order(run: 1));
-        Assert.True(TrialLifecycle.MayReuseResults(state));
-        Assert.False(TrialLifecycle.MayReuseResults(state with { Order = Order(run: 1) with { Fresh = true } }));
-        Assert.False(TrialLifecycle.MayReuseResults(state with { Order = Order(run: 1, Specs.Checkpoint(10, 1)) }));
-        Assert.False(TrialLifecycle.MayReuseResults(state with { StartedAt = DateTimeOffset.UnixEpoch }));
-
-        var found = new Reusable(new TrialId("earlier", 3), 20, isWhole, [], null, []);
-        var taken = new ReusedResults(found, [Specs.Checkpoint(20, 1)], null, []);
-        var decision = TrialLifecycle.Next(
-            state,
-            new TrialView(null, "", null, DateTimeOffset.UnixEpoch) { Reused = taken },
-            QuorumTimeouts.Default
-        );
-        Assert.Equal((phase, isWhole), (decision.State.Phase, decision.LeavesPool));
-        Assert.True(decision.EndsTurn);
-        Assert.Contains("earlier/3", decision.State.Reason, StringComparison.Ordinal);
-        Assert.False(TrialLifecycle.MayReuseResults(decision.State));
-
-        // Once the sweep has recorded the checkpoints, the trial no longer reports them.
-        Assert.Empty(TrialLifecycle.ApplyOrder(decision.State, Order(run: 1, Specs.Checkpoint(20, 1))).Proposals);
-    }
-
-    /// <summary>
-    /// If a rule stopped the earlier trial between two regular checkpoints, the new trial must stop at the same step and with the same metrics.
-    /// </summary>
-    [Fact]
-    public void A_trial_that_is_stopped_before_it_trains_keeps_its_starting_state_as_last_checkpoint()
-    {
-        var state = TrialLifecycle.ApplyOrder(new TrialState(), Order(run: 1, Specs.Checkpoint(20, 1))) with
-        {
-            Start = Specs.Checkpoint(23, 1),
-        };
-        Assert.Equal([23], TrialLifecycle.StopWaiting(state).Proposals.Select(checkpoint => checkpoint.Step));
-        state = state with { Proposals = [Specs.Checkpoint(30, 1)] };
-        Assert.Equal([30], TrialLifecycle.StopWaiting(state).Proposals.Select(checkpoint => checkpoint.Step));
-    }
-
     [Fact]
     public void A_run_keeps_the_trace_of_its_order()
     {
@@ -239,33 +197,6 @@ public sealed class TrialLifecycleTests
 
         Assert.Equal((TrialPhase.Failed, hasDiverged), (next.Phase, next.HasDiverged));
         Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasDiverged);
-    }
-
-    [Fact]
-    public void Reused_results_of_a_Python_step_only_count_after_their_proof()
-    {
-        var reused = Specs.Checkpoint(10, 1, epoch: 0);
-        var state = Running() with
-        {
-            Reused = new ReusedSteps("earlier/0", 15),
-            Unproven = [reused],
-            Start = Specs.Checkpoint(15, 1, epoch: 0),
-        };
-        var refused = new QuorumDecision(state.Quorum with { Phase = QuorumPhase.Halting }, [], [], "other rows")
-        {
-            Cause = QuorumCause.Refused,
-        };
-        Assert.Empty(TrialLifecycle.StopWaiting(state).Proposals);
-
-        var again = TrialLifecycle.ApplyQuorum(state, refused, null);
-        Assert.True(again is { Phase: TrialPhase.Queued, Reused: null, Start: null, Unproven: null, Proposals: [] });
-        Assert.True(again.IsReplaced(reused.Epoch));
-        Assert.Mentions(again.Remark!, "earlier/0", "other rows");
-
-        var proven = TrialLifecycle.AcceptProof(state);
-        Assert.Equal([reused], proven.Proposals);
-        Assert.Same(proven, TrialLifecycle.AcceptProof(proven));
-        Assert.Equal(TrialPhase.Failed, TrialLifecycle.ApplyQuorum(proven, refused, null).Phase);
     }
 
     [Fact]

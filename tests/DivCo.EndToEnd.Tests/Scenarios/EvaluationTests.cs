@@ -61,7 +61,6 @@ public sealed class EvaluationTests
         );
         evaluated.MustSucceed();
         Assert.Mentions(evaluated.Output, "ResNet18", task == "paired" ? "80 test images" : "320 test images");
-        Assert.Null(one.Status.Trials[0].Reused);
         foreach (var name in (string[])[MetricNames.ImageDistance, MetricNames.RealismGap, MetricNames.FitGap])
         {
             var expected = evaluated.Json.GetProperty("figures").GetProperty(name).GetDouble();

@@ -22,7 +22,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
         var grown = await scenario.Run("get", "open", "-o", "json");
         var step = grown.Json.GetProperty("status").GetProperty("trials")[0].GetProperty("step").GetInt32();
         scenario.Write("alone.yaml", CreateSweep(hasStep: false, step));
-        var alone = await scenario.Run("run", "alone.yaml", "--fresh", "-o", "json");
+        var alone = await scenario.Run("run", "alone.yaml", "--no-resume", "-o", "json");
         Assert.Equal(Hashes.From(alone), Hashes.From(grown));
     }
 

@@ -31,7 +31,7 @@ public sealed class HardwareClassTests
         scenario.Environment["LD_PRELOAD"] = OtherMaker.Build(scenario.Folder);
         var refused = await scenario.Run(_run);
         refused.MustEndWith(1);
-        Assert.Mentions(refused.Errors, saved, "float32 kernels", "--inexact", "--fresh");
+        Assert.Mentions(refused.Errors, saved, "float32 kernels", "--inexact");
         Assert.Equal([saved], CheckpointFiles.Names(scenario, "s"));
 
         // A variable that chooses kernels doesn't change the class.

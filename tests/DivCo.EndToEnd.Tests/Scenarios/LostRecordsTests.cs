@@ -30,12 +30,11 @@ public sealed class LostRecordsTests
             "first"
         );
         Assert.NotEqual(0, refused.ExitCode);
-        Assert.Contains("another spec", refused.Errors);
-        Assert.Contains("spec.yaml", refused.Errors);
+        Assert.Mentions(refused.Errors, "steps", "16", "12", "another id");
         Assert.Equal(files, Files(scenario));
 
         // If the same spec is submitted again, the sweep takes its trials from the folder, and needs no device for that.
-        var sweep = await scenario.Submit(Specs.Tiny(), "--id", "first");
+        var sweep = await scenario.Submit(Specs.Tiny(), "--id", "first", "--resume");
         Assert.Equal(checkpoints, (await sweep.ListCheckpoints()).Select(checkpoint => checkpoint.Name));
         var again = await sweep.WaitForSuccess();
         Assert.Equal(hashes, Hashes.From(again));

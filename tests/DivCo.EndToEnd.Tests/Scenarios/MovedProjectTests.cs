@@ -60,10 +60,8 @@ public sealed class MovedProjectTests
 
         var unnamed = await scenario.Run(run);
         Assert.Equal(fresh, Hashes.From(unnamed));
-        var reused = await scenario.Run("why", $"{unnamed.Json.GetProperty("id")}/0");
-        Assert.True(reused.Output.Contains("mine/0", StringComparison.Ordinal), unnamed.Errors + reused.Output);
-
-        Assert.Equal(fresh, Hashes.From(await scenario.Run([.. run, "--id", "mine"])));
+        Assert.Equal("mine", unnamed.Json.GetProperty("id").GetString());
+        Assert.Equal(fresh, Hashes.From(await scenario.Run([.. run, "--id", "mine", "--resume"])));
         Assert.Contains("step-000003-e1", CheckpointFiles.Names(scenario, "mine"));
     }
 

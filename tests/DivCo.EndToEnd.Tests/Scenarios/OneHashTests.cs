@@ -98,7 +98,6 @@ public sealed partial class OneHashTests
             $"{processes}",
             "--devices",
             $"cpu:{devices}",
-            "--fresh",
             "--results",
             scenario.Results,
             "--output",

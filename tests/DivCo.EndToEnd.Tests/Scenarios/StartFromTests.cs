@@ -43,7 +43,7 @@ public sealed class StartFromTests
         Assert.Mentions(alone.Errors, "parent/0", "step 4", "discs, rings", "moons");
 
         scenario.Environment["DIVCO_SERVER_STOP_AFTER_STEP"] = "6";
-        string[] child = [.. run, "--id", "child", "--workers", "2", "--fresh"];
+        string[] child = [.. run, "--id", "child", "--workers", "2"];
         await scenario.Run(child);
         scenario.Environment.Clear();
         (await scenario.Run("delete", "parent/0", "--yes")).MustSucceed();
@@ -59,10 +59,9 @@ public sealed class StartFromTests
     [Trait("speed", "long")]
     public async Task A_child_that_has_no_checkpoint_survives_its_source_and_a_kill()
     {
-        await using var scenario = new Scenario { TakesEarlierResults = true };
+        await using var scenario = new Scenario();
         var server = await scenario.Server("first");
         await (await scenario.Submit(Specs.Tiny(steps: 4, workers: 1), "--id", "parent")).WaitForSuccess();
-        await (await scenario.Submit(Specs.Tiny(steps: 4, workers: 1), "--id", "twin")).WaitForSuccess();
         var whole = await (await scenario.Submit(Specs.Tiny(steps: 12, workers: 1), "--id", "whole")).WaitForSuccess();
 
         // The child waits, because it needs two devices.
@@ -76,9 +75,6 @@ public sealed class StartFromTests
         await server.Kill();
         await scenario.Server("second", devices: 2);
         Assert.Equal(Hashes.From(whole), Hashes.From(await child.WaitForSuccess()));
-
-        var same = await scenario.Submit($"{Specs.Tiny(steps: 12, workers: 1)}\n    start_from: twin");
-        Assert.Equal("child/0", (await same.WaitForSuccess()).Status.Trials[0].Reused.TrialId);
 
         (
             await scenario.Run("add", "whole", "--from", "0@8", "objective=mode_seeking", "optimizer.lr=0.001")

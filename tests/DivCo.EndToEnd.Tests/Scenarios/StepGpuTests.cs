@@ -138,7 +138,7 @@ public sealed class StepGpuTests
     private static DivcoProcess Start(Scenario scenario, string id, int workers)
     {
         var file = scenario.Write($"{id}.yaml", SmallStep.CreateSweep(Steps, workers, more: InBf16));
-        return scenario.Divco("run", file, "--id", id, "--fresh", "-o", "json");
+        return scenario.Divco("run", file, "--id", id, "-o", "json");
     }
 
     private static async Task<Hashes> Finish(DivcoProcess run) =>

@@ -51,7 +51,7 @@ public sealed class SweepFolderTests
         var whole = (await sweep.WaitForSuccess()).Status;
         var best = TrialId.Parse(whole.Best).Index;
         var other = 1 - best;
-        string[] submit = ["submit", scenario.Write("again.yaml", spec), "--id"];
+        string[] submit = ["submit", scenario.Write("again.yaml", spec), "--resume", "--id"];
 
         await Shell(
             scenario,
@@ -66,13 +66,13 @@ public sealed class SweepFolderTests
         remarked.MustSucceed();
         Assert.Mentions(remarked.Errors, "results/s", $"trial {other}");
 
-        await Shell(scenario, $"rm -r results/s/trials/{best}");
+        await Shell(scenario, $"rm -r results/s/trials/{best}/checkpoints/{whole.Trials[best].Checkpoint.Name}");
         var refused = await scenario.Run([.. submit, "s"]);
         refused.MustEndWith(2);
-        Assert.Mentions(refused.Errors, "resume s/N --fresh", "delete s/N");
+        Assert.Mentions(refused.Errors, "resume s/N", "delete s/N");
 
         (await scenario.Run("delete", $"s/{other}", "--yes")).MustSucceed();
-        (await scenario.Run("resume", $"s/{best}", "--fresh")).MustSucceed();
+        (await scenario.Run("resume", $"s/{best}")).MustSucceed();
         var repaired = (await sweep.WaitForSuccess()).Status.Trials[best].Checkpoint;
         Assert.Equal(whole.Trials[best].Checkpoint.WeightsSha256, repaired.WeightsSha256);
         var accepted = await scenario.Run([.. submit, "s"]);

@@ -70,11 +70,9 @@ public sealed class TrainedWorkTests
         Assert.Equal(files, ListTrained(scenario));
     }
 
-    [Theory]
-    [InlineData("--inexact")]
-    [InlineData("--fresh")]
+    [Fact]
     [Trait("speed", "long")]
-    public async Task On_another_hardware_class_run_ends_and_names_the_option_that_continues(string option)
+    public async Task On_another_hardware_class_run_ends_and_names_the_option_that_continues()
     {
         await using var scenario = new Scenario();
         var file = scenario.Write("sweep.yaml", Specs.Tiny(steps: 12, workers: 1));
@@ -90,21 +88,17 @@ public sealed class TrainedWorkTests
         scenario.Environment["DIVCO_LIBTORCH"] = Path.Combine(Path.GetDirectoryName(Installation.Divco)!, "libtorch");
         var refused = await scenario.Run(run);
         Assert.Equal(1, refused.ExitCode);
-        Assert.Contains(option, refused.Errors, StringComparison.Ordinal);
+        Assert.Contains("--inexact", refused.Errors, StringComparison.Ordinal);
         Assert.Equal(saved, CheckpointFiles.Names(scenario, "s"));
         Assert.Equal(history, File.ReadAllText(Path.Combine(trial, "metrics.jsonl")));
 
-        var continued = await scenario.Run([.. run, option]);
+        var continued = await scenario.Run([.. run, "--inexact"]);
         continued.MustSucceed();
-        Assert.Contains(option == "--fresh" ? "replaced-e" : "inexact", continued.Output, StringComparison.Ordinal);
+        Assert.Contains("inexact", continued.Output, StringComparison.Ordinal);
         var last = Path.Combine(trial, "checkpoints", CheckpointFiles.Names(scenario, "s").Last(), "manifest.json");
         var manifest = JsonSerializer.Deserialize<JsonElement>(File.ReadAllText(last));
         Assert.Equal(12, manifest.GetProperty("step").GetInt32());
-        Assert.Equal(option == "--inexact", manifest.TryGetProperty("inexact", out var mark) && mark.GetBoolean());
-        var aside = Directory
-            .GetDirectories(trial, "replaced-*")
-            .SelectMany(folder => Directory.GetDirectories(Path.Combine(folder, "checkpoints")));
-        Assert.Equal(option == "--fresh" ? saved : [], aside.Select(Path.GetFileName).Order());
+        Assert.True(manifest.TryGetProperty("inexact", out var mark) && mark.GetBoolean());
     }
 
     [Fact]

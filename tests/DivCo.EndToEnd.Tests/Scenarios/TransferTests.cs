@@ -364,61 +364,6 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task An_upload_that_claims_the_hash_of_other_images_is_not_reused_for_them()
-    {
-        await using var scenario = new Scenario { TakesEarlierResults = true };
-        var spec = Large.Replace(", load_size: 1024", "");
-        Draw(Path.Combine(scenario.Folder, "photos"), images: 4);
-        Draw(Path.Combine(scenario.Folder, "other"), images: 5);
-        var server = await scenario.Server("only");
-        var first = await (await scenario.Submit(spec, "--id", "first")).WaitForSuccess();
-        var manifest = await File.ReadAllTextAsync(
-            Path.Combine(first.Status.Trials[0].Checkpoint.Path, "manifest.json"),
-            Cancel
-        );
-        var claimed = JsonNode.Parse(manifest)!["dataset_sha256"];
-
-        scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
-        (
-            await scenario.Run("validate", scenario.Write("other.yaml", spec.Replace("path: photos", "path: other")))
-        ).MustSucceed();
-        var pack = new DirectoryInfo(Path.Combine(scenario.Folder, "cache", "packs"))
-            .GetFiles("*.pack")
-            .MaxBy(file => file.Length)!;
-        var list = Encoding.UTF8.GetBytes(
-            $$"""
-            {"split=train task=class_conditional image_size=32x32 channels=1 input_channels=1 load_size=32x32":
-              {"pack": "{{pack.Name[
-                ..64
-            ]}}", "sha256": "{{claimed}}", "reversed_sha256": null, "crop": false, "skipped": []} }
-            """
-        );
-        var hash = Convert.ToHexStringLower(SHA256.HashData(list));
-        await Send("a.pack", pack.Name[..64], await File.ReadAllBytesAsync(pack.FullName, Cancel));
-        await Send("a.images", hash, list);
-        var forged = await scenario.Submit(spec.Replace("path: photos", $"path: x@sha256:{hash}"), "--fresh");
-        Assert.NotEqual(Hashes.From(first), Hashes.From(await forged.WaitForSuccess()));
-
-        var again = await (await scenario.Submit(spec)).WaitForSuccess();
-        Assert.Equal((Hashes.From(first), "first/0"), (Hashes.From(again), again.Status.Trials[0].Reused.TrialId));
-
-        async Task Send(string name, string sha256, byte[] content) =>
-            Assert.Equal(
-                StatusCode.OK,
-                await Upload(
-                    server,
-                    new()
-                    {
-                        File = name,
-                        Sha256 = sha256,
-                        Size = (ulong)content.Length,
-                    },
-                    content
-                )
-            );
-    }
-
-    [Fact]
     public async Task A_copied_sweep_does_not_train_while_a_link_leads_out_of_its_folder()
     {
         await using var scenario = new Scenario();

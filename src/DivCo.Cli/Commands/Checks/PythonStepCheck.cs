@@ -54,8 +54,13 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
         PythonStepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
 
-    public static ChildHost CreateHost(Gpu? gpu) =>
-        new(ChildHardware.DescribeClass(gpu?.Hardware)) { Gpu = gpu?.Id, DataloaderWorkers = 0 };
+    public static ChildHost CreateHost(Gpu? gpu, string? instructions) =>
+        new(ChildHardware.DescribeClass(gpu?.Hardware, instructions))
+        {
+            Instructions = instructions,
+            Gpu = gpu?.Id,
+            DataloaderWorkers = 0,
+        };
 
     /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
     public async Task<SweepFile> RunAsync(SweepFile file)
@@ -261,12 +266,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         try
         {
             var resources = SweepDefaults.Apply(file.Spec).Resources;
-            var host = CreateHost(gpu) with
+            var host = CreateHost(gpu, Instructions) with
             {
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
                 Remarked = remark => file = file.With([], [new(field, remark)]),
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
-                Instructions = Instructions,
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
@@ -332,7 +336,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     {
         try
         {
-            var host = CreateHost(gpu: null) with { Instructions = Instructions, Kill = kill };
+            var host = CreateHost(gpu: null, Instructions) with { Kill = kill };
             PythonStepInputs.Observe(Parse(trial), host, Survey, _ => { }, cancel);
             return null;
         }

@@ -78,7 +78,7 @@ internal static class StartCheck
         using var replica = new PythonReplica(
             config,
             rows,
-            PythonStepCheck.CreateHost(gpu: null) with
+            PythonStepCheck.CreateHost(gpu: null, CpuInstructions.Wanted) with
             {
                 Kill = cancel,
             },

@@ -17,16 +17,11 @@ namespace DivCo.Cli.Commands;
 /// <param name="Proposal">The settings for a folder or a pack. Null for other sources.</param>
 internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
 {
-    /// <summary>The user's answer if the code or the data differ from those of an earlier sweep. Null if there is none.</summary>
+    /// <summary>The user's choice about an earlier sweep. Null for the default.</summary>
     public bool? Resume =>
         CommandLine.GetValue(Arguments.Resume) || CommandLine.GetValue(Arguments.NoResume)
             ? CommandLine.GetValue(Arguments.Resume)
             : null;
-
-    /// <summary>True if the same command finds its sweep again without an id.</summary>
-    public bool FindsBySettings =>
-        CommandLine.GetValue(Arguments.IdFromSettings)
-        || (Resume is not null && CommandLine.GetValue(Arguments.Id) is null);
 
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) =>
@@ -87,14 +82,6 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         Action? foundStep = null
     )
     {
-        if (arguments.GetValue(Arguments.Id) is { } id && arguments.GetValue(Arguments.IdFromSettings))
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--id {id}: --id-from-settings also chooses the id; remove one of them"
-            );
-        }
-
         if (arguments.GetValue(Arguments.Resume) && arguments.GetValue(Arguments.NoResume))
         {
             throw new CommandException(
@@ -173,31 +160,39 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         return spec;
     }
 
-    /// <summary>Returns the spec with which an earlier sweep continues. The server refuses it if that sweep has other settings or inputs.</summary>
+    /// <summary>Returns the call's spec for continuing an earlier sweep. It keeps what divco has measured for that sweep, or <c>divco extend</c> has changed.</summary>
     /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
-    /// <param name="earlier">The complete spec of the sweep that has the id.</param>
-    /// <param name="isNamed">True if the sweep was found by its id, and not by its settings.</param>
-    public SweepSpec Continue(SweepFile file, SweepSpec earlier, bool isNamed = false)
+    public SweepSpec Continue(SweepFile file, RecordedSweep old)
     {
-        // Another measurement would give another number of steps.
-        if (Proposal is not null && file.Suggestions.ContainsKey("steps") && earlier.Trial is { Steps: > 0 } trial)
+        var earlier = old.Sweep.Spec;
+        var spec = file.Spec.Clone();
+        if (
+            Proposal is not null
+            && file.Suggestions.ContainsKey("steps")
+            && old.Call.LeavesOpen("trial.steps")
+            && earlier.Trial.Steps > 0
+        )
         {
-            file = ResolveAgain(file, Proposal with { Size = Proposal.Size.WithSteps(trial.Steps) });
+            spec = ResolveAgain(file, Proposal with { Size = Proposal.Size.WithSteps(earlier.Trial.Steps) }).Spec;
         }
 
-        // The id covers the limits with which the sweep began. Since then, divco extend may have changed them.
-        var spec = file.Spec.Clone();
-        if (!isNamed)
+        if (CallObserver.HashSettings(file) == old.Call.Settings)
         {
             spec.Limits = earlier.Limits;
-            if (earlier.Resources is { HasPriority: true } resources)
-            {
-                spec.Resources ??= new();
-                spec.Resources.Priority = resources.Priority;
-            }
         }
 
-        return CheckpointSteps.Fill(spec, earlier.Trial?.Checkpoint?.Every);
+        if (earlier.Resources is { HasPriority: true } resources && spec.Resources is not { HasPriority: true })
+        {
+            spec.Resources ??= new();
+            spec.Resources.Priority = resources.Priority;
+        }
+
+        var keepsPeriod =
+            old.Call.LeavesOpen($"trial.{CheckpointSteps.Path}") && spec.Trial?.Evaluation is not { HasEvery: true };
+        return CheckpointSteps.Fill(
+            spec,
+            keepsPeriod ? earlier.Trial.Checkpoint?.Every : CheckpointSteps.Choose(spec, file.SamplePasses)
+        );
     }
 
     private static SweepDraft ReadDraft(string source) =>

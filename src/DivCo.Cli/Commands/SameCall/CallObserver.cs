@@ -20,29 +20,53 @@ internal static class CallObserver
 {
     /// <summary>Reads the images, the labels and the modules of a sweep.</summary>
     /// <param name="file">A sweep without errors, after the check of its step.</param>
-    /// <param name="origin">The result of <see cref="FindOriginAsync"/>.</param>
     /// <exception cref="CommandException">A file can't be read.</exception>
-    public static SweepCall Observe(SweepFile file, string? origin)
+    public static SweepCall Observe(SweepFile file)
     {
         var spec = SweepDefaults.Apply(file.Spec);
-        var settings = RemovePlaces(spec);
-
-        // Suggested steps may be measured or counted later, so they don't stand for the same sweep as given ones.
-        string[] counted = CheckpointSteps.DependOnStep(file.Spec) ? [CheckpointSteps.Path] : [];
-        NamedInput[] start = origin is null ? [] : [new(InputUse.Training, "the weights of start_from", origin)];
-        var paths = SweepCall
+        var paths = SettingChanges
             .ListPathArguments(spec)
             .Select(one => new NamedInput(InputUse.Place, $"arguments.{one.Name}", one.Path.StringValue));
-        return new(Hash([SweepDocument.Write(settings), .. file.Suggestions.Keys, .. counted]), HashTraining(settings))
+        return new(HashSettings(file))
         {
+            Given = ListGiven(file),
             Step = file.Observations,
             Bundles = [.. PythonStepFields.ListSteps(spec).Select(step => step.Value)],
-            Inputs = [.. ObserveImages(spec), .. ObserveModules(file), .. start, .. paths],
+            Inputs = [.. ObserveImages(spec), .. ObserveModules(file), .. paths],
         };
     }
 
-    /// <summary>Returns the <see cref="SweepCall.Training"/> of a sweep. It needs no check of the step.</summary>
-    public static string DescribeTraining(SweepSpec spec) => HashTraining(RemovePlaces(SweepDefaults.Apply(spec)));
+    /// <summary>Returns the <see cref="SweepCall.Given"/> of a sweep.</summary>
+    public static List<string> ListGiven(SweepFile file) =>
+        [
+            .. from path in ParameterPath.In(file.Spec.Trial).Except(file.Suggestions.Keys)
+            where file.Spec.Trial is { } trial && ParameterPath.Get(trial, path) is not null
+            select $"trial.{path}",
+        ];
+
+    /// <summary>Returns false for a path that tells experiments apart: a file in an argument, or images that only the servers have.</summary>
+    public static bool IsPlace(SweepSpec spec, string path) =>
+        path == Path.TrimEndingDirectorySeparator(spec.Trial.Dataset?.Path ?? "")
+            ? DatasetPaths.Exists(path)
+            : !File.Exists(path);
+
+    /// <summary>Returns the <see cref="SweepCall.Settings"/> of a sweep.</summary>
+    public static string HashSettings(SweepFile file)
+    {
+        var spec = SweepDefaults.Apply(file.Spec);
+        var settings = SettingChanges.RemoveHashes(SettingChanges.WithResourcesOf(spec, new() { Name = spec.Name }));
+        if (settings.Trial.Dataset is { HasPath: true } images && IsPlace(spec, images.Path))
+        {
+            images.ClearPath();
+        }
+
+        foreach (var (_, path) in SettingChanges.ListPathArguments(settings))
+        {
+            path.StringValue = IsPlace(spec, path.StringValue) ? "/" : $"/{Path.GetFileName(path.StringValue)}";
+        }
+
+        return Hash([SweepDocument.Write(settings)]);
+    }
 
     /// <summary>Returns the step and the hash of the checkpoint that the trials start from. Null if they start at step 0.</summary>
     /// <param name="start">The recomputed step that <c>start_from</c> names. Null if there is none.</param>
@@ -75,46 +99,6 @@ internal static class CallObserver
         {
             throw new CommandException(ExitCode.Usage, $"{StartFields.Field}: {e.Status.Detail}");
         }
-    }
-
-    /// <summary>Returns the <see cref="SweepCall.Training"/> that a call would have with other shards.</summary>
-    public static string HashTrainingWith(SweepSpec given, int shards)
-    {
-        var spec = SweepDefaults.Apply(given);
-        ParameterPath.Set(spec.Trial, "shards.data", shards);
-        return HashTraining(RemovePlaces(spec));
-    }
-
-    /// <summary>Returns a copy of a spec without hashes and places. A folder that only the servers have keeps its path, because nothing else names it.</summary>
-    private static SweepSpec RemovePlaces(SweepSpec spec)
-    {
-        var settings = UploadFields.ReplaceValues(spec, value => Path.GetFileName(UploadName.Split(value).Name));
-        if (spec.Trial.Dataset is { HasPath: true, Path: var images } && DatasetPaths.Exists(images))
-        {
-            settings.Trial.Dataset.ClearPath();
-        }
-
-        foreach (var (_, path) in SweepCall.ListPathArguments(settings))
-        {
-            path.StringValue = File.Exists(path.StringValue) ? $"/{Path.GetFileName(path.StringValue)}" : "/";
-        }
-
-        return settings;
-    }
-
-    private static string HashTraining(SweepSpec settings)
-    {
-        var search = new SweepSpec
-        {
-            Name = settings.Name,
-            Seed = settings.Seed,
-            Method = settings.Method,
-            Parameters = { settings.Parameters },
-            EarlyTerminate = settings.EarlyTerminate,
-        };
-        var trial = settings.Trial;
-        var key = ResultReuse.KeyOf(trial, code: $"{TrainingWay.Of(settings).Runtime}");
-        return Hash([SweepDocument.Write(search), key, trial.StartFrom, trial.Dataset?.Path ?? ""]);
     }
 
     private static IEnumerable<NamedInput> ObserveModules(SweepFile file)

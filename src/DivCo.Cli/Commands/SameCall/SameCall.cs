@@ -1,111 +1,117 @@
-using DivCo.Cli.Output;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The pure decision of a call that finds earlier sweeps: the table of docs/reuse.md.</summary>
+/// <summary>The pure decision of <c>divco.run</c>, <c>divco run</c> and <c>divco submit</c> about earlier work: the table of docs/reuse.md.</summary>
 internal static class SameCall
 {
-    /// <summary>The most training that a difference repeats without a question.</summary>
-    public static readonly TimeSpan ShortTraining = TimeSpan.FromMinutes(3);
-
     private const int MostShownDifferences = 5;
     private const string Resume = "resume=True (--resume)";
-    private const string NoResume = "resume=False (--no-resume)";
 
-    /// <param name="sweeps">The earlier sweeps, the newest first.</param>
-    /// <param name="resume">The user's answer to a difference. Null if there is none.</param>
-    /// <param name="hasOwnId">True if the user has chosen the id, so that a new sweep always needs an answer.</param>
-    public static CallDecision Decide(IReadOnlyList<EarlierSweep> sweeps, bool? resume, bool hasOwnId = false)
+    /// <param name="sweeps">The sweeps with the call's id, or else with its name and the settings of its training.</param>
+    /// <param name="resume">Null for the default.</param>
+    /// <param name="id">The id that the user has chosen. Null if there is none.</param>
+    public static CallDecision Decide(IReadOnlyList<EarlierSweep> sweeps, bool? resume, string? id = null)
     {
-        // A failed attempt to keep trials changes nothing, but the next attempt takes it up.
-        var attempts = sweeps.Where(one => one.IsUnchecked && sweeps.Any(old => old.Id == one.Continues)).ToList();
-        var decision = Choose([.. sweeps.Except(attempts)], resume, hasOwnId);
-        var attempt = decision is { Action: CallAction.KeepTrials, Sweep: { } kept }
-            ? attempts.Find(one => IsSame(one) && IsSuccessor(one, kept))
-            : null;
-        return attempt is null ? decision : decision with { Action = CallAction.Continue, Sweep = attempt };
-    }
-
-    private static CallDecision Choose(List<EarlierSweep> sweeps, bool? resume, bool hasOwnId)
-    {
-        // If the code is changed back, the work that was trained meanwhile still counts.
-        var current = sweeps.FindAll(old => old.IsFinished || !sweeps.Exists(one => IsSuccessor(one, old)));
-        if (current.Find(IsSame) is { } same)
+        if (Choose(sweeps, resume, hasId: id is not null) is not { } old)
         {
-            // A new sweep offers resume=True when it has already begun.
-            var offered = current.Find(old => old.Id == same.Replaces && old.TrainingTime > same.TrainingTime);
-            return resume == true && !same.IsFinished && offered is { Differences.Count: > 0, SavedAt: not null }
-                ? Answer(offered, resume, hasOwnId)
-                : new(CallAction.Continue, same, Reason: null);
+            return new(CallAction.Begin, Sweep: null, Reason: null);
         }
 
-        var nearest = current
-            .OrderByDescending(one => one.SavedAt is not null)
+        var wouldRunTwice = old.IsRunning && (old.IsSame || id is not null);
+        if (!old.HasWork && !wouldRunTwice)
+        {
+            return old is { IsSame: true, IsFinished: false } && resume != false
+                ? new(CallAction.Continue, old, Reason: null)
+                : new(CallAction.Begin, old, $"{old.Id} has no checkpoint{DescribeDifferences(old)}");
+        }
+
+        var situation = $"{old.Id} {DescribeState(old)}{DescribeDifferences(old)}";
+        var anew = id is null ? "To train anew, pass resume=False (--no-resume)." : "To train anew, choose another id.";
+        var trainsAnew = resume == false || (resume is null && old.IsFinished);
+        return (trainsAnew, old) switch
+        {
+            (true, _) when id is not null => Stop(OfferToContinue(old, Resume), anew),
+            (true, _) when wouldRunTwice => Stop($"To train anew, run divco stop {old.Id} first, or choose an id."),
+            (true, _) when resume == false => new(CallAction.Begin, old, $"{situation}; that sweep stays as it is"),
+            (true, _) => new(CallAction.Begin, old, $"{situation}. {OfferOldResult(old)}"),
+            (_, { IsSame: true }) => new(CallAction.Continue, old, situation),
+            (_, { Conflicts: [] }) when resume == true => new(CallAction.KeepTrials, old, situation),
+            _ => Stop(OfferToContinue(old, Resume), anew),
+        };
+
+        CallDecision Stop(params string[] offers) =>
+            new(CallAction.Stop, old, $"{situation}.\n{string.Join(' ', offers)} Nothing is deleted.");
+    }
+
+    /// <summary>Returns the sweep that the table means. An id means the newest one, and settings mean the nearest.</summary>
+    private static EarlierSweep? Choose(IReadOnlyList<EarlierSweep> sweeps, bool? resume, bool hasId)
+    {
+        var valid = sweeps.Where(one => !IsAbandoned(one)).ToList();
+        if (hasId)
+        {
+            return valid.MaxBy(one => one.SubmittedAt);
+        }
+
+        // If the code is changed back, the work that was trained meanwhile still counts.
+        return valid
+            .Where(old => old.IsFinished || old.IsRunning || !valid.Exists(one => IsSuccessor(one, old)))
+            .OrderByDescending(one => one is { IsSame: true, IsRunning: true })
+            .ThenByDescending(one => one.HasWork)
+            .ThenByDescending(one => one.IsSame)
+            .ThenByDescending(one => one.Conflicts.Count == 0)
+            .ThenByDescending(one => one.HoldsProof != false)
             .ThenByDescending(one => one.Steps)
-            .ThenByDescending(one => one.Differences.Count == 0)
-            .ThenByDescending(one => one.HoldsProof == true)
-            .ThenByDescending(one => one.SavedAt)
+            .ThenByDescending(one => one.SubmittedAt)
             .FirstOrDefault();
-        return nearest switch
-        {
-            { Differences.Count: > 0 } => Answer(nearest, resume, hasOwnId),
-            { IsReusable: false } => new(
-                CallAction.KeepTrials,
-                nearest,
-                $"goes on with the trials of {nearest.Id}, which stays as it is"
-            ),
-            _ => new(CallAction.Begin, Sweep: null, Reason: null),
-        };
-    }
 
-    private static CallDecision Answer(EarlierSweep old, bool? resume, bool hasOwnId)
-    {
-        var names = CountText.List([.. old.Differences.Select(Violation.Shorten)], MostShownDifferences);
-        var hint = old.MayLackSeed ? " (if your script draws them at random, call torch.manual_seed first)" : "";
-        var difference = $"differs from {old.Id} in {names}{hint}";
-        var hasWork = old.SavedAt is not null;
-        var isWorthAsking = hasWork && old.TrainingTime > ShortTraining && (!old.IsFinished || old.HoldsProof != false);
-        return resume switch
-        {
-            true when hasWork => new(
-                CallAction.KeepTrials,
-                old,
-                $"{difference}, and goes on with its trials if their proofs hold; {old.Id} stays as it is. "
-                    + "The weights and the declared state come from its checkpoints; to train from new initial weights, use another name"
-            ),
-            null when isWorthAsking || hasOwnId => new(CallAction.Ask, old, Ask(old, difference)),
-            null when hasWork => new(
-                CallAction.Begin,
-                old,
-                $"is a new sweep, because it {difference}; to go on from the checkpoints of {old.Id} instead, interrupt this call, and repeat it with {Resume}"
-            ),
-            _ => new(CallAction.Begin, old, $"is a new sweep, because it {difference}; {old.Id} stays as it is"),
-        };
+        // An attempt to keep trials changes nothing until their proofs have held. Only the same attempt takes it up.
+        bool IsAbandoned(EarlierSweep attempt) =>
+            attempt is { IsUnchecked: true, IsRunning: false }
+            && sweeps.FirstOrDefault(one => one.Id == attempt.Continues) is { } old
+            && (!attempt.IsSame || !IsSuccessor(attempt, old) || (attempt.HasFailed && resume != true));
     }
-
-    private static string Ask(EarlierSweep old, string difference)
-    {
-        var state = old.IsFinished ? "has finished" : "is unfinished";
-        var proof = old.HoldsProof switch
-        {
-            true => ", and its first step still gives the same result",
-            false => ", and its first step may now give another result",
-            null => "",
-        };
-        return $"this call {difference}. That sweep {state} after {Display.Format(old.TrainingTime)} of training{proof}.\n"
-            + $"To go on from its checkpoints with the new code and data, add {Resume}. To train anew, add {NoResume}. Neither deletes anything.";
-    }
-
-    private static bool IsSame(EarlierSweep sweep) => sweep is { HasSameSettings: true, Differences.Count: 0 };
 
     /// <summary>Returns true if a sweep has kept all that an old one has trained.</summary>
     private static bool IsSuccessor(EarlierSweep sweep, EarlierSweep old) =>
-        sweep.Continues == old.Id && sweep.SavedAt >= old.SavedAt;
+        sweep.Continues == old.Id && !(old.SavedAt > sweep.SubmittedAt);
+
+    private static string DescribeState(EarlierSweep old) =>
+        old switch
+        {
+            { IsRunning: true } => "is still running",
+            { IsFinished: true, HasFailed: true } => "has diverged",
+            { IsFinished: true } => "has finished",
+            _ => "is unfinished",
+        };
+
+    private static string DescribeDifferences(EarlierSweep old)
+    {
+        var hint = old.MayLackSeed ? " (if your script draws them at random, call torch.manual_seed first)" : "";
+        return old.IsSame
+            ? ""
+            : $", and this call differs in {CountText.List(old.Differences, MostShownDifferences)}{hint}";
+    }
+
+    /// <summary>The offer has the id, because from now on the settings find the new sweep.</summary>
+    private static string OfferOldResult(EarlierSweep old) =>
+        OfferToContinue(old, $"resume=True, id=\"{old.Id}\" (--resume --id {old.Id})");
+
+    private static string OfferToContinue(EarlierSweep old, string options) =>
+        old switch
+        {
+            { Conflicts.Count: > 0 } =>
+                $"Its trials can't continue with {CountText.List(old.Conflicts, MostShownDifferences)}: "
+                    + $"set that as before, and pass {options}, or take its weights with start_from: {old.Id}.",
+            { IsSame: true, IsFinished: true } => $"To get its result instead, pass {options}.",
+            { HoldsProof: false } =>
+                $"Its first step may now give another result. To continue it if its proofs hold, pass {options}.",
+            _ => $"To continue it, pass {options}.",
+        };
 }
 
-/// <param name="Sweep">The sweep that the action concerns. Null if a new sweep differs from none.</param>
-/// <param name="Reason">The question, or else the words that follow the id of the chosen sweep. Null if nothing differs.</param>
+/// <param name="Sweep">The sweep that the call has found. Null if there is none.</param>
+/// <param name="Reason">The state of that sweep, the differences, and the user's choices. Null if there is nothing to say.</param>
 internal sealed record CallDecision(CallAction Action, EarlierSweep? Sweep, string? Reason);
 
 internal enum CallAction
@@ -119,6 +125,6 @@ internal enum CallAction
     /// <summary>Start a new sweep with the trials of the old one.</summary>
     KeepTrials,
 
-    /// <summary>Stop, and let the user decide.</summary>
-    Ask,
+    /// <summary>Train nothing, and let the user decide.</summary>
+    Stop,
 }

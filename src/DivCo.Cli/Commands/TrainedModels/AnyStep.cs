@@ -48,7 +48,7 @@ internal static class AnyStep
             return (await trial.FetchNearestAsync(step))!;
         }
 
-        var isAccepted = trial.CommandLine.GetValue(Arguments.Approximate);
+        var isAccepted = trial.CommandLine.GetValue(Arguments.Inexact);
         var earlier = new RecomputedSteps(trial, areApproximate: false).FindLast(step, step);
         if (earlier is null && isAccepted)
         {

@@ -22,7 +22,7 @@ internal static class BatchCommand
         var spec = await trial.ReadSpecAsync();
         trial.RequireTrained(step, allowsStart: false);
 
-        var isAccepted = arguments.GetValue(Arguments.Approximate);
+        var isAccepted = arguments.GetValue(Arguments.Inexact);
         var differences = new Differences(isAccepted ? null : $"the rows of step {step} of {id} can't be read exactly");
         var trained = await trial.FetchNearestAsync(step);
         var config = trial.Locate(spec, trained?.Manifest, runsCode: PythonStepFields.HasPythonData(spec));

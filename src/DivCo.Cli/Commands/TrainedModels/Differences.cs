@@ -16,7 +16,7 @@ internal sealed class Differences(string? refusal)
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"{refusal}: {reason}; to accept an approximation, add --approximate (in Python: approximate=True)"
+                $"{refusal}: {reason}; to accept an approximation, add --inexact (in Python: inexact=True)"
             );
         }
 

@@ -36,15 +36,22 @@ internal sealed class SweepService(
 
         var id = request.Id != "" ? request.Id : SweepId.Create(spec.Name);
         using var sent = request.SourceManifest.IsEmpty ? null : new SentSource(request.SourceManifest.Memory, uploads);
-        var source = await _sources.SetOrigin(id, spec, sent);
+        var given = request.Call.IsEmpty ? null : ParseCall(request);
+        var source = await _sources.SetOrigin(given?.Continues ?? id, spec, sent);
         var known = await _admission.Check(id, spec, existing: null, context);
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         await RefuseIfTrainedElsewhere(id);
         var recorded = SweepCall.Read(options.GetSweepFolder(id));
-        var call = await AdmitCall(id, spec, request, recorded, context);
+        var call = given is null ? null : await AdmitCall(id, spec, given, recorded, context);
         known = (call ?? recorded)?.WithKnownNames(known) ?? known;
+        var existing = await GetCoordinator(id).Get(withTrials: false);
+        if (existing is not null && !known.Equals(SettingChanges.WithResourcesOf(known, existing.Spec)))
+        {
+            await GetForChange(id, context);
+        }
+
         var submitted = await GetCoordinator(id)
-            .Submit(known, Traces.Current, caller.Name, request.Fresh, caller.Team, source, call?.Encode());
+            .Submit(known, Traces.Current, caller.Name, request.Inexact, caller.Team, source, call?.Encode());
         if (submitted.Refusal is { } reason)
         {
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, reason));
@@ -157,7 +164,7 @@ internal sealed class SweepService(
                 await _admission.CheckDevices(sweep.Spec);
             }
 
-            return await coordinator.Resume(trial, Traces.Current, request.Inexact, request.Fresh);
+            return await coordinator.Resume(trial, Traces.Current, request.Inexact);
         });
         return change.Sweep!;
     }
@@ -256,17 +263,11 @@ internal sealed class SweepService(
     private async Task<SweepCall?> AdmitCall(
         string id,
         SweepSpec spec,
-        SubmitRequest request,
+        SweepCall call,
         SweepCall? recorded,
         ServerCallContext context
     )
     {
-        if (request.Call.IsEmpty)
-        {
-            return null;
-        }
-
-        var call = ParseCall(request);
         var sweep = await GetCoordinator(id).Get(withTrials: false);
         if (recorded is null)
         {
@@ -276,11 +277,6 @@ internal sealed class SweepService(
             }
 
             return sweep is null || FindDenial(sweep, context) is null ? call : null;
-        }
-
-        if (call.Training != recorded.Training)
-        {
-            return null; // the coordinator compares the specs
         }
 
         // The client has compared the calls too, but another one may have taken the id since.

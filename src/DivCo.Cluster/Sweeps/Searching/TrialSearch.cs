@@ -24,16 +24,18 @@ internal static class TrialSearch
     /// <summary>Returns the maximum number of trials of the sweep. Trials that users add don't count.</summary>
     public static int MaxTrials(CoordinatorState state)
     {
-        var limits = state.Spec!.Limits;
+        // A successor keeps all trials, even if it has a lower limit.
+        var searched = state.Trials.Count - CountAddedByUser(state.Trials);
+        var limit = Math.Max(searched, state.Spec!.Limits.MaxTrials);
         if (TriedCombinations.Find(state)?.UntriedCount is not { } left)
         {
-            return limits.MaxTrials;
+            return limit;
         }
 
         var repeats = state.Spec.Confirm is { } confirm
             ? Math.Max(0, (confirm.Top * confirm.Seeds) - state.Trials.Count(trial => trial.Repeats is not null))
             : 0;
-        return Math.Min(limits.MaxTrials, state.Trials.Count - CountAddedByUser(state.Trials) + left + repeats);
+        return Math.Min(limit, searched + left + repeats);
     }
 
     /// <summary>

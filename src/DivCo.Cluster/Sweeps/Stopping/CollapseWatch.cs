@@ -1,5 +1,6 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -33,7 +34,7 @@ public sealed record CollapseWatch
     {
         var watch = this;
         var regular = proposals.Where(proposal =>
-            proposal is { HasMetrics: true, IsUnmeasured: false } && ResultReuse.HasCheckpoint(trial, proposal.Step)
+            proposal is { HasMetrics: true, IsUnmeasured: false } && CheckpointSteps.Contain(trial, proposal.Step)
         );
         foreach (var proposal in regular.OrderBy(proposal => proposal.Step))
         {

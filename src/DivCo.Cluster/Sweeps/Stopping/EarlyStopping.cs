@@ -1,8 +1,6 @@
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -60,25 +58,6 @@ internal static class EarlyStopping
         }
 
         return null;
-    }
-
-    /// <summary>Lists the values that decide whether a trial with this many steps is halted early.</summary>
-    public static IEnumerable<NeededValues> ListNeeds(SweepSpec spec, int steps)
-    {
-        if (spec.EarlyTerminate is { Type: var type })
-        {
-            yield return new(
-                $"early_terminate: {type}",
-                [.. TrialScores.MetricsOf(spec).Select(metric => metric.Name)],
-                StoppingRules.Get(type).ListNeededSteps(Curves.Create(spec, []), steps)
-            );
-        }
-
-        if (spec.OnCollapse == SweepSpecRules.StopOnCollapse && TrainingWay.Of(spec) == TrainingWay.BuiltIn)
-        {
-            // The sample variance comes with the diversity, unless the generator has no latents.
-            yield return new($"on_collapse: {spec.OnCollapse}", [MetricNames.Diversity], Steps: null);
-        }
     }
 
     /// <summary>Returns the rule that judges trials one by one. Null if there is none, or if <see cref="Population"/> compares them all at once.</summary>

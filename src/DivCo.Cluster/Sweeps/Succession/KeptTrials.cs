@@ -6,7 +6,7 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Pure functions by which a sweep goes on with the trials of another one, whose code or data differ. Each trial first has a run without steps, in
+/// Pure functions by which a sweep goes on with the trials of another one, whose code, data or settings differ. Each trial first has a run without steps, in
 /// which its workers check the proof and measure the checkpoints again. The search only goes on when all trials have passed this check.
 /// </summary>
 internal static class KeptTrials
@@ -49,12 +49,16 @@ internal static class KeptTrials
             )
         )
         {
-            var position = old.Parameters.GetValueOrDefault(path)?.Values.IndexOf(value) ?? -1;
-            translated.Fields[path] = spec.Parameters.GetValueOrDefault(path)?.Values.ElementAtOrDefault(position)
-                ?? value;
+            var position = ListNamesakes(old, path, value).IndexOf(value);
+            translated.Fields[path] = ListNamesakes(spec, path, value).ElementAtOrDefault(position) ?? value;
         }
 
         return translated;
+
+        static List<Value> ListNamesakes(SweepSpec spec, string path, Value value) =>
+            [.. spec.Parameters.GetValueOrDefault(path)?.Values.Where(one => GetName(one) == GetName(value)) ?? []];
+
+        static string GetName(Value value) => UploadName.Split(value.StringValue).Name;
     }
 
     /// <summary>Returns the record of a trial that waits for its check. None of its old values counts.</summary>
@@ -79,6 +83,9 @@ internal static class KeptTrials
             Stop = false,
             Reason = "waits until the kept trials are checked",
             Step = step,
+
+            // With more steps, no stopping rule may halt the trials that had reached the end. One of them is the winner.
+            LastCheckedStep = old.Phase == TrialPhase.Succeeded ? TrialRecord.NeverCheck : old.LastCheckedStep,
             Checkpoints = checkpoints,
             Collapse = old.HasDiverged ? new() : old.Collapse,
             Changes = [.. changes.Where(change => change.Step > 0).DistinctBy(change => change.Step)],

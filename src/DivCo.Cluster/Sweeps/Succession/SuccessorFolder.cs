@@ -27,12 +27,14 @@ internal sealed class SuccessorFolder(
     /// <summary>Writes the folder. Returns why the old sweep can't be continued, or null if it can.</summary>
     public async Task<string?> Write()
     {
-        if (
-            SweepCall.Read(_old)?.Training != call.Training
-            || new DecisionFile(_old, log).Read() is not { Spec: not null } found
-        )
+        if (new DecisionFile(_old, log).Read() is not { Spec: not null } found)
         {
-            return $"{_old.Id} can't be continued: it has other settings, or {_old.Decisions} is missing or damaged";
+            return $"{_old.Id} can't be continued: {_old.Decisions} is missing or damaged";
+        }
+
+        if (SettingChanges.List(found.Spec, spec, isPlace: _ => true).Find(one => !one.KeepsTrials) is { } conflict)
+        {
+            return $"{_old.Id} can't be continued with {conflict}";
         }
 
         try
@@ -70,7 +72,7 @@ internal sealed class SuccessorFolder(
             trials.Add(await KeepTrial(old.Spec!, trial));
         }
 
-        var state = KeptTrials.Begin(old, spec, trials, time.GetUtcNow()) with { Inexact = call.AcceptsInexact };
+        var state = KeptTrials.Begin(old, spec, trials, time.GetUtcNow());
         var batch = new SweepBatch
         {
             Turn = 1,
@@ -96,10 +98,11 @@ internal sealed class SuccessorFolder(
         trial = KeptTrials.Keep(trial, linked, changedFrom);
         if (linked.Count > 0)
         {
-            await CopyHistory(trial.Index, trial.Step);
+            await CopyHistory(trial, MeasuresAlike(before, now));
         }
 
-        var remark = $"trains again from step {trial.Step}: the later checkpoints of {oldId} had another schedule";
+        var remark =
+            $"trains again from step {trial.Step}: the later checkpoints of {oldId} had another schedule; start_from would keep their weights";
         return linked.Count == found.Count ? trial : trial with { Report = trial.Report with { Remark = remark } };
     }
 
@@ -113,62 +116,70 @@ internal sealed class SuccessorFolder(
             CheckpointEntry.From(checkpoints.Find(name, hash))
         );
 
-        // The record only lists a borrowed checkpoint once its proof has held.
-        var own = found.Intact.Where(entry =>
-            entry.Epoch >= trial.FirstEpoch
-            && (!entry.IsBorrowed || trial.Checkpoints.Any(one => one.Name == entry.Name))
-        );
         return CheckpointEntry
-            .ToHistory(own.Concat(trial.Checkpoints.TakeLast(1)))
+            .ToHistory(found.Intact.Concat(trial.Checkpoints.TakeLast(1)))
             .ConvertAll(entry => checkpoints.Find(entry.Name, hash));
     }
 
     /// <summary>Returns true if the new trial has the step of a checkpoint, and the same learning rates up to it.</summary>
     private static bool IsOnTheWay(WrittenCheckpoint checkpoint, TrialSpec before, TrialSpec now)
     {
-        var networks = ResultReuse.NeedsProof(before)
-            ? PythonCheckpoint.Read(checkpoint).Networks
-            : TrainedNetworks.Of(before);
+        var networks = before.HasStep ? PythonCheckpoint.ReadNetworks(checkpoint) : TrainedNetworks.Of(before);
         return checkpoint.Manifest.Step
             <= Math.Min(now.Steps, LearningRateSchedule.FindLastSharedStep(before, now, networks));
     }
 
     private CheckpointEntry Link(WrittenCheckpoint checkpoint, int index, TrialSpec trial, string? changedFrom)
     {
-        // With the epoch 0, the checkpoint would count as borrowed, and a failed proof would start the trial over.
         var facts = new CheckpointFacts(
             $"{new TrialId(folder.Id, index)}",
             TrialHash.Of(trial),
-            Math.Max(1, checkpoint.Manifest.Epoch),
+            checkpoint.Manifest.Epoch,
             HardwareClass: "",
             new Dictionary<string, double>(),
             TrialFile.Write(trial)
         );
         var manifest = checkpoint.Manifest with { KeptFrom = checkpoint.Manifest.KeptFrom ?? changedFrom };
-        var unmeasured = checkpoint with { Manifest = manifest, Samples = null, Evaluation = null };
         var theirs = new CheckpointFolder(_old.GetTrial(index).Checkpoints);
         var own = new CheckpointFolder(_draft.GetTrial(index).Checkpoints, time);
-        var linked = own.LinkFrom(theirs, unmeasured, facts, verifies: false);
+        var linked = own.LinkFrom(theirs, checkpoint with { Manifest = manifest }, facts);
         return CheckpointEntry.From(linked) with { Path = folder.GetTrial(index).GetCheckpoint(linked.Name) };
     }
 
-    /// <summary>Copies the losses and the skips. The new code may measure in another way, so the metrics stay in the old sweep.</summary>
-    private async Task CopyHistory(int index, int lastStep)
+    private bool MeasuresAlike(TrialSpec before, TrialSpec now) =>
+        !call.HasChanged
+        && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation))
+        && (before.ValidationRows, before.ValidationMegapixels) == (now.ValidationRows, now.ValidationMegapixels);
+
+    /// <summary>Copies the losses and the skips.</summary>
+    /// <param name="withResults">True to also copy the metrics and pictures of the steps that the trial won't measure again.</param>
+    private async Task CopyHistory(TrialRecord trial, bool withResults)
     {
-        var from = _old.GetTrial(index);
-        var to = _draft.GetTrial(index);
-        var lines = new MetricsReader(from.Metrics, afterStep: 0).Read(CancellationToken.None);
+        var from = _old.GetTrial(trial.Index);
+        var to = _draft.GetTrial(trial.Index);
+        var lines = new MetricsReader(from.Metrics, afterStep: 0)
+            .Read(CancellationToken.None)
+            .Where(line => line.Kind == LineKind.Losses ? line.Step <= trial.Step : KeepsResults(line.Step));
         await AtomicFile.WriteAsync(to.Metrics, async file =>
         {
-            await foreach (var line in lines.Where(line => line.Kind == LineKind.Losses && line.Step <= lastStep))
+            await foreach (var line in lines)
             {
-                var own = line with { Trial = $"{new TrialId(folder.Id, index)}" };
+                var own = line with { Trial = $"{new TrialId(folder.Id, trial.Index)}" };
                 await file.WriteAsync(Encoding.UTF8.GetBytes(own.Write() + "\n"));
             }
         });
-        if (SkipFile.Read(from.Skips).Where(skip => skip.Step <= lastStep).ToList() is [_, ..] skips)
+        if (SkipFile.Read(from.Skips).Where(skip => skip.Step <= trial.Step).ToList() is [_, ..] skips)
         {
             SkipFile.Write(to.Skips, skips, claim: null);
         }
+
+        Directory.CreateDirectory(to.Samples);
+        foreach (var (step, path) in from.ListPictures().Where(picture => KeepsResults(picture.Step)))
+        {
+            File.Copy(path, to.GetPicture(step));
+        }
+
+        bool KeepsResults(int step) =>
+            withResults && step < trial.Step && trial.Checkpoints.All(kept => kept.Step != step);
     }
 }

@@ -153,9 +153,6 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             },
             Diverged = trial.HasDiverged,
             FirstSkip = trial.Report.FirstSkip ?? "",
-            Reused = trial.Report.Reused is { } reused
-                ? new Reuse { TrialId = reused.TrialId, Steps = reused.Steps }
-                : null,
             TimeSpent = TimeSpentView.Create([trial]),
         };
         view.Parameters.Add(trial.Parameters.Fields);

@@ -122,7 +122,7 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
                 $"{(place is null ? "dataset.name" : "dataset.path")}: the {recorded.Split.ToLowerInvariant()} images of {place ?? found.Name} have SHA-256 {found.Sha256} on {Environment.MachineName}, "
                     + $"but sweep {sweepFolder.Id} began with {recorded.Sha256}, and trials on different images can't be compared; "
                     + "restore the images on every server, or submit the sweep under another id to train on the new ones; "
-                    + ResultReuse.SuggestStart(sweepFolder.Id)
+                    + $"to continue from its weights, add start_from: {sweepFolder.Id} below trial, and raise steps"
             );
         }
     }

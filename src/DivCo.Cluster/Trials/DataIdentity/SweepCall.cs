@@ -4,14 +4,12 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>The record of what the call that started a sweep has observed, stored as <c>call.json</c>. Only its <see cref="Places"/> ever change.</summary>
 /// <param name="Settings">A digest of the sweep's name and settings, without the places and the content of its files.</param>
-/// <param name="Training">Like <paramref name="Settings"/>, but without the steps and all else that leaves the weights of a step as they are.</param>
-internal sealed record SweepCall(string Settings, string Training)
+internal sealed record SweepCall(string Settings)
 {
     private const int MaxBytes = 3 << 20;
 
@@ -21,6 +19,9 @@ internal sealed record SweepCall(string Settings, string Training)
         Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
         WriteIndented = true,
     };
+
+    /// <summary>Stands for the record of a sweep that has none.</summary>
+    public static SweepCall None { get; } = new(Settings: "");
 
     /// <summary>Null for a built-in task, and for code that the caller couldn't open.</summary>
     public StepObservations? Step { get; init; }
@@ -37,11 +38,14 @@ internal sealed record SweepCall(string Settings, string Training)
     /// <summary>True if the code or the data differ from those of <see cref="Continues"/>.</summary>
     public bool HasChanged { get; init; }
 
-    /// <summary>True if the kept trials go on even if their proofs fail.</summary>
-    public bool AcceptsInexact { get; init; }
+    /// <summary>Ids of the earlier sweeps of its experiment, the first one first.</summary>
+    public IReadOnlyList<string> Ancestors { get; init; } = [];
 
-    /// <summary>Id of the sweep that this one trains anew, because the code or the data differ. Null if there is none.</summary>
-    public string? Replaces { get; init; }
+    /// <summary>True if a user has chosen the id of the experiment's first sweep.</summary>
+    public bool HasChosenId { get; init; }
+
+    /// <summary>The fields of the trial that the user has set, such as <c>trial.steps</c>. Null if they are unknown.</summary>
+    public IReadOnlyList<string>? Given { get; init; }
 
     /// <summary>
     /// The bundles and paths of the latest call, by those in the sweep's spec. A bundle holds the places of the project and its data, so a move gives
@@ -58,7 +62,7 @@ internal sealed record SweepCall(string Settings, string Training)
         }
 
         var call = UntrustedJson.Parse<SweepCall>(json, _json);
-        if (!new[] { call.Continues, call.Replaces }.OfType<string>().All(SweepId.IsValid))
+        if (!call.Ancestors.Append(call.Continues).OfType<string>().All(SweepId.IsValid))
         {
             throw new InvalidDataException($"it names a sweep whose id isn't {SweepId.Allowed}");
         }
@@ -95,13 +99,16 @@ internal sealed record SweepCall(string Settings, string Training)
     public static TrialSpec Locate(SweepFolder sweep, TrialSpec trial) =>
         Read(sweep)?.Locate(new SweepSpec { Trial = trial }).Trial ?? trial;
 
-    /// <summary>Lists the absolute paths in the fixed arguments of a Python step, at any depth. The values are those of the spec, not copies.</summary>
-    public static IEnumerable<(string Name, Value Path)> ListPathArguments(SweepSpec spec) =>
-        from argument in spec.Trial?.Arguments ?? []
-        orderby argument.Key
-        from leaf in ArgumentValue.ListLeaves(argument.Key, argument.Value)
-        where Path.IsPathRooted(leaf.Value.StringValue)
-        select leaf;
+    /// <summary>Returns true if the user has left a field of the trial to a default or a suggestion.</summary>
+    public bool LeavesOpen(string field) => Given?.Contains(field) == false;
+
+    /// <summary>Returns this record for a sweep that follows another one in its experiment.</summary>
+    public SweepCall After(string id, SweepCall earlier) =>
+        this with
+        {
+            Ancestors = [.. earlier.Ancestors, id],
+            HasChosenId = earlier.HasChosenId,
+        };
 
     public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, _json);
 
@@ -156,7 +163,9 @@ internal sealed record SweepCall(string Settings, string Training)
         ReplacePlaces(given, place => Places.FirstOrDefault(one => one.Value == place).Key ?? place);
 
     private static IEnumerable<(string Field, string Value)> ListPlaces(SweepSpec spec) =>
-        UploadFields.ListCode(spec).Concat(ListPathArguments(spec).Select(one => (one.Name, one.Path.StringValue)));
+        UploadFields
+            .ListCode(spec)
+            .Concat(SettingChanges.ListPathArguments(spec).Select(one => (one.Name, one.Path.StringValue)));
 
     private static bool IsSameKind(string name, string place) =>
         UploadFields.IsUpload(name)
@@ -166,7 +175,7 @@ internal sealed record SweepCall(string Settings, string Training)
     private static SweepSpec ReplacePlaces(SweepSpec spec, Func<string, string> other)
     {
         var copy = UploadFields.ReplaceValues(spec, other);
-        foreach (var (_, path) in ListPathArguments(copy))
+        foreach (var (_, path) in SettingChanges.ListPathArguments(copy))
         {
             path.StringValue = other(path.StringValue);
         }

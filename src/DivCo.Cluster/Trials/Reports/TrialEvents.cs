@@ -27,24 +27,9 @@ internal static class TrialEvents
             Add("devices", step, choice);
         }
 
-        if (after.Reused is not null && before.Reused is null)
+        foreach (var checkpoint in after.Proposals.ExceptBy(before.Proposals.Select(one => one.Name), one => one.Name))
         {
-            // If the trial reused all results, it has already ended. Its last event says the same, so don't add this one.
-            if (!after.Phase.HasEnded())
-            {
-                Add("reused", step, after.Reason);
-            }
-        }
-        else
-        {
-            foreach (
-                var checkpoint in after.Proposals.Where(proposal =>
-                    before.Proposals.All(known => known.Name != proposal.Name)
-                )
-            )
-            {
-                Add("checkpoint", checkpoint.Step, checkpoint.Name);
-            }
+            Add("checkpoint", checkpoint.Step, checkpoint.Name);
         }
 
         var runs = after.Quorum.Phase == QuorumPhase.Running;

@@ -88,22 +88,6 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
         }
     }
 
-    /// <summary>Replaces the content of metrics.jsonl with the reports of an earlier trial. Calling this twice is harmless.</summary>
-    public async Task StartWith(IEnumerable<MetricsLine> lines)
-    {
-        await RequireClaim();
-        await _file.TruncateAfter(0);
-        _latest = new LatestMetrics();
-        _checkpoints = null;
-        foreach (var line in lines)
-        {
-            await _file.Append(line with { Trial = $"{id}", At = line.At ?? time.GetUtcNow() });
-            _latest.Add(line with { At = null });
-        }
-
-        BumpRevision();
-    }
-
     /// <summary>
     /// Removes the reports of steps that the trial is about to repeat. This happens once for
     /// each new quorum (set of workers), before its workers get the state from which they start.

@@ -1,6 +1,3 @@
-using DivCo.Protocol.V1;
-using Orleans.Concurrency;
-
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
@@ -15,11 +12,4 @@ public interface IWorkerGrain : IGrainWithStringKey
     /// <summary>Frees the device after its trial has ended.</summary>
     /// <param name="save">True to save the worker's state first, unless a checkpoint has it already.</param>
     Task Dismiss(string trialId, bool save);
-
-    /// <summary>
-    /// Returns the hashes of the images that the device's server has for a trial.
-    /// Null if the trial can't train there. Reading a large folder takes minutes.
-    /// </summary>
-    [AlwaysInterleave]
-    Task<TrialData?> Data(string sweep, string? identity, TrialSpec trial);
 }

@@ -1,6 +1,5 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Trials;
 
@@ -22,7 +21,4 @@ internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options, L
         Session.Dismiss(trialId, save);
         return Task.CompletedTask;
     }
-
-    public Task<TrialData?> Data(string sweep, string? identity, TrialSpec trial) =>
-        Task.Run(() => TrialData.Read(sweep, identity, trial, options));
 }

@@ -32,6 +32,9 @@ public static class CheckpointSteps
     /// <summary>With <c>early_terminate</c>, the first comparison is at a multiple of this step.</summary>
     private const int RungRounding = 200;
 
+    /// <summary>Returns true if a complete trial saves and measures a checkpoint after this step.</summary>
+    public static bool Contain(TrialSpec trial, int step) => step == trial.Steps || step % trial.Checkpoint.Every == 0;
+
     /// <summary>Returns true if a spec without its defaults leaves the choice to a check of its Python step.</summary>
     public static bool DependOnStep(SweepSpec given) =>
         TrainingWay.Of(given) == TrainingWay.Python && !new FieldValues(given).IsSet(Path);

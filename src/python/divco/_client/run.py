@@ -61,6 +61,7 @@ def run(
     trials: int | None = None,
     goal: str | Sequence[str] | None = None,
     name: str | None = None,
+    id: str | None = None,
     resume: bool | None = None,
     inexact: bool = False,
     results: AnyPath = "results",
@@ -69,15 +70,12 @@ def run(
     wait: bool = True,
     progress: bool = True,
     trust_code: bool = False,
-    approximate: bool = False,
     **settings: Any,
 ) -> Sweep:
     """Trains a sweep, and returns it when it has ended. Your modules stay as they are.
 
     If you interrupt the call, the trials save checkpoints; on a cluster, they train on.
-    The same call then continues the sweep.
-    It finds the sweep by its name and settings. If your code or data differ, it names the difference, and either trains
-    a new sweep or asks for `resume`. See docs/reuse.md.
+    The same call then continues the sweep. After the sweep has finished, it trains anew. See docs/reuse.md.
 
     Args:
         source: A folder of images or a pack, which gets the task and the settings of `divco init`.
@@ -98,9 +96,12 @@ def run(
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
-        resume: Only counts if the code or the data differ from those of the earlier sweep, so it can stay in a script.
-            True goes on from its checkpoints if their proofs hold. False trains anew. Neither deletes anything.
-        inexact: True to go on from a checkpoint even if its proof fails, or on other hardware.
+        id: Your own id for the experiment. It always means its newest continuation.
+            By default, the call finds its sweep by the name and the settings of the training.
+        resume: True returns a finished sweep, and continues one with more steps, more trials or changed code.
+            False always trains anew. Neither deletes anything.
+        inexact: True to go on even if that gives other bits: after a failed proof, on other hardware, or from a step
+            of `start_from` that can't be recomputed exactly.
         results: The folder in which the sweep gets its folder.
         devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
             By default, all GPUs, or else CPU threads.
@@ -108,7 +109,6 @@ def run(
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
         trust_code: True to run the step of a sweep file that somebody else has packed, such as a downloaded spec.yaml.
-        approximate: True to accept an approximation if `start_from` names a step that can't be recomputed exactly.
         settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
             1e-4}`. None removes a field.
 
@@ -146,16 +146,14 @@ def run(
     if step is not None:
         sweep += to_changes([("step", pack_step(step, data))])
 
-    sweep += to_options(trust_code=trust_code, approximate=approximate)
-    sweep += to_options(resume=resume, no_resume=resume is False, inexact=inexact)
+    sweep += to_options(trust_code=trust_code)
+    sweep += to_options(id=id, resume=resume, no_resume=resume is False, inexact=inexact)
     switches = _read_switches()
     if server is None:
-        id = follow(
-            None, progress, "run", *sweep, "--id-from-settings", *to_options(results=results), switches=switches
-        )
-        return Sweep._of_started(results / id, None, devices, progress, data)
-    id = call("submit", *sweep, "--id-from-settings", switches=switches)["id"]
-    submitted = Sweep._of_started(id, server, None, progress, data)
+        started = follow(None, progress, "run", *sweep, *to_options(results=results), switches=switches)
+        return Sweep._of_started(results / started, None, devices, progress, data)
+    started = call("submit", *sweep, switches=switches)["id"]
+    submitted = Sweep._of_started(started, server, None, progress, data)
     return submitted.wait() if wait else submitted
 
 

@@ -151,17 +151,15 @@ class Sweep:
         self._call("stop", self.id)
         return self.wait()
 
-    def resume(
-        self, *, inexact: bool = False, fresh: bool = False, wait: bool = True, trust_code: bool = False
-    ) -> Sweep:
+    def resume(self, *, inexact: bool = False, wait: bool = True, trust_code: bool = False) -> Sweep:
         """Continues the sweep from its checkpoints, and waits until it has ended.
 
         On a cluster, `wait=False` returns at once.
 
-        Checkpoints from other hardware need a decision: `inexact` continues from them anyway, and `fresh` sets them
-        aside and starts at step 0. `trust_code` runs a step on this machine although somebody else has packed it.
+        `inexact` continues from checkpoints of other hardware.
+        `trust_code` runs a step on this machine although somebody else has packed it.
         """
-        decision = to_options(inexact=inexact, fresh=fresh)
+        decision = to_options(inexact=inexact)
         if self._server is None:
             return self._train(*decision, *to_options(trust_code=trust_code))
         if decision or self.state in ("stopped", "failed"):
@@ -205,7 +203,7 @@ class Trial:
 
     Methods with `at_step` use the last checkpoint by default. Give "best", or any step that the trial has trained:
     this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the trial's bits,
-    they raise RuntimeError, unless you accept an approximation with `approximate=True`.
+    they raise RuntimeError, unless you accept an approximation with `inexact=True`.
     `trust_code=True` runs a step although somebody else has packed it.
     """
 
@@ -303,13 +301,13 @@ class Trial:
 
     @suggest(step="at_step")
     def export(
-        self, folder: AnyPath, *, at_step: int | str | None = None, approximate: bool = False, trust_code: bool = False
+        self, folder: AnyPath, *, at_step: int | str | None = None, inexact: bool = False, trust_code: bool = False
     ) -> list[pathlib.Path]:
         """Writes the networks for PyTorch into a new or empty folder, and returns the files.
 
         `divco.load_export(folder, step)` loads them, and `divco.onnx.export` converts them to ONNX.
         """
-        options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+        options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
         return [pathlib.Path(file) for file in self._sweep._call("export", self._address(at_step), *options)["files"]]
 
     @suggest(step="at_step")
@@ -318,7 +316,7 @@ class Trial:
         *,
         at_step: int | str | None = None,
         device: str | torch.device | None = None,
-        approximate: bool = False,
+        inexact: bool = False,
         trust_code: bool = False,
     ) -> Any:
         """Returns your step as the trial has measured it: after `eval()`, with its weights and its state.
@@ -336,14 +334,14 @@ class Trial:
         from divco._client.loading import load_step
 
         with tempfile.TemporaryDirectory() as folder:
-            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             return load_step(self.id, self._sweep._call("load", self._address(at_step), *options), device)
 
     def load_into(
         self,
         *modules: _Networks,
         at_step: int | str | None = None,
-        approximate: bool = False,
+        inexact: bool = False,
         trust_code: bool = False,
         **networks: _Networks,
     ) -> None:
@@ -364,14 +362,14 @@ class Trial:
         if isinstance(networks.get("step"), (int, str)):
             raise TypeError("load_into() has no argument step; did you mean at_step?")
         with tempfile.TemporaryDirectory() as folder:
-            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             self._sweep._call("export", self._address(at_step), *options)
             arguments = [path for path in self.parameters if path.startswith("arguments.")]
             searched = {path.removeprefix("arguments."): self.parameters[path] for path in arguments}
             Export(folder, self.id).load(modules, networks, searched)
 
     @suggest(step="at_step")
-    def batch(self, at_step: int, *, approximate: bool = False, trust_code: bool = False) -> Batch:
+    def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:
         """Returns the rows of a step, with the random crops and transforms that they had, and with their names.
 
         Steps count from 1, so your update saw 232 in `batch["step"]` during step 233. Nothing is recomputed.
@@ -379,7 +377,7 @@ class Trial:
         Raises LookupError if the trial hasn't trained the step, and RuntimeError if the data have changed.
         """
         with tempfile.TemporaryDirectory() as folder:
-            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             return read_batch(at_step, self._sweep._call("batch", self.id, str(at_step), *options))
 
     @suggest(step="at_step")
@@ -389,7 +387,7 @@ class Trial:
         *,
         using: Any = None,
         before: Callable[[Module], object] | None = None,
-        approximate: bool = False,
+        inexact: bool = False,
         trust_code: bool = False,
     ) -> Replay:
         """Runs one step of your own step in this process, so that a debugger, a profiler or hooks can watch it.
@@ -409,7 +407,7 @@ class Trial:
         from divco._client.replay import Replayer, find_difference
 
         with tempfile.TemporaryDirectory() as folder:
-            options = to_options(output_dir=folder, approximate=approximate, trust_code=trust_code)
+            options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             recorded = self._sweep._call("replay", self.id, str(at_step), *options)
             replayer = Replayer(using)
             replayer.run(recorded["messages"], before)

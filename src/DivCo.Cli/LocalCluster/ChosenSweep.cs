@@ -1,0 +1,114 @@
+using DivCo.Cli.Connection;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using Google.Protobuf;
+using Grpc.Core;
+
+namespace DivCo.Cli.LocalCluster;
+
+/// <summary>The sweep that a command starts or continues, on its own servers or on a cluster.</summary>
+/// <param name="Call">Null if the command compares nothing, because it only resumes or extends the sweep.</param>
+internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
+{
+    private const int Attempts = 4;
+
+    /// <summary>The sweep's result. Null unless a server would have nothing to do for this call.</summary>
+    public Sweep? Finished { get; init; }
+
+    /// <summary>The recomputed step that <c>start_from</c> names. Null if the sweep needs none.</summary>
+    public WrittenCheckpoint? Source { get; init; }
+
+    /// <summary>True if trials may continue although they get other bits than before.</summary>
+    public bool IsInexact { get; init; }
+
+    /// <summary>Submits the sweep, and resumes it if it was stopped or has failed. Repeating that changes nothing.</summary>
+    /// <param name="uploaded">The spec with the names under which the server has its files.</param>
+    public async Task<Sweep> StartAsync(
+        ClusterConnection server,
+        SweepSpec uploaded,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var request = new SubmitRequest
+        {
+            Spec = uploaded,
+            Id = Id,
+            Call = ByteString.CopyFrom(Call?.Encode() ?? []),
+            Inexact = IsInexact,
+            SourceManifest = await new Transfer(server, terminal, cancel).UploadSourceAsync(Source),
+        };
+        if (Call?.Continues is { } old && !(await server.GetSweep(old)).HasEnded())
+        {
+            terminal.WriteRemark($"stopping {old}, whose trials save checkpoints first");
+            await WaitUntilStoppedAsync(server, await server.Stop(old), cancel);
+        }
+
+        var sweep = await server.Sweeps.SubmitAsync(request, server.CheckDeadline);
+        if (sweep.SubmitRemark != "")
+        {
+            terminal.WriteRemark(sweep.SubmitRemark);
+        }
+
+        if (sweep.Status.State == State.Stopping)
+        {
+            terminal.WriteInfo($"{Id} is still stopping; it continues when it has stopped");
+            sweep = await WaitUntilStoppedAsync(server, sweep, cancel);
+        }
+
+        var isHalted = sweep.Status.State is State.Stopped or State.Failed && !sweep.Status.HasDiverged();
+        var needsPermission = IsInexact && sweep.Status is { State: State.Running, ChecksKeptTrials: false };
+        return isHalted || needsPermission
+            ? await server.Sweeps.ResumeAsync(new() { Id = Id, Inexact = IsInexact }, server.Deadline)
+            : sweep;
+    }
+
+    /// <summary>Starts the sweep on a server of this command, which reads the images where they are.</summary>
+    /// <exception cref="CommandException">The server is too busy to answer.</exception>
+    public async Task<Sweep> StartHereAsync(ClusterConnection server, Terminal terminal, CancellationToken cancel)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                var uploaded = await new Transfer(server, terminal, cancel).UploadModulesAsync(Spec);
+                return await StartAsync(server, uploaded, terminal, cancel);
+            }
+            catch (RpcException slow) when (RpcFailure.IsUnreachable(slow) && !cancel.IsCancellationRequested)
+            {
+                if (attempt >= Attempts)
+                {
+                    throw new CommandException(
+                        ExitCode.Unreachable,
+                        $"the server of this run does not answer ({RpcFailure.Reason(slow)}), because this machine is too busy; repeat the call later"
+                    );
+                }
+
+                terminal.WriteInfo("the server doesn't answer yet, because this machine is busy; retrying");
+            }
+        }
+    }
+
+    private static async Task<Sweep> WaitUntilStoppedAsync(ClusterApi server, Sweep sweep, CancellationToken cancel)
+    {
+        var start = TimeProvider.System.GetTimestamp();
+        while (sweep.Status.State == State.Stopping)
+        {
+            if (TimeProvider.System.GetElapsedTime(start) > ServerGroup.StopTimeout)
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{sweep.Id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; repeat the call to keep waiting"
+                );
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(300), cancel);
+            sweep = await server.GetSweep(sweep.Id);
+        }
+
+        return sweep;
+    }
+}
