@@ -55,12 +55,8 @@ def trials(folder):
     return status["trials"] if status.get("state") == "STATE_SUCCEEDED" else None
 
 
-def train(options, name, spec, reuse=False):
-    """Trains a sweep, continues it, or does nothing if it has finished. Returns its trials.
-
-    With `reuse`, trials continue from the checkpoints of other sweeps in the results folder that have the same
-    settings.
-    """
+def train(options, name, spec):
+    """Trains a sweep, continues it, or does nothing if it has finished. Returns its trials."""
     results = options.results
     file = options.results / f"{name}.yaml"
     if options.features and "evaluation" in (trial := spec["trial"]):
@@ -89,7 +85,6 @@ def train(options, name, spec, reuse=False):
             results,
             "--devices",
             options.devices,
-            *([] if reuse else ["--fresh"]),
         ]
     )
     while True:

@@ -44,6 +44,7 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     write_pairs(sys.argv[1], "pairs")
     settings = {"model": {"image_size": 64}, "batch_size": 8, "shards": {"data": 1}, "checkpoint": {"every": 500}}
+    settings["resume"] = True  # if the second stage is interrupted, the first one doesn't train again
     first = divco.run("pairs", step=first_stage, steps=2000, optimizer={"lr": 1e-3, "schedule": "cosine"}, **settings)
     second = divco.run(
         "pairs",

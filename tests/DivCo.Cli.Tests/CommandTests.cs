@@ -238,7 +238,7 @@ public sealed class CommandTests : IAsyncLifetime
     public async Task A_sweep_has_its_id_before_it_is_submitted_so_that_a_call_without_an_answer_can_be_repeated()
     {
         Assert.Equal(0, (await CallAsync(["submit", Valid])).Code);
-        Assert.Matches(@"\Asubmit fashion-tau-[a-z0-9]{6}\z", Assert.Single(_cluster.Calls));
+        Assert.Matches(@"\Asubmit fashion-tau-[a-f0-9]{12}\z", Assert.Single(_cluster.Calls));
         var away = await CallAsync(["submit", Valid, "--set", "name=lost"]);
         Assert.Equal(5, away.Code);
         Assert.Matches(@"submit it again with --id lost-[a-z0-9]{6},", away.Error);

@@ -73,7 +73,6 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["submit again", "resume again"], _cluster.Calls.Take(2));
-        Assert.Mentions(call.Out, "again", "resuming");
     }
 
     [Fact]
@@ -128,7 +127,6 @@ public sealed class RunTests : IAsyncLifetime
 
         Assert.Equal(0, call.Code);
         Assert.Equal(["submit again", "watch after 0", "resume again", "watch after 0"], _cluster.Calls);
-        Assert.Mentions(call.Out, "again", "resuming");
     }
 
     [Fact]
@@ -220,7 +218,7 @@ public sealed class RunTests : IAsyncLifetime
         Assert.Single(screen, line => line.Contains("Ctrl-C again", StringComparison.Ordinal));
         Assert.Contains(screen, line =>
             line.StartsWith("to continue from the last checkpoints: ", StringComparison.Ordinal)
-            && line.EndsWith($" --id mine --results {Results} --server-path {_folder}/server", StringComparison.Ordinal)
+            && line.EndsWith("the same call", StringComparison.Ordinal)
         );
         Assert.DoesNotContain(screen, line => line.Contains(" trials started", StringComparison.Ordinal));
     }

@@ -92,23 +92,33 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
         }
     }
 
-    private static async Task<Sweep> WaitUntilStoppedAsync(ClusterApi server, Sweep sweep, CancellationToken cancel)
+    private static async Task<Sweep> WaitUntilStoppedAsync(
+        ClusterConnection server,
+        Sweep sweep,
+        CancellationToken cancel
+    )
     {
-        var start = TimeProvider.System.GetTimestamp();
-        while (sweep.Status.State == State.Stopping)
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(ServerGroup.StopTimeout);
+        try
         {
-            if (TimeProvider.System.GetElapsedTime(start) > ServerGroup.StopTimeout)
-            {
-                throw new CommandException(
-                    ExitCode.Failed,
-                    $"{sweep.Id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; repeat the call to keep waiting"
-                );
-            }
-
-            await Task.Delay(TimeSpan.FromMilliseconds(300), cancel);
-            sweep = await server.GetSweep(sweep.Id);
+            var follower = new SweepFollower(
+                sweep.Id,
+                () => [server.Address],
+                server.Credentials,
+                ServerGroup.StopTimeout,
+                TimeProvider.System
+            );
+            return await follower.FollowAsync(deadline.Token).LastAsync(deadline.Token);
         }
-
-        return sweep;
+        catch (Exception late)
+            when (deadline.IsCancellationRequested && late is OperationCanceledException or RpcException)
+        {
+            cancel.ThrowIfCancellationRequested();
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{sweep.Id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; repeat the call to keep waiting"
+            );
+        }
     }
 }

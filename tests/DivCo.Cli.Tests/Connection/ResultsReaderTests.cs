@@ -135,7 +135,7 @@ public sealed class ResultsReaderTests : IDisposable
         Assert.Contains("photos-1", (await Call("list", "--tag", "cats")).Out, StringComparison.Ordinal);
 
         var got = await Call("get", "photos-1");
-        Assert.Mentions(got.Out, "interrupted", "divco.run", "--id photos-1");
+        Assert.Mentions(got.Out, "interrupted", "resume photos-1");
         Assert.Contains(
             Path.Combine(_folder, "photos-1", "trials", "0", "samples", "step-000020.png"),
             (await Call("get", "photos-1/0", "-o", "json")).Out,

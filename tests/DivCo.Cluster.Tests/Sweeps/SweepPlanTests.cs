@@ -141,11 +141,10 @@ public sealed class SweepPlanTests
         var best = Specs.Checkpoint(10, 1);
         var other = Specs.Checkpoint(20, 2);
         var newer = Specs.Checkpoint(40, 4);
-        var borrowed = Specs.Checkpoint(5, 0, epoch: 0);
         var beyond = Specs.Checkpoint(110, 0);
-        state = SweepPlan.AddUnlisted(state, 0, [borrowed, best, other, newer, beyond]);
+        state = SweepPlan.AddUnlisted(state, 0, [best, other, newer, beyond]);
         Assert.Equal([10, 30, 40], state.Trials[0].Checkpoints.Select(entry => entry.Step));
-        Assert.Equal([other.Name, borrowed.Name], state.CheckpointsToDelete.Select(dropped => dropped.Name));
+        Assert.Equal([other.Name], state.CheckpointsToDelete.Select(dropped => dropped.Name));
     }
 
     [Fact]

@@ -84,7 +84,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
 
         // tail keeps the terminal's input open.
         await _slurm.AsUser("tail -f typed | script -qec 'srun --ntasks=4 --pty bash' /dev/null");
-        Assert.Mentions(File.ReadAllText(_slurm.PathOf("log")), "tiny/0", "succeeded");
+        Assert.Mentions(File.ReadAllText(_slurm.PathOf("log")), "tiny-", "succeeded");
     }
 
     [Fact]
@@ -400,7 +400,10 @@ public sealed partial class SlurmTests : IAsyncLifetime
     private (int Step, string Sha256) ReadNewest(string results)
     {
         var folder = Directory
-            .GetDirectories(_slurm.PathOf($"{results}/tiny/trials/0/checkpoints"), "step-*")
+            .GetDirectories(
+                $"{Directory.GetDirectories(_slurm.PathOf(results), "tiny*").Single()}/trials/0/checkpoints",
+                "step-*"
+            )
             .Max(StringComparer.Ordinal)!;
         return (
             int.Parse(Path.GetFileName(folder).Split('-')[1], CultureInfo.InvariantCulture),

@@ -20,7 +20,7 @@ public sealed class RunningAgainTests
             first.Status.Trials.Select(one => one.Parameters),
             longer.Status.Trials.Select(one => one.Parameters)
         );
-        Assert.All(longer.Status.Trials, trial => Assert.Mentions(trial.Start, "10"));
+        Assert.All(longer.Status.Trials, trial => Assert.Mentions(trial.Start, "step-000010"));
 
         var winner = longer.Status.Trials[first.Status.Trials.ToList().FindIndex(one => one.Id == first.Status.Best)];
         var (name, value) = Assert.Single(winner.Parameters);
@@ -49,7 +49,7 @@ public sealed class RunningAgainTests
         var second = await Train(scenario, [.. wider, "--id", "mine", "--resume"]);
         Assert.Equal(("mine-2", 2), (second.Id, second.Status.Trials.Count));
         Assert.Equal(first.Status.Trials[0].Checkpoint.Name, second.Status.Trials[0].Checkpoint.Name);
-        Assert.Mentions(second.Status.Trials[0].Start, "10");
+        Assert.Mentions(second.Status.Trials[0].Start, "step-000010");
         Assert.Equal(ListResults(await Train(scenario, wider)), ListResults(second));
 
         (await scenario.Run("delete", "mine", "--yes")).MustSucceed();

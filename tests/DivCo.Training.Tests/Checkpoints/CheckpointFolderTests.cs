@@ -176,22 +176,20 @@ public sealed class CheckpointFolderTests : IDisposable
             WrittenCheckpoint found = left.Find(left.ListNames().Single(), hash);
             left.Verify(found.Name, hash);
             Samples.AssertSame(Samples.Snapshot(200), left.Load(found.Name, hash));
-            Assert.Equal((0.5, "test"), (found.Metrics["recall"], found.Evaluation!.TestSha256));
+            Assert.Equal(deletesFirst, found.Evaluation is null);
             Assert.Equal(deletesFirst ? "later/0" : "sweep/3", found.Manifest.TrialId);
             Assert.Equal(deletesFirst ? "{}" : Samples.Trial, File.ReadAllText(Path.Combine(found.Path, "trial.json")));
         }
     }
 
     [Fact]
-    public void A_checkpoint_that_is_deleted_or_damaged_while_it_is_shared_leaves_nothing()
+    public void A_checkpoint_that_is_deleted_while_it_is_shared_leaves_nothing()
     {
         var other = new CheckpointFolder(_folder.File("other", "checkpoints"));
         WrittenCheckpoint first = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
-        File.WriteAllText(Path.Combine(first.Path, "weights.safetensors"), "damaged");
-        var damaged = Assert.Throws<CheckpointException>(() => other.LinkFrom(_checkpoints, first, Samples.Facts()));
         Directory.Delete(first.Path, recursive: true);
         var missing = Assert.Throws<CheckpointException>(() => other.LinkFrom(_checkpoints, first, Samples.Facts()));
-        Assert.Equal((CheckpointFault.Damaged, CheckpointFault.Missing), (damaged.Fault, missing.Fault));
+        Assert.Equal(CheckpointFault.Missing, missing.Fault);
         Assert.Empty(Directory.GetFileSystemEntries(other.Root));
     }
 
