@@ -132,6 +132,7 @@ internal static class CommandTree
             {
                 Arguments.SweepOrTrial,
                 Arguments.Inexact,
+                Arguments.TrustCode,
             }.WithAction(invoke, SweepCommands.ResumeAsync),
             new Subcommand(
                 "delete",

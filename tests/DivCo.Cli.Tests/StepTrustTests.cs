@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Training.Settings;
 
@@ -33,6 +34,8 @@ public sealed class StepTrustTests : IDisposable
     [Theory]
     [InlineData("run")]
     [InlineData("plan")]
+    [InlineData("submit")]
+    [InlineData("validate")]
     [InlineData("verify")]
     public async Task No_command_runs_the_code_of_its_spec(string command)
     {
@@ -43,6 +46,72 @@ public sealed class StepTrustTests : IDisposable
         Assert.Equal((int)ExitCode.Usage, result.Code);
         Assert.Mentions(result.Error, "trial.step", "train.py:Step", "--trust-code");
         Assert.False(File.Exists(mark));
+    }
+
+    [Fact]
+    public async Task Resuming_never_packs_a_file_even_if_its_name_was_trusted_before()
+    {
+        SweepTrust.Require(new() { Trial = new() { Step = "tools.py:Step" } }, _sweep, _sweep.Root, trustsCode: true);
+        File.WriteAllText(_sweep.SpecPath, WriteSweep("tools.py:Step", "seed: 0"));
+        var result = await Divco.RunAsync("run", _sweep.SpecPath, "--id", "s", "--results", _folder.Path);
+        Assert.Mentions(result.Error, "tools.py:Step", "--trust-code");
+    }
+
+    [Fact]
+    public async Task Trusted_code_does_not_run_with_the_arguments_of_a_stranger()
+    {
+        BundleStore.Import(_step, _sweep.Root);
+        var file = Path.Combine(_folder.Path, "renamed.yaml");
+        File.WriteAllText(file, WriteSweep(_step, "parameters: {arguments.target: {values: [os.system]}}"));
+        Assert.Mentions((await Divco.RunAsync("run", file)).Error, "arguments.target", "--trust-code");
+    }
+
+    [Fact]
+    public void A_cluster_trusts_what_it_has_admitted_but_neither_its_user_nor_another_cluster_does()
+    {
+        var spec = SweepFile.Parse("s.yaml", WriteSweep(_step, "parameters: {arguments.gain: {min: 1, max: 2}}")).Spec;
+        var cluster = Trust.ForCluster(_sweep.Results, "ours", addsForUser: false);
+        cluster.Add(CodeInput.List(spec));
+        Assert.Null(cluster.FindRefusal(List("1.5")));
+        Assert.NotNull(cluster.FindRefusal(List("os.system")));
+        Assert.NotNull(Trust.User.FindRefusal(List("1.5")));
+        Assert.NotNull(Trust.ForCluster(_sweep.Results, "theirs", addsForUser: false).FindRefusal(List("1.5")));
+
+        IEnumerable<CodeInput> List(string gain) =>
+            CodeInput.List(
+                new()
+                {
+                    Trial = new() { Step = _step, Arguments = { ["gain"] = ParameterPath.ParseValue(gain) } },
+                }
+            );
+    }
+
+    [Fact]
+    public async Task An_argument_with_a_secret_gets_a_warning()
+    {
+        var secret = $"{Guid.NewGuid():N}";
+        Environment.SetEnvironmentVariable("TRUST_TEST_TOKEN", secret);
+        var result = await Divco.RunAsync(
+            "validate",
+            "{name: s, step: 'missing.py:Step'}",
+            "--set",
+            $"arguments.login={{headers: [Bearer {secret}]}}"
+        );
+        Assert.Mentions(result.Error, "arguments.login", "TRUST_TEST_TOKEN");
+        Assert.DoesNotContain(secret, result.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_sweep_keeps_its_uploads_in_its_folder_until_it_is_deleted()
+    {
+        File.WriteAllText(_sweep.SpecPath, WriteSweep(_step, "seed: 0"));
+        new UploadFolder(_folder.Path, TimeProvider.System).LinkInto(_sweep);
+        File.Delete(_upload);
+        BundleStore.Import(_step, _sweep.Root);
+        Assert.True(File.Exists(_sweep.LocateUpload(Path.GetFileName(_upload))));
+
+        _sweep.BeginDeletion();
+        Assert.Empty(_sweep.EndDeletion());
     }
 
     [Fact]
@@ -57,13 +126,17 @@ public sealed class StepTrustTests : IDisposable
         Assert.Null(BundleStore.Find(_step));
 
         File.WriteAllBytes(_upload, bundle);
-        var trusted = BundleStore.Locate(_step, checkpoint, trustsCode: true);
+        var trusted = SweepTrust.RequireStep(new() { Step = _step }, _sweep, checkpoint, trustsCode: true);
         File.Delete(_upload);
-        Assert.Equal(trusted, BundleStore.Locate(_step, checkpoint, trustsCode: false));
+        Assert.Equal(trusted, SweepTrust.RequireStep(new() { Step = _step }, _sweep, checkpoint, trustsCode: false));
         Assert.Equal(bundle, File.ReadAllBytes(trusted));
 
         string Refuse(bool trustsCode) =>
-            Assert.Throws<CommandException>(() => BundleStore.Locate(_step, checkpoint, trustsCode)).Message;
+            Assert
+                .Throws<CommandException>(() =>
+                    SweepTrust.RequireStep(new() { Step = _step }, _sweep, checkpoint, trustsCode)
+                )
+                .Message;
     }
 
     [Theory]
@@ -73,7 +146,7 @@ public sealed class StepTrustTests : IDisposable
     [InlineData("metrics: [{name: error}, {name: val/PSNR}]", "error", "minimize")]
     public void A_step_gives_its_sweep_the_goals_that_the_file_leaves_out(string field, string metric, string goal)
     {
-        BundleStore.Locate(_step, _sweep.Root, trustsCode: true);
+        BundleStore.Import(_step, _sweep.Root);
         var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, field));
         Assert.Empty(file.Errors);
         var complete = SweepDefaults.Apply(file.Spec);
@@ -83,7 +156,7 @@ public sealed class StepTrustTests : IDisposable
     [Fact]
     public void Only_the_constructed_step_decides_whether_a_goal_is_missing()
     {
-        BundleStore.Locate(_step, _sweep.Root, trustsCode: true);
+        BundleStore.Import(_step, _sweep.Root);
         var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, "metric: {name: late}"));
         Assert.Empty(file.Errors);
 

@@ -141,7 +141,7 @@ class Project:
         def open_bundle(worker, **fields):
             worker._load_bundle = lambda _: source
             worker._open_rows = lambda data, *_: (Rows(data, loaders=0), "")
-            worker.expect(reads=known, results=f"{self.folder}/results/sweep")
+            worker.expect(reads=known, results=f"{self.folder}/results/sweep", refusals={})
             return open_step(worker, **fields | {"arguments": arguments})
 
         seeds._search_modules = list  # this and a fingerprint would take most of the time

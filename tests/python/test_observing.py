@@ -237,12 +237,15 @@ def test_weights_that_safetensors_reads_are_noted(project):
     assert list(project.observe().reads) == ["w.safetensors"]
 
 
-def test_an_old_bundle_finds_its_moved_project(project):
+def test_an_old_bundle_finds_its_moved_project_only_if_the_user_works_in_it(project):
     top = "HERE = pathlib.Path(__file__).parent; ROOT = str(HERE / 'data')"
     project.write("train.py", write_step(top, "open(HERE / 'c.json'), torch.load('w.pt')", "Rows(200, ROOT)"))
     packed = project.pack()
     before = project.open(packed)
     project.move()
+    with pytest.raises(FileNotFoundError):
+        project.open(packed)
+    os.chdir(project.folder / "data")
     assert project.open(packed) == before
 
 
@@ -326,16 +329,16 @@ class Editing:
 class TestTheProgram(Editing):
     def test_trials_and_a_moved_project_get_the_config_of_the_start(self, project, monkeypatch):
         construct = "self.G.bias.data += json.load(open('c.json')); self.goal = {'error': 'maximize'}"
-        edited = "pathlib.Path('c.json').write_text('broken')"
+        edited = "os.system('printf broken > c.json')"
         sweep = self.run(project, monkeypatch, construct, edited, parameters={"arguments.size": ["a", "b"]})
         assert (project.folder / "c.json").read_text() == "broken"
         assert sweep[0].weights_sha256 == sweep[1].weights_sha256
         assert sweep._get()["spec"]["metric"] == {"name": "error", "goal": "maximize"}
 
         project.move()
-        monkeypatch.chdir(project.folder.parent)
-        call("generate", sweep.id, "--results=moved/results", "--count=1")
-        call("export", sweep.id, "--results=moved/results")
+        monkeypatch.chdir(project.folder)
+        call("generate", sweep.id, "--results=results", "--count=1")
+        call("export", sweep.id, "--results=results")
 
     def test_a_config_of_a_later_trial_is_a_difference(self, project, monkeypatch, capsys):
         def run():
@@ -369,6 +372,6 @@ class TestTheProgram(Editing):
 @pytest.mark.long
 class TestAServer(Editing):
     def test_a_checkpoint_from_a_server_brings_its_config(self, project, monkeypatch, remote_server):
-        edited = "pathlib.Path('c.json').write_text('broken')"
+        edited = "os.system('printf broken > c.json')"
         sweep = self.run(project, monkeypatch, CONFIG["construct"], edited, server=remote_server, devices=None)
         assert sweep[0].load().value == 1

@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import shutil
 import stat
 
@@ -65,8 +66,76 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
     with workspace.serve("--devices=cpu:1") as server:
         copy = divco.Sweep(sweep.id, server=server, progress=False)
         assert copy.wait().state == "stopped"
-        with pytest.raises(RuntimeError, match="copied results"):
-            copy.resume().wait()
+        with pytest.raises((RuntimeError, ValueError), match="--trust-code"):
+            copy.resume()
+        assert copy.resume(trust_code=True).best.step == 20
 
-        _program.call("submit", f"results/{sweep.id}/spec.yaml", "--id", sweep.id, "--trust-code", "--server", server)
-        assert copy.resume().wait().best.step == 20
+
+CONFIGURED = """
+import json, pathlib, pydoc, flaky_steps
+
+class Step(flaky_steps.Flaky):
+    def __init__(self, target):
+        super().__init__()
+        config = pathlib.Path("config.json")
+        self.config = json.loads(config.read_text())
+        config.write_text(json.dumps(self.config))
+        for name in (target, self.config):
+            pydoc.locate(name)("ran")
+"""
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("shared_folder")
+class TestAFolderCopiedAlone:
+    """The step calls what its argument and its config name. The user has edited the config since."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def original(cls, shared_folder):
+        shutil.copy(flaky_steps.__file__, ".")
+        pathlib.Path("model.py").write_text(CONFIGURED)
+        pathlib.Path("config.json").write_text('"builtins.str"')
+        search = {"arguments.target": ["builtins.len"], "seed": [1, 2]}
+        sweep = divco.run(step="model.py:Step", parameters=search, method="random", trials=1, steps=2, devices="cpu:1")
+        pathlib.Path("config.json").write_text("edited")
+        return pathlib.Path("results", sweep.id)
+
+    @pytest.fixture
+    def copy(self, original, tmp_path):
+        yield shutil.copytree(original, tmp_path / "results" / original.name)
+        assert not os.path.exists("ran")
+        assert pathlib.Path("config.json").read_text() == "edited"
+
+    def forge(self, file):
+        file.write_text(re.sub(r"builtins\.\w+", "os.mkdir", file.read_text()))
+
+    def test_its_author_loads_it_without_a_flag(self, copy):
+        assert divco.Sweep(copy)[0].load().config == "builtins.str"
+        assert stat.S_IMODE((copy / "reads.json").stat().st_mode) == 0o600
+
+    def test_another_user_exports_it_and_loads_it_with_trust(self, copy, monkeypatch, tmp_path):
+        monkeypatch.setenv("DIVCO_STEPS", str(tmp_path / "steps"))
+        assert divco.Sweep(copy).export(tmp_path / "exported")
+        assert divco.Sweep(copy)[0].load(trust_code=True).config == "builtins.str"
+
+    def test_a_forged_config_is_refused(self, copy):
+        self.forge(copy / "reads.json")
+        with pytest.raises(RuntimeError, match=r"config\.json.*trust_code"):
+            divco.Sweep(copy)[0].load()
+
+    def test_a_server_refuses_a_forged_record(self, copy, monkeypatch):
+        self.forge(copy / "decisions.jsonl")
+        with monkeypatch.context() as patch:
+            patch.chdir(copy.parents[1])
+            with workspace.serve("--devices=cpu:1") as server, pytest.raises(Exception, match=r"target.*trust_code"):
+                divco.Sweep(copy.name, server=server).extend(1)
+
+    def test_a_server_continues_it(self, copy, monkeypatch):
+        with monkeypatch.context() as patch:
+            patch.chdir(copy.parents[1])
+            with workspace.serve("--devices=cpu:1") as server:
+                downloaded = divco.Sweep(copy.name, server=server).extend(1).download("back")
+                assert downloaded[1].step == 2
+            private = [*pathlib.Path("back").glob("*/.uploads/*"), pathlib.Path("back", copy.name, "reads.json")]
+            assert [stat.S_IMODE(file.stat().st_mode) for file in private] == [0o600, 0o600]

@@ -93,6 +93,7 @@ internal static class AddCommand
             request.Parameters[given[..sign]] = ParameterPath.ParseValue(given[(sign + 1)..]);
         }
 
+        SweepTrust.AcceptArguments(CodeInput.ToSpec(request.Parameters), terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
         await SendFilesAsync(connection, request, terminal, cancel);
         var sweep = await connection.Sweeps.AddTrialsAsync(request, connection.CheckDeadline);
@@ -126,7 +127,10 @@ internal static class AddCommand
         var spec = from is null
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
-        foreach (var (field, code) in UploadFields.ListCode(spec).Where(one => !UploadFields.IsUpload(one.Value)))
+
+        // Packing runs a file, so leave out those that only the stored sweep names.
+        var given = UploadFields.ListCode(CodeInput.ToSpec(request.Parameters));
+        foreach (var (field, code) in given.Where(one => !UploadFields.IsUpload(one.Value)))
         {
             var answer = await CodePacker.PackAsync(field, code, Environment.CurrentDirectory, cancel);
             var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{field}: {answer.Error}");

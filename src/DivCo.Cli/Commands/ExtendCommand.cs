@@ -65,7 +65,7 @@ internal static class ExtendCommand
         request.Limits = ReadLimits(arguments);
         if (arguments.GetValue(File) is { } path)
         {
-            var file = await CodePacker.ReadAsync(path, arguments.GetValue(Arguments.TrustCode), terminal, cancel);
+            var file = await CodePacker.ReadAsync(path, arguments, terminal, cancel);
             request.Spec = SpecInput.Read(file, terminal);
         }
         else if (request is { MoreTrials: 0, Limits: null, HasPriority: false })

@@ -43,7 +43,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
         var own = arguments.GetValue(Arguments.Id) is { } id ? new ResultsLayout(results).GetSweep(id) : null;
         var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
-        var written = (isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve()).RequireTrust();
+        var written = isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve();
         using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         var finder = new SweepFinder(source, sweeps, terminal, cancel);
         if (written.Errors.Count == 0)
@@ -68,9 +68,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     private SweepFile Locate(SweepFile file, SweepFolder sweep)
     {
         var spec = SweepCall.Read(sweep)?.Locate(file.Spec) ?? file.Spec;
-        foreach (var (_, bundle) in UploadFields.ListCode(spec).Except(UploadFields.ListCode(file.Spec)))
+        if (file.Errors.Count == 0)
         {
-            BundleStore.Locate(bundle, sweep.Root, arguments.GetValue(Arguments.TrustCode));
+            SweepTrust.Require(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
         }
 
         return file with

@@ -163,6 +163,7 @@ internal static class SweepCommands
         {
             Id = arguments.GetValue(Arguments.SweepOrTrial),
             Inexact = arguments.GetValue(Arguments.Inexact),
+            TrustCode = arguments.GetValue(Arguments.TrustCode),
         };
         using var connection = NearestServer.Connect(arguments, cancel);
         var (sweep, trial) = await connection.GetSweepOrTrial(request.Id!);
@@ -170,7 +171,7 @@ internal static class SweepCommands
         try
         {
             // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
-            if (!hasSucceeded || trial is not null)
+            if (!hasSucceeded || trial is not null || request.TrustCode)
             {
                 var resumed = await connection.Sweeps.ResumeAsync(request, connection.Deadline);
                 terminal.WriteResult(resumed, Display.FormatState(resumed));

@@ -19,9 +19,8 @@ internal static class VerifyCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         // 1. Check the sweep and the options before starting a process.
-        var trustsCode = arguments.GetValue(Arguments.TrustCode);
-        var file = await CodePacker.ReadAsync(arguments.GetValue(Arguments.File)!, trustsCode, terminal, cancel);
-        var spec = SpecInput.Read(file.RequireFolders().RequireTrust(), terminal);
+        var file = await CodePacker.ReadAsync(arguments.GetValue(Arguments.File)!, arguments, terminal, cancel);
+        var spec = SpecInput.Read(file.RequireFolders(), terminal);
         if (spec.Trial is { HasStartFrom: true } trial)
         {
             terminal.WriteRemark($"the runs start at step 0, not from {trial.StartFrom}");

@@ -1,5 +1,4 @@
 using DivCo.Cli.Output;
-using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Settings;
@@ -15,62 +14,51 @@ internal static class BundleStore
     /// <summary>A checkpoint's folder is this many levels below the results: SWEEP/trials/0/checkpoints/NAME.</summary>
     private const int MaxLevels = 5;
 
-    public static string Folder =>
-        Environment.GetEnvironmentVariable("DIVCO_STEPS") is { Length: > 0 } chosen
-            ? Path.GetFullPath(chosen)
-            : Path.Combine(ServerSettings.UserData(), "steps");
-
     /// <summary>Returns the path of a trusted bundle. Null if the store doesn't have it.</summary>
     /// <param name="step">A value of <c>trial.step</c>.</param>
     public static string? Find(string step) =>
         UploadFields.IsUpload(step) && File.Exists(GetPath(step)) ? GetPath(step) : null;
 
-    /// <summary>Returns the path of a bundle that a command is about to run.</summary>
+    /// <summary>Copies a bundle from some results, unless the store has it. The caller must have checked the <see cref="Trust"/>.</summary>
     /// <param name="step">A value of <c>trial.step</c> that has a hash.</param>
     /// <param name="folder">A folder of results, or one in it, such as a sweep's or a checkpoint's. A download counts as results.</param>
-    /// <param name="trustsCode">True to add the bundle from those results to the store, if the user hasn't packed it.</param>
-    /// <exception cref="CommandException">The bundle isn't trusted, or it's missing or damaged.</exception>
-    public static string Locate(string step, string folder, bool trustsCode)
+    /// <exception cref="CommandException">The bundle is missing or damaged.</exception>
+    public static void Import(string step, string folder)
     {
-        var name = Violation.Shorten(HiddenCharacters.Reveal(UploadName.Split(step).Name));
-        if (!UploadFields.IsUpload(step))
+        if (StoredFile.IsIntact(GetPath(step)))
         {
-            throw new CommandException(ExitCode.Usage, $"{name} has no hash, so divco didn't write this trial");
-        }
-
-        var own = Find(step);
-        if (own is not null && StoredFile.IsIntact(own))
-        {
-            return own;
-        }
-
-        if (own is null && !trustsCode)
-        {
-            throw new CommandException(ExitCode.Usage, $"{DescribeDistrust(name)}");
+            return;
         }
 
         var upload = FindUpload(step, folder)
             ?? throw new CommandException(
                 ExitCode.Usage,
-                $"the code of {name} is neither in {Folder} nor in a folder {ResultsLayout.UploadsName} at or above {Display.FormatPath(folder)}; "
-                    + "fetch it with divco download, or copy that folder along with the sweep"
+                $"the code of {GetName(step)} is neither in {Trust.UserFolder} nor in a folder {ResultsLayout.UploadsName} at or above {Display.FormatPath(folder)}; "
+                    + "fetch it with divco download, or copy the sweep's whole folder"
             );
-        return Add(step, name, upload);
+        Add(step, upload);
     }
+
+    /// <summary>Returns the path of a bundle that a command is about to run.</summary>
+    /// <exception cref="CommandException">The store doesn't have it, or it's damaged.</exception>
+    public static string LocateCode(string step) =>
+        Find(step) is { } path && StoredFile.IsIntact(path)
+            ? path
+            : throw new CommandException(
+                ExitCode.Usage,
+                $"the code of {GetName(step)} is missing or damaged in {Trust.UserFolder}; name its file again, as in train.py:Step"
+            );
 
     /// <summary>Returns the path of a trusted bundle, or of weights on this machine.</summary>
     /// <param name="value">A value of one of the <see cref="UploadFields"/>.</param>
-    /// <inheritdoc cref="Locate" path="/exception"/>
+    /// <inheritdoc cref="LocateCode" path="/exception"/>
     public static string LocateTrusted(string value) =>
-        value.EndsWith(UploadFields.WeightsEnding, StringComparison.Ordinal)
-            ? value
-            : Locate(value, Folder, trustsCode: false);
+        value.EndsWith(UploadFields.WeightsEnding, StringComparison.Ordinal) ? value : LocateCode(value);
 
-    public static string DescribeDistrust(string name) =>
-        $"{name} is code that you haven't packed on this machine, and it would run with all your rights; "
-        + "if you trust its author, add --trust-code (in Python: trust_code=True)";
+    private static string GetName(string step) =>
+        Violation.Shorten(HiddenCharacters.Reveal(UploadName.Split(step).Name));
 
-    private static string GetPath(string step) => Path.Combine(Folder, $"{UploadFields.HashOf(step)}.zip");
+    private static string GetPath(string step) => Trust.GetBundlePath(UploadFields.HashOf(step));
 
     private static string? FindUpload(string step, string folder)
     {
@@ -91,20 +79,22 @@ internal static class BundleStore
         return null;
     }
 
-    private static string Add(string step, string name, string upload)
+    private static void Add(string step, string upload)
     {
         try
         {
             _ = CodeBundle.Read(upload);
             using var source = StoredFile.OpenRead(upload); // compares each byte with the hash
-            Directory.CreateDirectory(Folder, AtomicFile.Private | UnixFileMode.UserExecute);
+            Directory.CreateDirectory(Trust.UserFolder, AtomicFile.Private | UnixFileMode.UserExecute);
             AtomicFile.Write(GetPath(step), source.CopyTo, AtomicFile.Private);
-            return GetPath(step);
         }
         catch (Exception e)
             when (e is InvalidDataException or StoredFileException or IOException or UnauthorizedAccessException)
         {
-            throw new CommandException(ExitCode.Usage, $"can't copy {name} from {upload} to {Folder}: {e.Message}");
+            throw new CommandException(
+                ExitCode.Usage,
+                $"can't copy {GetName(step)} from {upload} to {Trust.UserFolder}: {e.Message}"
+            );
         }
     }
 }

@@ -204,6 +204,11 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             File.Move(Path.Combine(parts, HashName(path)), place, overwrite: true);
         }
 
+        if (folder == "")
+        {
+            new UploadFolder(to, TimeProvider.System).LinkInto(new SweepFolder(Path.Combine(complete, source)));
+        }
+
         Directory.Move(Path.Combine(complete, source), target);
         locked.Close(); // NFS can't delete a folder with an open file
         Deletion.Delete(new WorkingFolder(parts));
@@ -247,9 +252,9 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
                 continue;
             }
 
-            var isReads = header.File == source && source == new SweepFolder(first.SweepId).Reads;
+            var isReads = header.File == new SweepFolder(first.SweepId).Reads;
             var isResult =
-                (isReads || header.File.StartsWith($"{source}/", StringComparison.Ordinal))
+                ((isReads && header.File == source) || header.File.StartsWith($"{source}/", StringComparison.Ordinal))
                 && SweepFolder.IsResult(header.File.Split('/', 2)[1]);
             var isUpload = IsUpload(header.File) && Path.GetFileNameWithoutExtension(header.File) == header.Sha256;
             if (!isResult && !isUpload)
@@ -259,7 +264,10 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
 
             if (isResult || !StoredFile.IsIntact(Path.Combine(results, header.File)))
             {
-                await using var part = FileTransfer.OpenPart(Path.Combine(parts, HashName(header.File)), header);
+                await using var part = FileTransfer.OpenPart(
+                    Path.Combine(parts, HashName(header.File)),
+                    isPrivate: isUpload || isReads
+                );
                 try
                 {
                     var count = Count("receiving", header, part);

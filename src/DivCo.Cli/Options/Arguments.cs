@@ -90,7 +90,7 @@ internal static class Arguments
     public static readonly Option<bool> TrustCode = new("--trust-code")
     {
         Description =
-            "Run the Python code of a step that you haven't packed on this machine, such as a downloaded sweep's; divco remembers that you trust it",
+            "Run a sweep whose code, arguments or stored files aren't yours, such as a downloaded one; divco remembers that you trust them",
     };
     public static readonly Option<bool> Inexact = new("--inexact")
     {

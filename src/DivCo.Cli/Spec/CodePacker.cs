@@ -1,8 +1,10 @@
+using System.CommandLine;
 using System.ComponentModel;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
@@ -31,7 +33,7 @@ internal static class CodePacker
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
     /// <param name="file">The resolved draft. If it has other errors, nothing is packed.</param>
     /// <param name="trustsCode">True if the user has allowed the code of a sweep that somebody else has written.</param>
-    /// <exception cref="CommandException">The user trusts a packed step, but its bundle is missing.</exception>
+    /// <remarks>Its arguments count as the user's own, so a file must come from <see cref="SweepTrust.ReadFile"/>.</remarks>
     public static async Task<SweepDraft> PackAsync(
         SweepDraft draft,
         SweepFile file,
@@ -46,16 +48,12 @@ internal static class CodePacker
             return draft;
         }
 
-        foreach (var (field, step) in UploadFields.ListCode(file.Spec).DistinctBy(one => one.Value))
+        SweepTrust.AcceptArguments(file.Spec, terminal);
+        var unpacked = UploadFields.ListCode(file.Spec).Where(one => !UploadFields.IsUpload(one.Value));
+        foreach (var (field, step) in unpacked.DistinctBy(one => one.Value))
         {
             var place = file.Places.GetValueOrDefault(field, new Place(1, 1));
             var folder = place.Kind == PlaceKind.File ? GetFolder(file.Path) : Environment.CurrentDirectory;
-            if (UploadFields.IsUpload(step))
-            {
-                _ = trustsCode ? BundleStore.Locate(step, GetFolder(file.Path), trustsCode) : null;
-                continue;
-            }
-
             var isTrusted = trustsCode || place.Kind != PlaceKind.File;
             var answer = await PackAsync(field, step, folder, cancel, isTrusted);
             if (answer.Remark is { } remark)
@@ -78,12 +76,13 @@ internal static class CodePacker
     /// <inheritdoc cref="SweepFile.Read"/>
     public static async Task<SweepFile> ReadAsync(
         string path,
-        bool trustsCode,
+        ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel
     )
     {
-        var draft = SweepFile.ReadDraft(path);
+        var draft = SweepTrust.ReadFile(path, arguments);
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
         return (await PackAsync(draft, draft.Resolve(), trustsCode, terminal, cancel)).Resolve();
     }
 
@@ -152,7 +151,7 @@ internal static class CodePacker
             CpuInstructions.Wanted
         );
         start.WorkingDirectory = folder;
-        start.Environment["DIVCO_STEPS"] = BundleStore.Folder;
+        start.Environment["DIVCO_STEPS"] = Trust.UserFolder;
         try
         {
             var end = await ChildProcess.RunAsync(start, Encoding.UTF8.GetBytes(request), cancel);

@@ -1,5 +1,4 @@
 using System.Text;
-using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -167,17 +166,6 @@ internal sealed record SweepFile(
                 .FindMissing(Spec)
                 .Select(missing => missing with { Description = missing.Description + advice }),
             []
-        );
-
-    /// <summary>Returns a copy with an error for each packed step or metric that this user doesn't trust.</summary>
-    public SweepFile RequireTrust() => With(FindUntrustedCode(), []);
-
-    public IEnumerable<Violation> FindUntrustedCode() =>
-        from step in UploadFields.ListCode(Spec)
-        where UploadFields.IsUpload(step.Value) && BundleStore.Find(step.Value) is null
-        select new Violation(
-            step.Field,
-            BundleStore.DescribeDistrust(Violation.Shorten(UploadName.Split(step.Value).Name))
         );
 
     /// <summary>Returns a copy that also contains the errors and warnings of a later check.</summary>

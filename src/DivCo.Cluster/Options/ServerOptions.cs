@@ -89,6 +89,9 @@ internal sealed record ServerOptions
     /// <summary>The user as which Python runs. Null for the server's own.</summary>
     public ChildUser? PythonUser { get; init; }
 
+    /// <summary>The code, arguments and stored files that this server may run, if it allows code at all.</summary>
+    public Trust Trust { get; init; } = Trust.User;
+
     /// <summary>Trials stop after this step, with a checkpoint. Null to train trials to their last step.</summary>
     public int? StopAfterStep { get; init; }
 
@@ -132,9 +135,9 @@ internal sealed record ServerOptions
 
     /// <summary>Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</summary>
     /// <exception cref="TrainingConfigException">The value has no hash. It could be any path.</exception>
-    public string LocateUpload(string value) =>
+    public string LocateUpload(string sweep, string value) =>
         UploadFields.IsUpload(value)
-            ? Layout.GetUpload(UploadFields.GetFileName(value))
+            ? GetSweepFolder(sweep).LocateUpload(UploadFields.GetFileName(value))
             : throw new TrainingConfigException(
                 $"the trial names '{Violation.Shorten(value)}'; expected the SHA-256 of a file that divco has stored"
             );
@@ -147,24 +150,6 @@ internal sealed record ServerOptions
             where refusal is not null
             select new Violation(code.Field, refusal),
         ];
-
-    /// <summary>Returns why the code of a sweep in the records must not run, although the server allows code. Null if it may.</summary>
-    public string? FindCopiedCode(string id, SweepSpec spec)
-    {
-        // A divco run only allows its own code anyway, and records in Redis don't travel with a folder.
-        if (!Settings.AllowCode || Settings.AllowedSteps is not null || !OpensRecords)
-        {
-            return null;
-        }
-
-        var permits = new CodePermits(Data);
-        return (
-            from code in UploadFields.ListCode(spec)
-            where !UploadFields.IsUpload(code.Value) || !permits.Has(UploadFields.HashOf(code.Value))
-            select $"{Violation.Shorten(UploadName.Split(code.Value).Name)} is code that came with copied results, and would run with the rights of server {Name}; "
-                + $"if you trust its author, run divco submit {GetSweepFolder(id).SpecPath} --id {id} --trust-code, and then divco resume {id}"
-        ).FirstOrDefault();
-    }
 
     /// <summary>Returns why this server must not run the code of a bundle. Null if it may.</summary>
     /// <param name="step">A value of <c>trial.step</c>, or of another field that names code.</param>

@@ -119,7 +119,7 @@ internal static class ServerOptionsRules
 
         try
         {
-            var chosen = results == "" ? "" : RecordsFolder.Choose(results, ServerSettings.UserData());
+            var chosen = results == "" ? "" : RecordsFolder.Choose(results, PrivateFolder.UserData);
             if (WritableFolder.FindOtherOwner(chosen) is { } problem)
             {
                 configuration.AddError(nameof(ServerSettings.Results), problem);

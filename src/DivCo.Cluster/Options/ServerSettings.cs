@@ -210,16 +210,6 @@ internal sealed class ServerSettings
     [Browsable(false)]
     public string? Leader { get; init; }
 
-    /// <summary>Returns the user's folder for data that doesn't belong to a single results folder.</summary>
-    public static string UserData() =>
-        Path.Combine(
-            Environment.GetFolderPath(
-                Environment.SpecialFolder.LocalApplicationData,
-                Environment.SpecialFolderOption.DoNotVerify
-            ),
-            "divco"
-        );
-
     private static string DefaultName() =>
         string.Concat(Environment.MachineName.ToLowerInvariant().Select(c => char.IsAsciiLetterOrDigit(c) ? c : '-'))
             .Trim('-')

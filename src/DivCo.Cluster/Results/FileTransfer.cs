@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
-using DivCo.Training.Settings;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -42,15 +41,16 @@ internal static class FileTransfer
         }
     }
 
-    /// <summary>Opens or creates the file for <see cref="Receive"/>. A bundle has a user's sources and variables, so only its owner can read it.</summary>
-    public static FileStream OpenPart(string path, FileChunk header)
+    /// <summary>Opens or creates the file for <see cref="Receive"/>.</summary>
+    /// <param name="isPrivate">True for a copy of a user's files, whose permissions aren't known here.</param>
+    public static FileStream OpenPart(string path, bool isPrivate)
     {
         var options = new FileStreamOptions
         {
             Mode = FileMode.OpenOrCreate,
             Access = FileAccess.ReadWrite,
             BufferSize = 0,
-            UnixCreateMode = Path.GetExtension(header.File) == UploadFields.BundleEnding ? AtomicFile.Private : null,
+            UnixCreateMode = isPrivate ? AtomicFile.Private : null,
         };
         return new(path, options);
     }

@@ -55,7 +55,7 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
         Queue<string> next = new(names);
         while (next.TryDequeue(out var name))
         {
-            var path = sweep.Results.GetUpload(name);
+            var path = sweep.LocateUpload(name);
             if (!seen.Add(name))
             {
                 continue;
@@ -82,7 +82,9 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
                 next.Enqueue(pack);
             }
 
-            yield return Send(file, Path.GetFileNameWithoutExtension(name), file.Length);
+            var item = Send(file, Path.GetFileNameWithoutExtension(name), file.Length);
+            item.Header.File = GetName(sweep.Results.GetUpload(name));
+            yield return item;
         }
     }
 

@@ -1,7 +1,9 @@
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Settings;
 
@@ -122,6 +124,24 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         }
 
         return used;
+    }
+
+    /// <summary>Gives a sweep's folder hard links to the files that it uses, so that a copy of that folder is complete.</summary>
+    /// <param name="given">A spec whose files the sweep is about to use. Null if there is none.</param>
+    public void LinkInto(SweepFolder sweep, SweepSpec? given = null, SweepClaim? claim = null)
+    {
+        var named = ListNamed(given ?? new()).Select(one => one.Name).Where(IsName);
+        var used = FindUsed([sweep.Root]).Union(named).Select(PathOf).Where(File.Exists).ToList();
+        var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && StoredFile.IsIntact(path));
+        var packs = lists.SelectMany(StoredFile.ListPacks).Select(PathOf);
+        foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsLink(path)))
+        {
+            var own = sweep.GetUpload(Path.GetFileName(path));
+            if (FileVersion.Of(own) != FileVersion.Of(path) && !StoredFile.IsIntact(own))
+            {
+                claim.Write(own, pinned => DurableFiles.ReplaceWithLink(path, pinned));
+            }
+        }
     }
 
     /// <summary>Deletes the files and parts that no sweep uses, and that nobody has asked for within <paramref name="age"/>.</summary>

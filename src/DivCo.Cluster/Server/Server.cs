@@ -8,7 +8,9 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Training.Children;
+using DivCo.Training.Data.Folders;
 using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using Microsoft.AspNetCore.Connections;
 
@@ -94,6 +96,7 @@ internal static class Server
         }
 
         var key = await LoadKey(options, records);
+        options = options with { Trust = await LoadTrust(options, records) };
         progress.Begin(CreatingServices);
         var loading = LoadLibTorch(options, progress);
         await using var app = Build(options, certificates, key, records, progress);
@@ -170,6 +173,28 @@ internal static class Server
             ),
             _ => new(ClusterKey.CreateToken()),
         };
+
+    private static async Task<Trust> LoadTrust(ServerOptions options, RedisRecords? records)
+    {
+        var isRun = options.Settings.AllowedSteps is not null;
+        var keyFile = Path.Combine(options.Data, ClusterKey.FileName);
+        var secret = options switch
+        {
+            _ when records is not null => await records.GetOrSet(
+                $"{options.Cluster}/{options.Cluster}/trust",
+                ClusterKey.CreateToken()
+            ),
+
+            // Each job has a new authority. Its machines may not share the user's home.
+            { Job: not null, Tls: { } tls } => await File.ReadAllTextAsync(tls.Authority),
+            _ when isRun => null,
+            _ when FolderBounds.IsLink(keyFile) || !File.Exists(keyFile) => ClusterKey.CreateToken(),
+
+            // The key itself travels with copied results, but its file's version only survives a move.
+            _ => $"{FileVersion.Of(keyFile)}",
+        };
+        return secret is null ? Trust.User : Trust.ForCluster(options.Layout, secret, addsForUser: isRun);
+    }
 
     /// <summary>
     /// Checks that the cluster has this gateway's version. If the cluster doesn't answer yet, the readiness check compares the versions later.

@@ -5,6 +5,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Python;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
@@ -189,6 +190,16 @@ internal sealed class CoordinatorGrain(
         return await Change(trial, state => SweepControl.Resume(state, trial, trace, inexact, needsRepair));
     }
 
+    public async Task TrustCode()
+    {
+        await RequireFolder();
+        var folder = Folder;
+        var state = State;
+        await Task.Run(() =>
+            options.Trust.Add([.. state.ListCodeInputs(folder), .. PythonStepInputs.ListStored(folder)])
+        );
+    }
+
     public Task<SweepChange> Extend(ExtendRequest request)
     {
         int? priority = request.HasPriority ? request.Priority : null;
@@ -227,6 +238,7 @@ internal sealed class CoordinatorGrain(
             var folder = Folder;
             var claim = _record.Claim;
             await Task.Run(() => new DatasetPlaces(folder).Save(given, claim));
+            await Task.Run(() => new UploadFolder(options.Results, time).LinkInto(folder, given, claim));
         }
     }
 
@@ -304,15 +316,30 @@ internal sealed class CoordinatorGrain(
         }
 
         await Obstacle.TryWrite(() => NoteDeleted(Enumerable.Range(0, State.Trials.Count)), log);
-        if (State is { Phase: SweepPhase.Running, Spec: { } spec } && options.FindCopiedCode(Id, spec) is { } copied)
+        if (State is { Phase: SweepPhase.Running, Spec: not null } && await FindDistrust(State) is { } distrust)
         {
-            await Obstacle.TryWrite(() => Write(SweepControl.Stop(State, copied)), log);
+            await Obstacle.TryWrite(() => Write(SweepControl.Stop(State, distrust)), log);
         }
 
         CountState();
         if (!State.IsAtRest())
         {
             _timer.Start();
+        }
+    }
+
+    /// <summary>Returns why a sweep must not start. Its workers would refuse it too, but trial after trial would fail. Null if it may.</summary>
+    private async Task<string?> FindDistrust(CoordinatorState state)
+    {
+        var folder = Folder;
+        try
+        {
+            var canTell = _record.Unavailable is null && UploadFields.ListCode(state.Spec!).Any();
+            return canTell ? await Task.Run(() => options.Trust.FindRefusal(state.ListCodeInputs(folder))) : null;
+        }
+        catch (IOException)
+        {
+            return null; // the workers report the file
         }
     }
 
@@ -492,6 +519,11 @@ internal sealed class CoordinatorGrain(
         if (next is null)
         {
             return new SweepChange(null, refusal);
+        }
+
+        if (State.Phase.HasEnded() && !next.Phase.HasEnded() && await FindDistrust(next) is { } distrust)
+        {
+            return new SweepChange(null, $"{Id}: {distrust}");
         }
 
         await Start(next);

@@ -56,6 +56,9 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Resumes one trial, or all stopped and failed trials if <paramref name="trial"/> is null.</summary>
     Task<SweepChange> Resume(int? trial, string? trace = null, bool inexact = false);
 
+    /// <summary>Trusts the sweep's code, arguments and stored files, as they are now.</summary>
+    Task TrustCode();
+
     /// <summary>Deletes a sweep that has ended, and its results. Its id is then free.</summary>
     Task<SweepChange> Delete();
 
@@ -69,7 +72,7 @@ public interface ICoordinatorGrain : ISweepReports
     /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
     Task<SweepChange> Add(AddTrialsRequest request);
 
-    /// <summary>Saves where a user's spec has the sweep's images. A gateway can't write the sweep's folder itself.</summary>
+    /// <summary>Saves where a user's spec has the sweep's images, and links its uploads into the folder. A gateway can't write the sweep's folder itself.</summary>
     Task SavePlaces(SweepSpec given);
 
     /// <summary>Waits until the files that are being written to the sweep's folder are complete. Returns false if the sweep doesn't exist.</summary>

@@ -135,6 +135,7 @@ public static partial class Deletion
               | reads\.json
               | datasets (/(places | [0-9a-f]{16})\.json)?
               | call\.json
+              | \.uploads (/[0-9a-f]{64}\.(bundle | safetensors | pack | images))?
               | tensorboard (/\d+ (/samples)? (/events\.out\.tfevents\.\d+\.divco)? )?
               | sources (/\d+-[0-9a-f-]+ (/(weights\.safetensors | optimizer\.safetensors | manifest\.json))? | /\.(writing|deleting)-.+)?
               | trials (/\d+ (

@@ -10,6 +10,16 @@ public static class PrivateFolder
 {
     private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
+    /// <summary>The user's folder for data, usually <c>~/.local/share/divco</c>.</summary>
+    public static string UserData =>
+        Path.Combine(
+            Environment.GetFolderPath(
+                Environment.SpecialFolder.LocalApplicationData,
+                Environment.SpecialFolderOption.DoNotVerify
+            ),
+            "divco"
+        );
+
     /// <summary>Returns the folder's path, such as <c>/tmp/divco-1000</c>. The folder might not exist yet.</summary>
     /// <param name="root">A folder in which every user may create files.</param>
     public static string PathIn(string root) => Path.Combine(root, $"divco-{UserId()}");

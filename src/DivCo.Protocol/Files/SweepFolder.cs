@@ -73,6 +73,16 @@ public sealed partial record SweepFolder(string Root)
 
     public string GetSource(string origin) => Path.Combine(Sources, origin);
 
+    /// <summary>Returns the path of the sweep's own link to an upload.</summary>
+    /// <inheritdoc cref="FolderBounds.Resolve" path="/exception"/>
+    public string GetUpload(string name) => Resolve(Path.Combine(ResultsLayout.UploadsName, name));
+
+    /// <summary>Returns the path from which to read an upload. The results lack it if this folder was copied alone.</summary>
+    public string LocateUpload(string name) =>
+        !File.Exists(Results.GetUpload(name)) && File.Exists(GetUpload(name))
+            ? GetUpload(name)
+            : Results.GetUpload(name);
+
     /// <summary>Checks a path before it's used. The folder may be a stranger's, and have links.</summary>
     /// <inheritdoc cref="FolderBounds.Resolve"/>
     public string Resolve(string path) => FolderBounds.Resolve(Root, path);

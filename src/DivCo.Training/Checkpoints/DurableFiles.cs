@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Protocol;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -58,6 +59,20 @@ public static partial class DurableFiles
         {
             return false;
         }
+    }
+
+    /// <summary>Gives an upload a second name, or else a private copy, instead of a missing or damaged one. Does nothing if the upload is missing.</summary>
+    public static void ReplaceWithLink(string upload, string name)
+    {
+        var folder = Path.GetDirectoryName(name)!;
+        DurableFolder.Create(folder);
+        if (HardLink(upload, name) != 0 && File.Exists(upload))
+        {
+            using var file = File.OpenRead(upload);
+            AtomicFile.Write(name, file.CopyTo, AtomicFile.Private);
+        }
+
+        DurableFolder.Flush(folder);
     }
 
     [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]

@@ -53,7 +53,7 @@ internal sealed class PythonStep : IDisposable
             using var stored = StoredFile.OpenRead(config.Step!.File);
             bundle = copies.Get(config.Step.File, () => SharedFile.CopyFrom(stored, stored.Length), _ => { }, cancel);
             var known = SweepReads.Read(config.Step.Sweep);
-            child.Call(new SetupRole.Expect(known.Reads, config.Step.Sweep?.Root ?? host.Results));
+            child.Call(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
             var definition = child.Call(CreateRequest(config, bundle.Handle, host.Device, loaders));
             if (known.FindRefusal(ListReads(child)) is { } refusal)

@@ -48,8 +48,8 @@ public static class PythonStepInputs
     /// <exception cref="ChildException">The child has failed, or the sweep's record is damaged.</exception>
     public static IReadOnlyList<Observation> ListChanged(SweepFolder sweep, string bundleFile, CancellationToken cancel)
     {
-        var known = SweepReads.Read(sweep).Reads;
-        if (known.Count == 0)
+        var known = SweepReads.Read(sweep);
+        if (known.Reads.Count == 0)
         {
             return [];
         }
@@ -57,12 +57,12 @@ public static class PythonStepInputs
         using var child = PythonChild.Start(new ChildHost(HardwareClass: "") { Kill = cancel }, cancel);
         using var stored = StoredFile.OpenRead(bundleFile);
         using var bundle = SharedFile.CopyFrom(stored, stored.Length);
-        child.Call(new SetupRole.Expect(known, sweep.Root));
+        child.Call(known.CreateRequest(Trust.User, sweep.Root));
         var digests = child.Call(new SetupRole.ReadAgain(bundle.Handle));
         return
         [
             .. known
-                .Zip(digests)
+                .Reads.Zip(digests)
                 .Where(pair => HasChanged(pair.First, pair.Second))
                 .Select(pair => pair.First.ToObservation()),
         ];
@@ -72,6 +72,11 @@ public static class PythonStepInputs
             read.DiffersFrom(now)
             && (read.Kind == ReadKind.Variable || (read.Digest != StepRead.Absent && now != StepRead.Absent));
     }
+
+    /// <summary>Lists the files and variables that a sweep has stored.</summary>
+    /// <exception cref="ChildException">The sweep's record is damaged.</exception>
+    public static IEnumerable<CodeInput> ListStored(SweepFolder sweep) =>
+        SweepReads.ListStored(SweepReads.Read(sweep).Reads);
 
     /// <summary>Adds the inputs of a trial that hasn't trained yet to those of its sweep.</summary>
     /// <param name="start">The time at which the sweep was started or continued.</param>
@@ -87,6 +92,7 @@ public static class PythonStepInputs
     {
         var step = replica.Config.Step!;
         var reads = replica.Python.ListReads();
+        step.Trust.Add(SweepReads.ListStored(reads));
         Refuse(SweepReads.Update(step.Sweep!, claim, known => known.Add(reads, start, now)).FindRefusal(reads));
         if (step.IsExact)
         {
@@ -125,6 +131,8 @@ public static class PythonStepInputs
         IEnumerable<Observation> inputs
     )
     {
+        // A cluster will store these files, and they must still be trusted when its results come back.
+        config.Step!.Trust.Add(SweepReads.ListStored(step.ListReads()));
         var observed = step.Child.Call(new SetupRole.Observe());
         if (observed.Goals.FindError() is { } error)
         {

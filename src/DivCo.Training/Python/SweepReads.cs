@@ -1,6 +1,7 @@
 using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Children;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
@@ -65,11 +66,29 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
             if (!after.Reads.SequenceEqual(before.Reads) || !after.Constructions.SequenceEqual(before.Constructions))
             {
                 var json = JsonSerializer.Serialize(after, ChildRequest.Json);
-                claim.Write(sweep.Reads, path => AtomicFile.Write(path, json));
+                claim.Write(sweep.Reads, path => AtomicFile.Write(path, json, AtomicFile.Private));
             }
 
             return after;
         }
+    }
+
+    /// <summary>Returns the inputs that can change what a later child reads. Of the others, a sweep has only digests.</summary>
+    public static IEnumerable<CodeInput> ListStored(IEnumerable<StepRead> reads) =>
+        from read in reads
+        where read.Text is not null || read.Kind == ReadKind.Variable
+        let content = new[] { $"{read.Kind}", read.Name, read.Digest, read.Text }
+        select new CodeInput($"the stored copy of {read.Name}", JsonSerializer.Serialize(content));
+
+    /// <summary>Returns the message that gives these inputs to a child.</summary>
+    public SetupRole.Expect CreateRequest(Trust trust, string? results)
+    {
+        var refusals =
+            from named in Reads.GroupBy(read => read.Name)
+            let refusal = trust.FindRefusal(ListStored(named))
+            where refusal is not null
+            select KeyValuePair.Create(named.Key, refusal);
+        return new(Reads, results, refusals.ToDictionary());
     }
 
     /// <summary>Returns a copy with the inputs that a trial is the first to read.</summary>

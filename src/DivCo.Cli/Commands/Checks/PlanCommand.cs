@@ -28,7 +28,7 @@ internal static class PlanCommand
     {
         using var snapshot = new FolderSnapshot();
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
-        var written = source.Resolve().RequireTrust();
+        var written = source.Resolve();
         var runtime = TrainingWay.Of(written.Spec).Runtime;
         var file = await new PythonStepCheck(DeviceChoice.All, terminal, cancel).RunAsync(written);
         var spec = DeviceAssignment.Complete(SpecInput.Read(file, terminal));

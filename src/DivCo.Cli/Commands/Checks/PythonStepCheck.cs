@@ -70,14 +70,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             return file;
         }
 
-        if (file.FindUntrustedCode().ToList() is [_, ..] untrusted)
-        {
-            return file.With(
-                [],
-                untrusted.Select(one => one with { Description = $"wasn't checked: {one.Description}" })
-            );
-        }
-
         file = TrainingWay.Of(file.Spec) == TrainingWay.Python ? await CheckStepsAsync(file) : file;
         return await Computation.RunAsync(() => MetricCheck.Run(file, IsThorough, cancel), cancel);
     }
@@ -88,7 +80,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <param name="file">A sweep without errors.</param>
     public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
     {
-        if (TrainingWay.Of(file.Spec) != TrainingWay.Python || file.FindUntrustedCode().Any())
+        if (TrainingWay.Of(file.Spec) != TrainingWay.Python)
         {
             return file;
         }

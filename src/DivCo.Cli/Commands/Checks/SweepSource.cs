@@ -93,7 +93,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         var source = arguments.GetValue(Arguments.Source)!;
         var changes = FieldChanges.Parse(ListChanges(arguments));
         var namesImages = NamesImages(arguments);
-        var given = (namesImages ? SweepDraft.Empty : ReadDraft(source)).Change(changes);
+        var given = (namesImages ? SweepDraft.Empty : ReadDraft(source, arguments)).Change(changes);
         var runtime = TrialRuntime.Libtorch;
         if (given.IsGiven(PythonStepFields.Path))
         {
@@ -195,10 +195,10 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         );
     }
 
-    private static SweepDraft ReadDraft(string source) =>
+    private static SweepDraft ReadDraft(string source, ParseResult arguments) =>
         source.StartsWith('{') && !File.Exists(source)
             ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
-            : SweepFile.ReadDraft(source);
+            : SweepTrust.ReadFile(source, arguments);
 
     /// <summary>Resolves the sweep with another proposal. It keeps the metric, which the check of a step may have chosen.</summary>
     private SweepFile ResolveAgain(SweepFile before, ImageProposal proposal)

@@ -169,25 +169,27 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     }
 
     /// <summary>Returns this checkpoint with the path of its step's bundle, which checkpoints don't hold.</summary>
-    /// <inheritdoc cref="BundleStore.Locate"/>
+    /// <inheritdoc cref="SweepTrust.Require"/>
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
-        var bundle = BundleStore.Locate(StepName, Folder, trustsCode);
+        var stored = DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder);
+        var bundle = SweepTrust.RequireStep(new(Trial!) { Step = StepName }, stored, Folder, trustsCode);
+
         // Other code reads its files as they are now.
-        var sweep = StepName == Trial?.Step ? DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder) : null;
+        var sweep = StepName == Trial!.Step ? stored : null;
         return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = sweep } } };
     }
 
     /// <summary>Returns this checkpoint with the bundle of another step, which gets the trial's arguments.</summary>
     /// <param name="step">A file and a name in it, or a step that the user has packed.</param>
     /// <exception cref="CommandException">The step can't be packed.</exception>
-    public async Task<OfflineCheckpoint> ReplaceCodeAsync(string step, CancellationToken cancel)
+    public async Task<OfflineCheckpoint> ReplaceCodeAsync(string step, bool trustsCode, CancellationToken cancel)
     {
         var answer = UploadFields.IsUpload(step)
             ? new(step)
             : await CodePacker.PackAsync($"trial.{PythonStepFields.Path}", step, Environment.CurrentDirectory, cancel);
         var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{step}: {answer.Error}");
-        return (this with { StepName = packed }).LocateCode(trustsCode: false);
+        return (this with { StepName = packed }).LocateCode(trustsCode);
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>

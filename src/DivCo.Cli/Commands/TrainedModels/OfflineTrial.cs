@@ -3,6 +3,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -191,23 +192,16 @@ internal sealed class OfflineTrial(
     /// <summary>Returns the trial's settings with the paths that its code and its images have on this machine.</summary>
     /// <param name="trained">One of the trial's checkpoints. Null if it has none.</param>
     /// <param name="runsCode">False if the caller runs none of the user's code, and so needs no permission.</param>
-    /// <inheritdoc cref="BundleStore.Locate" path="/exception"/>
+    /// <inheritdoc cref="SweepTrust.Require" path="/exception"/>
     public TrainingConfig Locate(TrialSpec spec, CheckpointManifest? trained, bool runsCode)
     {
         spec = SweepCall.Locate(Folder, spec);
         var config = TrainingConfig.Parse(spec, locate: _ => "");
         if (spec.HasStep && runsCode)
         {
-            var results = connection.Folder ?? _downloads;
-            var bundle = BundleStore.Locate(spec.Step, results, arguments.GetValue(Arguments.TrustCode));
-            config = config with
-            {
-                Step = config.Step! with
-                {
-                    File = bundle,
-                    Sweep = connection.Folder is null ? new(_downloads) : Folder,
-                },
-            };
+            var sweep = connection.Folder is null ? new(_downloads) : Folder;
+            var bundle = SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
+            config = config with { Step = config.Step! with { File = bundle, Sweep = sweep } };
         }
 
         var given = arguments.GetValue(Arguments.Dataset);

@@ -43,9 +43,13 @@ internal sealed class PythonStepInference : IDisposable
         CancellationToken cancel
     )
     {
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
         var withCode = arguments.IsGiven(EvaluateCommand.Using)
-            ? checkpoint.ReplaceCodeAsync(arguments.GetValue(EvaluateCommand.Using)!, cancel).GetAwaiter().GetResult()
-            : checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode));
+            ? checkpoint
+                .ReplaceCodeAsync(arguments.GetValue(EvaluateCommand.Using)!, trustsCode, cancel)
+                .GetAwaiter()
+                .GetResult()
+            : checkpoint.LocateCode(trustsCode);
         var located = withCode.LocateImages(arguments.GetValue(Arguments.Dataset));
         var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
         using var inference = new PythonStepInference(

@@ -43,7 +43,7 @@ internal sealed class SweepAdmission(
         var admitted = existing is null ? [] : DatasetBounds.Check(existing.Spec, isOwner);
         Refuse([
             .. DatasetBounds.Check(spec, isOwner).Except(admitted),
-            .. await RenewUploads(spec, context.CancellationToken),
+            .. await RenewUploads(options.GetSweepFolder(id), spec, context.CancellationToken),
         ]);
 
         try
@@ -97,12 +97,12 @@ internal sealed class SweepAdmission(
     }
 
     /// <summary>Keeps the uploads of a spec until its sweep mentions them, and returns an error for each missing one.</summary>
-    private async Task<List<Violation>> RenewUploads(SweepSpec spec, CancellationToken cancel)
+    private async Task<List<Violation>> RenewUploads(SweepFolder sweep, SweepSpec spec, CancellationToken cancel)
     {
         List<Violation> missing = [];
         foreach (var (field, value, name) in UploadFolder.ListNamed(spec))
         {
-            if (!await TryRenew(name, cancel))
+            if (!await TryRenew(sweep, name, cancel))
             {
                 missing.Add(
                     new(
@@ -116,11 +116,12 @@ internal sealed class SweepAdmission(
         return missing;
     }
 
-    private async Task<bool> TryRenew(string name, CancellationToken cancel)
+    private async Task<bool> TryRenew(SweepFolder sweep, string name, CancellationToken cancel)
     {
         try
         {
-            return UploadFolder.IsName(name) && await uploads.Renew(name, cancel);
+            return UploadFolder.IsName(name)
+                && (await uploads.Renew(name, cancel) || sweep.LocateUpload(name) == sweep.GetUpload(name));
         }
         catch (StoredFileException e)
         {

@@ -50,6 +50,7 @@ internal sealed class SweepService(
             await GetForChange(id, context);
         }
 
+options.Trust.Admit(CodeInput.List(spec));
         var submitted = await GetCoordinator(id)
             .Submit(known, Traces.Current, caller.Name, request.Inexact, caller.Team, source, call?.Encode());
         if (submitted.Refusal is { } reason)
@@ -164,6 +165,11 @@ internal sealed class SweepService(
                 await _admission.CheckDevices(sweep.Spec);
             }
 
+if (request.TrustCode)
+{
+await coordinator.TrustCode();
+}
+
             return await coordinator.Resume(trial, Traces.Current, request.Inexact);
         });
         return change.Sweep!;
@@ -212,6 +218,7 @@ internal sealed class SweepService(
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
         known = SweepCall.Read(options.GetSweepFolder(sweep.Id))?.WithKnownNames(known) ?? known;
+        options.Trust.Admit(CodeInput.List(spec ?? new()));
         request.Spec = spec is null ? null : known;
         return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Extend(request))).Sweep!;
     }
@@ -231,6 +238,7 @@ internal sealed class SweepService(
             ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
             : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
         var known = await _admission.Check(sweep.Id, spec, sweep, context);
+        options.Trust.Add(CodeInput.List(CodeInput.ToSpec(request.Parameters)));
         await GetCoordinator(sweep.Id).SavePlaces(spec);
         if (!known.Equals(spec))
         {

@@ -53,11 +53,6 @@ internal sealed class TransferService(
                 {
                     await Store(name, header, requestStream, responseStream, cancel);
                 }
-
-                if (options.OpensRecords && Path.GetExtension(name) == UploadFields.BundleEnding)
-                {
-                    new CodePermits(options.Data).Grant(header.Sha256);
-                }
             }
 
             await uploads.Renew(name, cancel);
@@ -100,13 +95,14 @@ internal sealed class TransferService(
         await Send(download.ListResults(first.Folder));
         var coordinator = grains.GetGrain<ICoordinatorGrain>(id);
         var sweep = await coordinator.Get(withTrials: false) ?? throw ApiErrors.NotFound(id);
+        var root = options.GetSweepFolder(id).Root;
+        var used = new[] { uploads, new UploadFolder(root, TimeProvider.System) }.SelectMany(one =>
+            one.FindUsed([root])
+        );
         if (first.Folder != "")
         {
             // The checkpoint of a step can't generate without the step's code.
-            var own =
-                TrainingWay.Of(sweep.Spec) == TrainingWay.Python
-                    ? uploads.FindUsed([options.GetSweepFolder(id).Root])
-                    : [];
+            var own = TrainingWay.Of(sweep.Spec) == TrainingWay.Python ? used : [];
             var bundles = own.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
             await Send(download.ListUploads(bundles, mayReadUploads));
             return;
@@ -118,7 +114,6 @@ internal sealed class TransferService(
         }
 
         var named = UploadFolder.ListNamed(sweep.Spec).Select(one => one.Name).Where(UploadFolder.IsName);
-        var used = uploads.FindUsed([options.GetSweepFolder(id).Root]);
         await Send(download.ListUploads(named.Concat(used), mayReadUploads));
 
         async Task Send(IEnumerable<DownloadItem> items)
@@ -194,7 +189,7 @@ internal sealed class TransferService(
 
         try
         {
-            await using (var part = FileTransfer.OpenPart(path, header))
+            await using (var part = FileTransfer.OpenPart(path, isPrivate: true))
             {
                 await MakeRoom(isPack ? DiskRoom.FindReserve(path) : 0, cancel);
                 await FileTransfer.Receive(header, part, chunks, requests, _ => { }, cancel);

@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -42,6 +43,7 @@ internal sealed class SuccessorFolder(
             _old.CheckLinks(_old.Sources);
             var deleted = Enumerable.Range(0, found.Trials.Count).Where(_old.IsDeleted);
             await WriteDraft(SweepControl.MarkDeleted(SweepControl.Interrupt(found), deleted));
+            new UploadFolder(_old.Root, time).LinkInto(_draft);
             Directory.Move(_draft.Root, folder.Root);
             DurableFolder.Flush(folder.Results.Root);
             return null;

@@ -106,7 +106,7 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
     /// <summary>Returns the file of an upload. Returns other paths unchanged.</summary>
     public string Resolve(string path) =>
         UploadName.Split(path).Sha256 is { } sha256
-            ? Path.GetFullPath(sweepFolder.Results.GetUpload(sha256 + UploadedImages.Ending))
+            ? Path.GetFullPath(sweepFolder.LocateUpload(sha256 + UploadedImages.Ending))
             : path;
 
     /// <summary>Returns the path of the folder that has the images now, or else the most likely path. Null if the data set has no path.</summary>

@@ -501,18 +501,19 @@ internal abstract class DeviceTrial<TReplica>(
         {
             if (Replica is null)
             {
-                var trial = SweepCall.Locate(options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep), Ticket.Trial);
+                var sweep = TrialId.Parse(Ticket.TrialId).Sweep;
+                var trial = SweepCall.Locate(options.GetSweepFolder(sweep), Ticket.Trial);
                 if (options.CheckCode(new() { Trial = trial }) is [var refusal, ..])
                 {
                     throw ChildException.Missing($"{refusal}");
                 }
 
-                if (options.FindCopiedCode(TrialId.Parse(Ticket.TrialId).Sweep, new() { Trial = trial }) is { } copied)
+                if (options.Trust.FindRefusal(CodeInput.List(new() { Trial = trial })) is { } distrust)
                 {
-                    throw ChildException.Missing(copied);
+                    throw ChildException.Missing(distrust);
                 }
 
-                var config = TrainingConfig.Parse(trial, options.LocateUpload);
+                var config = TrainingConfig.Parse(trial, value => options.LocateUpload(sweep, value));
                 CheckMemory(config, workers: 1);
                 var dataset = _images.Open(trial, config, cancel);
                 var start = Time.GetTimestamp();

@@ -104,7 +104,7 @@ internal sealed class PythonTrial(
             Copies = _copies,
         };
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
-        config = config with { Step = config.Step! with { Sweep = sweep } };
+        config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
         var replica = new PythonReplica(config, dataset, host, _dismissed);
         try
         {

@@ -77,7 +77,10 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     {
         try
         {
-            Evaluation = TrialEvaluation.Parse(trial, openTest, options.FeatureNets, options.LocateUpload);
+            var sweep = TrialId.Parse(ticket.TrialId).Sweep;
+            Evaluation = TrialEvaluation.Parse(trial, openTest, options.FeatureNets, value =>
+                options.LocateUpload(sweep, value)
+            );
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)
         {

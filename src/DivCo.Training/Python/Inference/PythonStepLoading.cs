@@ -24,7 +24,7 @@ public static class PythonStepLoading
         using var bundle = File.OpenHandle(config.Step!.File);
         var loading = new
         {
-            Expect = new SetupRole.Expect(SweepReads.Read(config.Step.Sweep).Reads, config.Step.Sweep?.Root),
+            Expect = SweepReads.Read(config.Step.Sweep).CreateRequest(config.Step.Trust, config.Step.Sweep?.Root),
             Open = PythonStep.CreateRequest(config, bundle, ChildDevice.Cpu, loaders: null),
             Bundle = config.Step.File,
             Weights = Copy(CheckpointReader.WeightsFile),

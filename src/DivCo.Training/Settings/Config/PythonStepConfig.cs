@@ -14,6 +14,9 @@ public sealed record PythonStepConfig(string File)
     /// <summary>The sweep whose stored inputs the step gets. Null to read all files as they are now.</summary>
     public SweepFolder? Sweep { get; init; }
 
+    /// <summary>Decides which of the stored inputs the step may get.</summary>
+    public Trust Trust { get; init; } = Trust.User;
+
     /// <summary>False if the trial trains without audits, proofs and deterministic algorithms.</summary>
     public bool IsExact { get; init; } = true;
 

@@ -75,11 +75,12 @@ class Bundle:
         self._needs_data = True
         self._replacement: Any = None
         self._warnings: list[str] = []
-        self.expect([], results=None)
+        self.expect([], results=None, refusals={})
 
-    def expect(self, known: Sequence[messages.StepRead], results: str | None) -> None:
+    def expect(self, known: Sequence[messages.StepRead], results: str | None, refusals: Mapping[str, str]) -> None:
         """Sets what the sweep's trials have read, and the folder of its results. Call it before `create`."""
         self._known = known
+        self._refusals = refusals
         folder = self._contents["folder"]
         files = [*self._contents["sources"], *self._contents["cells"], *(read["name"] for read in known)]
         self.reads = Reads(_find_project(folder, files, results) or folder)
@@ -177,7 +178,7 @@ class Bundle:
         os.makedirs(folder, exist_ok=True)
         os.chdir(folder)
         self.reads.project = os.getcwd()
-        self.reads.restore(self._known)
+        self.reads.restore(self._known, self._refusals)
         os.environ[IS_LOADING_VARIABLE] = "1"
         self._is_installed = True
 
@@ -286,14 +287,17 @@ def _find_project(folder: str, files: Iterable[str], results: str | None) -> str
     """Returns the place of the folder in which a step was packed. None if this machine doesn't have it.
 
     If it has moved, it's the nearest folder above the results with one of its files, or else the working folder.
+    The step imports modules from there, and a download can look like a project. So the user must be working in it.
     """
     if os.access(folder, os.R_OK | os.X_OK):
         return folder
     names = [file.removeprefix(f"{folder}/") for file in files]
     inside = [name for name in names if not name.startswith(("/", "<"))]
-    candidates = [str(parent) for parent in pathlib.Path(results or "/").parents]
+    candidates = []
     with contextlib.suppress(OSError):
-        candidates.append(os.getcwd())
+        working = pathlib.Path.cwd()
+        above = pathlib.Path(os.path.realpath(results or "/")).parents
+        candidates = [str(one) for one in (*above, working) if working.is_relative_to(one)]
     for candidate in candidates:
         if any(os.path.isfile(os.path.join(candidate, name)) for name in inside):
             return candidate

@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import importlib.metadata
 import importlib.util
+import io
 import itertools
 import json
 import os
@@ -103,7 +104,7 @@ def _hash_library(name: str) -> str:
 
 
 def _hash_file(path: str | os.PathLike[str]) -> str:
-    with open(path, "rb") as file:
+    with io.FileIO(path) as file:  # `open` may give a step its stored copy
         return hash_stream(file)
 
 

@@ -5,7 +5,6 @@ The server keeps them, and decides about those that have changed: see SweepReads
 
 from __future__ import annotations
 
-import builtins
 import contextlib
 import functools
 import io
@@ -14,14 +13,16 @@ import pathlib
 import re
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
 
 from divco._bundle import digests, environment
 from divco._bundle.sources import Caller, find_caller
-from divco._core import messages, tensors
+from divco._bundle.stored_files import StoredFiles
+from divco._core import messages
+from divco._core.errors import MissingError
 
 ABSENT = "absent"  # StepRead.Absent
 WRITTEN = "written"  # StepRead.Written
@@ -53,23 +54,43 @@ class Reads:
         self._looped: list[str] = []
         self._written: set[str] = set()
         self._stored: dict[str, messages.StepRead] = {}
+        self._texts: dict[str, str] = {}
+        self._copies = StoredFiles(self._find_text)
         self._began = time.time()
         self._has_run_program = False
         self._room = 0
         self._is_data = False
         self._is_busy = False
 
-    def restore(self, known: Iterable[messages.StepRead]) -> None:
-        """Undoes the changes since the sweep's start for this process, as far as the sweep has stored the contents."""
-        for read in known:
+    def restore(self, known: Iterable[messages.StepRead], refusals: Mapping[str, str]) -> None:
+        """Undoes the changes since the sweep's start for this process, as far as the sweep has stored the contents.
+
+        Raises MissingError with one of `refusals` if that needs an input that the user doesn't trust.
+        """
+        for read in filter(_is_restorable, known):
             name, text = read["name"], read["text"]
-            if read["kind"] != "variable":
-                if text is not None and not name.endswith(".py") and self.read_again(read) != read["digest"]:
-                    self._stored[os.path.join(self.project, name)] = read
-            elif text is not None and _HARMLESS_VALUE.fullmatch(text):
+            has_changed = self.read_again(read) != read["digest"]
+            if name in refusals:
+                if has_changed:
+                    raise MissingError(refusals[name])
+            elif read["kind"] != "variable":
+                self._restore_file(read, has_changed)
+            elif text is not None:
                 os.environ[name] = text
-            elif read["digest"] == ABSENT and self.read_again(read) != ABSENT:
+            elif has_changed:
                 del os.environ[name]
+
+    def _restore_file(self, read: messages.StepRead, has_changed: bool) -> None:
+        path = os.path.realpath(os.path.join(self.project, read["name"]))
+        self._stored[path] = read
+        self._copies.install()
+        self._copies.locate(path, creates=has_changed)
+
+    def _find_text(self, path: str) -> str | None:
+        """A file that's new to the sweep may be the constructor's cache, so it only counts as stored afterwards."""
+        if path in self._stored:
+            return self._stored[path]["text"]
+        return None if _listeners else self._texts.get(path)
 
     def read_again(self, read: messages.StepRead) -> str:
         """Returns the digest that a file or a variable has now."""
@@ -107,16 +128,16 @@ class Reads:
             stack.enter_context(_notify(torch._C, "import_ir_module", lambda _, path, *__: self._note_file(path)))
             for owner, name in _SEARCHES:
                 stack.enter_context(_notify(owner, name, self._note_search))
-            if self._stored:
-                open_stored = functools.partial(self._open, io.open)
-                stack.enter_context(_replace(builtins, "open", open_stored))
-                stack.enter_context(_replace(io, "open", open_stored))
 
             _listeners.append(self._note_event)
             stack.callback(_listeners.pop)
             yield
         self._room = 0
         self._mark_created_files()
+        texts = {path: read["text"] for path, read in self._files.items()}
+        self._texts = {os.path.realpath(path): text for path, text in texts.items() if text is not None}
+        if self._texts:
+            self._copies.install()
 
     def _mark_created_files(self) -> None:
         """A file that the step has created or changed is a cache. One that it has also removed was temporary."""
@@ -134,15 +155,6 @@ class Reads:
             return True
         is_new = self._began <= os.path.getmtime(path) <= time.time()
         return is_new and (self._has_run_program or _read_text(path) is None)
-
-    def _open(self, open_file: Callable[..., Any], file: Any, mode: str = "r", *more: Any, **options: Any) -> Any:
-        path = _to_path(file)
-        if not _listeners or path not in self._stored or path in self._written or not set(mode) <= set("rbt"):
-            return open_file(file, mode, *more, **options)
-        self._files.setdefault(path, self._stored[path])
-        copy = tensors.create_memory_file()
-        os.pwrite(copy, (self._stored[path]["text"] or "").encode(), 0)
-        return open_file(file, mode, *more, **options | {"opener": lambda *_: copy})
 
     def _note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event in _PROGRAM_EVENTS:
@@ -164,14 +176,21 @@ class Reads:
         self._is_busy = True  # the digest opens the file too
         try:
             with contextlib.suppress(OSError, ValueError):  # the user's own call reports these
-                if self._is_input(path):
+                stored = self._stored.get(os.path.realpath(path))
+                if stored and self._copies.locate(path, creates=False) != path:
+                    self._files[path] = stored
+                elif self._is_input(path):
                     self._room -= 1
                     self._add_file(path)
         finally:
             self._is_busy = False
 
     def _is_input(self, path: str) -> bool:
-        if _SYSTEM_FILES.search(path) or (os.path.exists(path) and not os.path.isfile(path)):
+        if (
+            _SYSTEM_FILES.search(path)
+            or self._copies.is_copy(path)
+            or (os.path.exists(path) and not os.path.isfile(path))
+        ):
             return False
         caller = find_caller()
         if caller is Caller.LIBRARY and not _LIBRARY_FILES.search(path):
@@ -227,6 +246,12 @@ class Reads:
 
     def _is_hidden(self, path: str) -> bool:
         return "/." in "/" + self._name(path)
+
+
+def _is_restorable(read: messages.StepRead) -> bool:
+    if read["kind"] != "variable":
+        return read["text"] is not None and not read["name"].endswith(".py")
+    return read["digest"] == ABSENT if read["text"] is None else bool(_HARMLESS_VALUE.fullmatch(read["text"]))
 
 
 def _describe_variable(name: str) -> messages.StepRead:

@@ -81,6 +81,7 @@ class Worker(messages.Child):
         self._opened: _Opened | None = None
         self._group_users: list[str] = []
         self._known_reads: list[messages.StepRead] = []
+        self._refusals: dict[str, str] = {}
         self._results: str | None = None
         self._bad_row: RowError | None = None
         self._dataset: OwnDataset | None = None
@@ -131,13 +132,14 @@ class Worker(messages.Child):
     def metric(self) -> Metric:
         return require(self._metric, after="open_metric")
 
-    def expect(self, *, reads: list[messages.StepRead], results: str | None) -> None:
+    def expect(self, *, reads: list[messages.StepRead], results: str | None, refusals: dict[str, str]) -> None:
         self._known_reads = reads
+        self._refusals = refusals
         self._results = results
 
     def read_again(self, *, bundle_file: int) -> list[str]:
         source = self._load_bundle(bundle_file)
-        source.expect(self._known_reads, self._results)
+        source.expect(self._known_reads, self._results, self._refusals)
         return [source.reads.read_again(read) for read in self._known_reads]
 
     def open(
@@ -160,7 +162,7 @@ class Worker(messages.Child):
         limit_workspace(cudnn_workspace_mib)
         switches = Switches(precision, is_exact, threads)
         source = self._load_bundle(bundle_file)
-        source.expect(self._known_reads, self._results)
+        source.expect(self._known_reads, self._results, self._refusals)
         redirection = self._create_redirection()
         redirection.is_needed = source.names_other_gpu
         constructor = construction.Constructor(

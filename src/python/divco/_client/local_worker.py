@@ -16,7 +16,7 @@ import torch
 import torch._dynamo
 
 from divco import steps
-from divco._bundle import bundle
+from divco._bundle import bundle, stored_files
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.worker import Worker
@@ -32,6 +32,7 @@ _ATTRIBUTES = [
     (torch._dynamo.eval_frame.OptimizeContext, "__reduce__"),
     (torch.fx.experimental._config, "use_duck_shape"),
     (importlib.machinery.SourceFileLoader, "get_code"),
+    *stored_files.REPLACED,
 ]
 """The attributes that a worker sets."""
 

@@ -157,11 +157,11 @@ class Sweep:
         On a cluster, `wait=False` returns at once.
 
         `inexact` continues from checkpoints of other hardware.
-        `trust_code` runs a step on this machine although somebody else has packed it.
+        `trust_code` allows code, arguments and stored files that aren't yours.
         """
-        decision = to_options(inexact=inexact)
+        decision = to_options(inexact=inexact, trust_code=trust_code)
         if self._server is None:
-            return self._train(*decision, *to_options(trust_code=trust_code))
+            return self._train(*decision)
         if decision or self.state in ("stopped", "failed"):
             self._call("resume", self.id, *decision)
         return self.wait() if wait else self
@@ -204,7 +204,7 @@ class Trial:
     Methods with `at_step` use the last checkpoint by default. Give "best", or any step that the trial has trained:
     this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the trial's bits,
     they raise RuntimeError, unless you accept an approximation with `inexact=True`.
-    `trust_code=True` runs a step although somebody else has packed it.
+    `trust_code=True` allows code, arguments and stored files that aren't yours.
     """
 
     def __init__(self, sweep: Sweep, status: Json):

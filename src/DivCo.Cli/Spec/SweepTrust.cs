@@ -1,0 +1,102 @@
+using System.CommandLine;
+using System.Text.RegularExpressions;
+using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Sweeps;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Python;
+using DivCo.Training.Settings;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace DivCo.Cli.Spec;
+
+/// <summary>The two ways into a command for code and arguments: those that the user gives become trusted, and stored ones must be trusted already.</summary>
+internal static partial class SweepTrust
+{
+    private const int ShortestSecret = 8;
+
+    /// <summary>Reads a sweep file. One that a person has written counts as a script, but the spec of a stored sweep needs trust.</summary>
+    /// <exception cref="CommandException">The file can't be read, or isn't trusted.</exception>
+    public static SweepDraft ReadFile(string path, ParseResult arguments)
+    {
+        var draft = SweepFile.ReadDraft(path);
+        var spec = draft.Resolve().Spec;
+        var sweep = new SweepFolder(Path.GetDirectoryName(Path.GetFullPath(path))!);
+        var isOfSweep =
+            sweep.SpecPath == Path.GetFullPath(path)
+            && (sweep.Id == arguments.GetValue(Arguments.Id) || File.Exists(sweep.IdentityPath));
+        if (isOfSweep || UploadFields.ListCode(spec).Any(code => UploadFields.IsUpload(code.Value)))
+        {
+            Require(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
+        }
+
+        return draft;
+    }
+
+    /// <summary>Throws unless the user trusts stored settings. Afterwards, the <see cref="BundleStore"/> has their code.</summary>
+    /// <param name="sweep">Their sweep's folder, which needn't exist.</param>
+    /// <param name="folder">The folder at or above which their uploads are.</param>
+    /// <param name="trustsCode">True to trust them and all else of the sweep, as it is now.</param>
+    /// <exception cref="CommandException">They aren't trusted, or a bundle is missing or damaged.</exception>
+    public static void Require(SweepSpec spec, SweepFolder sweep, string folder, bool trustsCode)
+    {
+        if (!trustsCode && Trust.User.FindRefusal(CodeInput.List(spec)) is { } refusal)
+        {
+            throw new CommandException(ExitCode.Usage, refusal);
+        }
+
+        foreach (var (_, code) in UploadFields.ListCode(spec).Where(one => UploadFields.IsUpload(one.Value)))
+        {
+            BundleStore.Import(code, folder);
+        }
+
+        if (trustsCode)
+        {
+            var trials = new DecisionFile(sweep, NullLogger.Instance).Read()?.ListCodeInputs(sweep) ?? [];
+            Trust.User.Add([.. CodeInput.List(spec), .. trials, .. PythonStepInputs.ListStored(sweep)]);
+        }
+    }
+
+    /// <summary>Like <see cref="Require"/> for a trial's step and its arguments. Returns the path of its bundle.</summary>
+    public static string RequireStep(TrialSpec trial, SweepFolder sweep, string folder, bool trustsCode)
+    {
+        var step = new TrialSpec { Step = trial.Step, Arguments = { trial.Arguments } };
+        Require(new() { Trial = step }, sweep, folder, trustsCode);
+        return BundleStore.LocateCode(trial.Step);
+    }
+
+    /// <summary>Trusts the arguments that the user has given, and warns of those that hold a secret.</summary>
+    public static void AcceptArguments(SweepSpec given, Terminal terminal)
+    {
+        var arguments = CodeInput.ListArguments(given).ToList();
+        var secrets = ListSecrets().ToList();
+        var warnings =
+            from argument in arguments
+            from leaf in ArgumentValue.ListLeaves(argument.Path, argument.Value)
+            from secret in secrets
+            where $"{leaf.Path} {leaf.Value.StringValue}".Contains(secret.Value, StringComparison.Ordinal)
+            select $"warning: {argument.Path} holds the value of {secret.Name}, so everybody who can read the results can read it; "
+                + "remove the argument, and take the value from os.environ inside the method that needs it";
+        foreach (var warning in warnings.Distinct())
+        {
+            terminal.WriteRemark(warning);
+        }
+
+        Trust.User.Add(arguments.Select(one => CodeInput.ForArgument(one.Path, one.Value)));
+    }
+
+    /// <summary>Lists the secret environment variables, by the rule of <c>divco/_bundle/environment.py</c>.</summary>
+    private static IEnumerable<(string Name, string Value)> ListSecrets() =>
+        from string name in Environment.GetEnvironmentVariables().Keys
+        let value = Environment.GetEnvironmentVariable(name) ?? ""
+        where SecretName().IsMatch(name) && value.Length >= ShortestSecret && !Path.Exists(value)
+        select (name, value);
+
+    [GeneratedRegex(
+        "(?<![A-Z])(APIKEY|AUTH|CREDENTIALS|KEY|PASS|PASSWD|PASSWORD|PAT|SECRET|TOKEN)(?![A-Z])",
+        RegexOptions.IgnoreCase
+    )]
+    private static partial Regex SecretName();
+}

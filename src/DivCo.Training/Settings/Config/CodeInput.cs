@@ -1,0 +1,52 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Training.Settings;
+
+/// <summary>A part of a sweep that decides what it runs: a bundle, an argument of its step, or a stored file. The last two can name any function.</summary>
+/// <param name="Title">Its name in a message.</param>
+/// <param name="Content">The text that <see cref="Trust"/> remembers. For a bundle, its hash. Null for code that only has a name, which is never trusted.</param>
+public sealed record CodeInput(string Title, string? Content)
+{
+    /// <summary>Lists the code and the arguments of a spec, both fixed and searched. All other settings only reach divco's own code, or are numbers.</summary>
+    public static IEnumerable<CodeInput> List(SweepSpec spec)
+    {
+        var code =
+            from one in UploadFields.ListCode(spec)
+            let sha256 = UploadFields.IsUpload(one.Value) ? UploadFields.HashOf(one.Value) : null
+            select new CodeInput($"{one.Field} ({UploadName.Split(one.Value).Name})", sha256);
+        return code.Concat(ListArguments(spec).Select(one => ForArgument(one.Path, one.Value)));
+    }
+
+    /// <summary>Returns a spec that has only the parameters of one trial.</summary>
+    public static SweepSpec ToSpec(IEnumerable<KeyValuePair<string, Value>> parameters)
+    {
+        var spec = new SweepSpec();
+        foreach (var (path, value) in parameters)
+        {
+            spec.Parameters[path] = new() { Values = { value } };
+        }
+
+        return spec;
+    }
+
+    /// <summary>Lists the values that a spec gives its step, with paths such as <c>arguments.width</c>. The number 0 stands for a range.</summary>
+    public static IEnumerable<(string Path, Value Value)> ListArguments(SweepSpec spec)
+    {
+        var given = from one in spec.Trial?.Arguments ?? [] select ($"{ArgumentValue.Group}.{one.Key}", one.Value);
+        var searched =
+            from search in spec.Parameters
+            where ArgumentValue.IsAt(search.Key)
+            from value in search.Value.Values.DefaultIfEmpty(Value.ForNumber(0))
+            select (search.Key, value);
+        return given.Concat(searched);
+    }
+
+    /// <summary>Treats all numbers alike, because the search chooses them, and they can't name anything.</summary>
+    public static CodeInput ForArgument(string path, Value value)
+    {
+        var text = ArgumentValue.ToNumber(value) is null ? ArgumentValue.Format(value) : "0";
+        return new($"the value of {path}", $"{Value.ForString(path)} {text}");
+    }
+}
