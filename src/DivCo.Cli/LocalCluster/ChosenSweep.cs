@@ -24,6 +24,9 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
     /// <summary>True if trials may continue although they get other bits than before.</summary>
     public bool IsInexact { get; init; }
 
+    /// <summary>True to trust the arguments and the stored files of the sweep that continues.</summary>
+    public bool TrustsCode { get; init; }
+
     /// <summary>Submits the sweep, and resumes it if it was stopped or has failed. Repeating that changes nothing.</summary>
     /// <param name="uploaded">The spec with the names under which the server has its files.</param>
     public async Task<Sweep> StartAsync(
@@ -39,6 +42,7 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
             Id = Id,
             Call = ByteString.CopyFrom(Call?.Encode() ?? []),
             Inexact = IsInexact,
+            TrustCode = TrustsCode,
             SourceManifest = await new Transfer(server, terminal, cancel).UploadSourceAsync(Source),
         };
         if (Call?.Continues is { } old && !(await server.GetSweep(old)).HasEnded())

@@ -4,6 +4,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Python;
@@ -54,7 +55,8 @@ internal static partial class SweepTrust
 
         if (trustsCode)
         {
-            var trials = new DecisionFile(sweep, NullLogger.Instance).Read()?.ListCodeInputs(sweep) ?? [];
+            var trials = new DecisionFile(sweep, NullLogger.Instance).Read()?.ListCodeInputs(SweepCall.Read(sweep))
+                ?? [];
             Trust.User.Add([.. CodeInput.List(spec), .. trials, .. PythonStepInputs.ListStored(sweep)]);
         }
     }

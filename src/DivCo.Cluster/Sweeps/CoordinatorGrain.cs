@@ -109,6 +109,11 @@ internal sealed class CoordinatorGrain(
         var folder = Folder;
         var owner = await Task.Run(() => SweepFiles.FindSubmitter(folder, (submitter, team)));
         var submitted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
+        if (!submitted.Phase.HasEnded() && await FindDistrust(submitted, observed) is { } distrust)
+        {
+            return new SweepChange(null, $"{Id}: {distrust}");
+        }
+
         await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team, Inexact = inexact || State.Inexact });
         await SaveCall(observed);
         return new SweepChange(null) { Remark = _record.Remark ?? lost.Remark };
@@ -196,7 +201,7 @@ internal sealed class CoordinatorGrain(
         var folder = Folder;
         var state = State;
         await Task.Run(() =>
-            options.Trust.Add([.. state.ListCodeInputs(folder), .. PythonStepInputs.ListStored(folder)])
+            options.Trust.Add([.. state.ListCodeInputs(SweepCall.Read(folder)), .. PythonStepInputs.ListStored(folder)])
         );
     }
 
@@ -329,13 +334,16 @@ internal sealed class CoordinatorGrain(
     }
 
     /// <summary>Returns why a sweep must not start. Its workers would refuse it too, but trial after trial would fail. Null if it may.</summary>
-    private async Task<string?> FindDistrust(CoordinatorState state)
+    /// <param name="call">The record of a call that isn't saved yet. Null to read the sweep's.</param>
+    private async Task<string?> FindDistrust(CoordinatorState state, SweepCall? call = null)
     {
         var folder = Folder;
         try
         {
             var canTell = _record.Unavailable is null && UploadFields.ListCode(state.Spec!).Any();
-            return canTell ? await Task.Run(() => options.Trust.FindRefusal(state.ListCodeInputs(folder))) : null;
+            return canTell
+                ? await Task.Run(() => options.Trust.FindRefusal(state.ListCodeInputs(call ?? SweepCall.Read(folder))))
+                : null;
         }
         catch (IOException)
         {

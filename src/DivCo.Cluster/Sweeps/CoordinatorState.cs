@@ -1,6 +1,5 @@
 using System.Text.Json.Serialization;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
@@ -101,17 +100,13 @@ internal static class SweepPhases
             : state;
 
     /// <summary>Lists the code and the arguments of the search and of all trials, at the places of the sweep's latest call.</summary>
-    /// <inheritdoc cref="SweepCall.Read" path="/exception"/>
-    public static IEnumerable<CodeInput> ListCodeInputs(this CoordinatorState state, SweepFolder folder)
-    {
-        var call = SweepCall.Read(folder);
-        return state
+    public static IEnumerable<CodeInput> ListCodeInputs(this CoordinatorState state, SweepCall? call) =>
+        state
             .Trials.Select(trial => trial.Parameters)
             .Concat(state.RequestedTrials.Select(wanted => wanted.Parameters))
             .Select(parameters => CodeInput.ToSpec(parameters.Fields))
             .Prepend(state.Spec ?? new())
             .SelectMany(spec => CodeInput.List(call?.Locate(spec) ?? spec));
-    }
 
     /// <summary>Returns true if nothing is left to decide or to delete.</summary>
     public static bool IsAtRest(this CoordinatorState state) =>

@@ -74,6 +74,7 @@ internal sealed class SweepFinder(
         return chosen with
         {
             Source = start,
+            TrustsCode = source.CommandLine.GetValue(Arguments.TrustCode),
             IsInexact = source.CommandLine.GetValue(Arguments.Inexact),
         };
     }

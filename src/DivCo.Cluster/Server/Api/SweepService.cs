@@ -50,7 +50,12 @@ internal sealed class SweepService(
             await GetForChange(id, context);
         }
 
-options.Trust.Admit(CodeInput.List(spec));
+        if (request.TrustCode)
+        {
+            await GetCoordinator(existing?.Id ?? given?.Continues ?? id).TrustCode();
+        }
+
+        options.Trust.Admit(CodeInput.List(spec));
         var submitted = await GetCoordinator(id)
             .Submit(known, Traces.Current, caller.Name, request.Inexact, caller.Team, source, call?.Encode());
         if (submitted.Refusal is { } reason)
@@ -165,10 +170,10 @@ options.Trust.Admit(CodeInput.List(spec));
                 await _admission.CheckDevices(sweep.Spec);
             }
 
-if (request.TrustCode)
-{
-await coordinator.TrustCode();
-}
+            if (request.TrustCode)
+            {
+                await coordinator.TrustCode();
+            }
 
             return await coordinator.Resume(trial, Traces.Current, request.Inexact);
         });
