@@ -71,6 +71,7 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
         assert copy.resume(trust_code=True).best.step == 20
 
 
+EDITED = '"builtins.repr"'
 CONFIGURED = """
 import json, pathlib, pydoc, flaky_steps
 
@@ -90,22 +91,28 @@ class Step(flaky_steps.Flaky):
 class TestAFolderCopiedAlone:
     """The step calls what its argument and its config name. The user has edited the config since."""
 
+    @staticmethod
+    def train(**settings):
+        search = {"arguments.target": ["builtins.len"], "seed": [1, 2]}
+        return divco.run(
+            step="model.py:Step", parameters=search, method="random", trials=1, devices="cpu:1", **settings
+        )
+
     @pytest.fixture(scope="class")
     @classmethod
     def original(cls, shared_folder):
         shutil.copy(flaky_steps.__file__, ".")
         pathlib.Path("model.py").write_text(CONFIGURED)
         pathlib.Path("config.json").write_text('"builtins.str"')
-        search = {"arguments.target": ["builtins.len"], "seed": [1, 2]}
-        sweep = divco.run(step="model.py:Step", parameters=search, method="random", trials=1, steps=2, devices="cpu:1")
-        pathlib.Path("config.json").write_text("edited")
+        sweep = cls.train(steps=2)
+        pathlib.Path("config.json").write_text(EDITED)
         return pathlib.Path("results", sweep.id)
 
     @pytest.fixture
     def copy(self, original, tmp_path):
         yield shutil.copytree(original, tmp_path / "results" / original.name)
         assert not os.path.exists("ran")
-        assert pathlib.Path("config.json").read_text() == "edited"
+        assert pathlib.Path("config.json").read_text() == EDITED
 
     def forge(self, file):
         file.write_text(re.sub(r"builtins\.\w+", "os.mkdir", file.read_text()))
@@ -130,6 +137,15 @@ class TestAFolderCopiedAlone:
             patch.chdir(copy.parents[1])
             with workspace.serve("--devices=cpu:1") as server, pytest.raises(Exception, match=r"target.*trust_code"):
                 divco.Sweep(copy.name, server=server).extend(1)
+
+    def test_a_repeated_call_refuses_a_trial_that_somebody_has_slipped_in(self, copy):
+        record = copy / "decisions.jsonl"
+        wanted = r'\1[{"parameters": {"arguments.target": "os.mkdir"}}]'
+        forged, count = re.subn(r'(?i)("requested_?trials":)\[\]', wanted, record.read_text())
+        assert count
+        record.write_text(forged)
+        with pytest.raises(Exception, match=r"target.*trust_code"):
+            self.train(steps=3, resume=True, results=copy.parent)
 
     def test_a_server_continues_it(self, copy, monkeypatch):
         with monkeypatch.context() as patch:
