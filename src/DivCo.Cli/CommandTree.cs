@@ -126,12 +126,15 @@ internal static class CommandTree
             }.WithAction(invoke, SweepCommands.StopAsync),
             new Subcommand(
                 "resume",
-                Computes.Never,
+                SweepAmendment.MayTrain,
                 "Resume a stopped or failed sweep or trial from its last checkpoint."
             )
             {
                 Arguments.SweepOrTrial,
                 Arguments.Inexact,
+                Arguments.Devices,
+                Arguments.Results,
+                Arguments.TrustCode,
             }.WithAction(invoke, SweepCommands.ResumeAsync),
             new Subcommand(
                 "delete",
@@ -143,7 +146,6 @@ internal static class CommandTree
                 DeleteCommand.KeepTop,
                 Arguments.Yes,
                 Arguments.Results,
-                Arguments.ServerPath,
             }.WithAction(invoke, DeleteCommand.RunAsync),
             new Subcommand(
                 "history",
@@ -156,7 +158,7 @@ internal static class CommandTree
             }.WithAction(invoke, HistoryCommand.RunAsync),
             new Subcommand(
                 "extend",
-                Computes.Never,
+                SweepAmendment.MayTrain,
                 "Give a sweep more trials or time, change its limits, or apply a changed sweep file. Also continues a sweep that has ended."
             )
             {
@@ -167,11 +169,13 @@ internal static class CommandTree
                 ExtendCommand.Hours,
                 ExtendCommand.TrialHours,
                 ExtendCommand.Priority,
+                Arguments.Devices,
+                Arguments.Results,
                 Arguments.TrustCode,
             }.WithAction(invoke, ExtendCommand.RunAsync),
             new Subcommand(
                 "add",
-                Computes.Never,
+                SweepAmendment.MayTrain,
                 "Add trials with chosen parameters to a sweep, or a trial that continues from another one's checkpoint."
             )
             {
@@ -180,6 +184,9 @@ internal static class CommandTree
                 AddCommand.Seeds,
                 AddCommand.From,
                 AddCommand.Steps,
+                Arguments.Devices,
+                Arguments.Results,
+                Arguments.TrustCode,
             }.WithAction(invoke, AddCommand.RunAsync),
             new Subcommand(
                 "why",

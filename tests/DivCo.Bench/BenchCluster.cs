@@ -60,6 +60,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
     public async Task<ClusterRound> RoundAsync(SweepSpec spec, CancellationToken cancel)
     {
         var id = $"bench-{_rounds++}";
+        await folder.ReserveSweepAsync(id, terminal.WriteInfo, cancel);
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         var stamps = TimeReportsAsync(Path.Combine(folder.Path, id, "trials", "0", "metrics.jsonl"), ended.Token);
         using var connection = servers.Connect(cancel);

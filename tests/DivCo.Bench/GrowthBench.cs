@@ -119,7 +119,9 @@ internal static class GrowthBench
     {
         try
         {
-            var ready = JsonNode.Parse(File.ReadAllText(Directory.GetFiles(results.ReadyFiles, "*.json").Single()))!;
+            var ready = JsonNode.Parse(
+                File.ReadAllText(Directory.GetFiles(Directory.GetDirectories(results.Runs).Single(), "*.json").Single())
+            )!;
             return new Sample(steps, Usage.Read((int)ready["pid"]!), Usage.Read(command), TimeReference());
         }
         catch (Exception gone)

@@ -39,6 +39,7 @@ internal static class SweepBench
         var report = new BenchReport("sweep");
         using var temporary = new BenchFolder();
         using var folder = new ResultsFolder(Path.Combine(temporary.Path, "results"));
+        await folder.ReserveSweepAsync(Id, terminal.WriteInfo, cancel);
         var server = new LocalServerOptions(Executable: null, Silo, folder, $"sim:{slots}")
         {
             ExtraArguments = ["--sim-step", $"{length.TotalMilliseconds / steps:0.######}ms"],
@@ -208,7 +209,7 @@ internal static class SweepBench
     }
 
     private static int Pid(ResultsFolder folder) =>
-        JsonDocument.Parse(File.ReadAllText(folder.ReadyFile(Silo))).RootElement.GetProperty("pid").GetInt32();
+        JsonDocument.Parse(File.ReadAllText(folder.Run.GetReadyFile(Silo))).RootElement.GetProperty("pid").GetInt32();
 
     /// <summary>Returns the processor time that the server has used since its start. Zero if it isn't running.</summary>
     private static TimeSpan Processor(ResultsFolder folder)

@@ -37,7 +37,7 @@ public sealed class CommandLineErrorsTests : IDisposable
     [InlineData("validate --processes 2 x.yaml", "divco validate", "--processes", "'divco run'", "'divco verify'")]
     [InlineData("--results a run x.yaml", "--results", "divco run ... --results")]
     [InlineData("checkpoints x/0 --frobnicate", "divco checkpoints", "--frobnicate", "--results")]
-    [InlineData("resume x --results r", "divco resume", "--results")] // too many other commands have this option to list them
+    [InlineData("download x --results r", "divco download", "--results")] // too many other commands have this option to list them
     [InlineData("serve --port 80", "divco serve", "--port", "--api-port")]
     [InlineData("board --allowed-hosts *", "--allowed-hosts *")]
     [InlineData("run x.yaml --allowed-hosts http://node7:80", "--allowed-hosts http://node7:80")]

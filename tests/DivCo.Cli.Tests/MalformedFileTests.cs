@@ -7,6 +7,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -465,7 +466,19 @@ public sealed class MalformedFileTests : IDisposable
         )
         {
             Write("results/.divco/records.json", bytes);
-            Assert.Equal(Sweep.Results.Records, RecordsLocation.Find(Sweep.Results.Root));
+            Assert.False(Directory.Exists(RecordsLocation.ReadMarker(Sweep.Results.Root)?.Folder));
+        }
+
+        foreach (
+            var (_, bytes) in FileMutations.OfJsonFile(
+                """{"Pid": 1, "Host": "h", "Sweep": "s", "Gpus": []}"""u8.ToArray(),
+                60
+            )
+        )
+        {
+            Write("results/.divco/run/a/note", bytes);
+            Assert.Null(RunFolder.FindHolder(Sweep));
+            Assert.Empty(RunFolder.ListOrphans(Sweep));
         }
     }
 

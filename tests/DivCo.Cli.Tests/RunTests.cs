@@ -2,8 +2,12 @@ using System.Diagnostics;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Tests.Output;
 using DivCo.Cli.Tests.Spec;
+using DivCo.Cluster.Hardware;
+using DivCo.Cluster.Results;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Tests;
@@ -98,7 +102,7 @@ public sealed class RunTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Sweeps_that_earlier_runs_left_unfinished_are_stopped_first()
+    public async Task Sweeps_that_earlier_runs_left_unfinished_are_left_alone()
     {
         _cluster.Listed =
         [
@@ -111,8 +115,7 @@ public sealed class RunTests : IAsyncLifetime
         var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "mine");
 
         Assert.Equal(0, call.Code);
-        Assert.Equal(["stop older", "stop waiting", "submit mine"], _cluster.Calls.Take(3));
-        Assert.Mentions(call.Out, "stopping older", "--id older");
+        Assert.Equal("submit mine", _cluster.Calls.First());
     }
 
     [Fact]
@@ -134,32 +137,41 @@ public sealed class RunTests : IAsyncLifetime
     {
         using var killed = Process.Start("true");
         await killed.WaitForExitAsync(TestContext.Current.CancellationToken);
-        using var left = Server(killed.Id);
-        var told = new List<string>();
-        await LocalCluster.LeftoverServers.WaitForExitAsync(
-            Results,
-            "",
-            line =>
-            {
-                told.Add(line);
-                left.StandardInput.Close();
-            },
-            TestContext.Current.CancellationToken
+        var run = new RunFolder(
+            Directory.CreateDirectory($"{new ResultsLayout(Results).Runs}/{Guid.NewGuid():N}").FullName
         );
+        run.Write(new RunNote(killed.Id, Environment.MachineName) { Sweep = "mine" });
+        using var left = Process.Start(
+            new ProcessStartInfo("/bin/sh", ["-c", "echo; read line", run.Root])
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+            }
+        )!;
+        var cancel = TestContext.Current.CancellationToken;
+        await left.StandardOutput.ReadLineAsync(cancel);
+        using var folder = new ResultsFolder(Results);
+        await folder.ReserveSweepAsync("other", Assert.Fail, cancel);
+
+        var told = new List<string>();
+        var reserving = folder.ReserveSweepAsync("mine", told.Add, cancel);
         Assert.Mentions(Assert.Single(told), "waiting", $"process {left.Id}");
-        Assert.True(left.WaitForExit(TimeSpan.FromSeconds(60)));
+        left.StandardInput.Close();
+        await reserving;
+
+        using var next = new ResultsFolder(Results);
+        Assert.False(Directory.Exists(run.Root));
     }
 
-    [Fact]
-    public async Task A_folder_into_which_a_server_trains_is_refused()
+    [Theory]
+    [InlineData(1, new[] { 1, 2 })]
+    [InlineData(2, new[] { 0, 1, 2 })]
+    public void A_run_avoids_reserved_GPUs_if_enough_of_their_kind_are_free(int workers, int[] expected)
     {
-        using var server = Server(Environment.ProcessId);
-        var call = await RunAsync(TestContext.Current.CancellationToken);
-        Assert.Equal(2, call.Code);
-        Assert.Mentions(call.Error, "server", "folder", $"process {server.Id}");
-        Assert.Empty(_cluster.Calls);
-        server.StandardInput.Close();
-        Assert.True(server.WaitForExit(TimeSpan.FromSeconds(60)));
+        string[] models = ["A100", "A100", "T4"];
+        var gpus = models.Select((model, i) => new Gpu(i, Guid.NewGuid(), model, 1, new(8, 0), 1, "")).ToList();
+        HashSet<Guid> reserved = [gpus[0].Id, gpus[2].Id];
+        Assert.Equal(expected, LocalMachine.AvoidReserved(gpus, reserved, workers).Gpus);
     }
 
     [Fact]
@@ -330,12 +342,20 @@ public sealed class RunTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Two_runs_never_share_a_results_folder()
+    public async Task Two_runs_share_a_results_folder_but_never_a_sweep()
     {
-        using var first = new LocalCluster.ResultsFolder(Results);
-        var call = await RunAsync(TestContext.Current.CancellationToken);
-        Assert.Equal(2, call.Code);
-        Assert.Mentions(call.Error, "another divco run");
+        var cancel = TestContext.Current.CancellationToken;
+        using var first = new ResultsFolder(Results);
+        await first.ReserveSweepAsync("one", Assert.Fail, cancel);
+        var same = await RunAsync(cancel, "--id", "one");
+        Assert.Equal(2, same.Code);
+        Assert.Mentions(same.Error, "one", $"process {Environment.ProcessId}");
+        Assert.Empty(_cluster.Calls);
+
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
+        Assert.Equal(0, (await RunAsync(cancel, "--id", "two")).Code);
+        Assert.False(File.Exists(first.Log("silo-0")));
+        Assert.Equal([first.Run.Root], Directory.GetDirectories(first.Layout.Runs));
     }
 
     [Fact]
@@ -375,23 +395,6 @@ public sealed class RunTests : IAsyncLifetime
         run.Kill();
         await run.WaitForExitAsync(timeout.Token);
         await Eventually(() => Lines("pids").All(pid => !Lives(pid)), timeout.Token);
-    }
-
-    /// <summary>Starts a process that divco takes for a server of the results folder. The process exits when its standard input is closed.</summary>
-    private Process Server(int parent)
-    {
-        var server = Process.Start(
-            new ProcessStartInfo(
-                "/bin/sh",
-                ["-c", "exec 3<&0; read line <&3", "--no-restart", "--parent-pid", $"{parent}"]
-            )
-            {
-                RedirectStandardInput = true,
-            }
-        )!;
-        var members = Directory.CreateDirectory(Path.Combine(Results, ".divco", "records", "members"));
-        File.WriteAllText(Path.Combine(members.FullName, "north.name.pid"), $"{server.Id}");
-        return server;
     }
 
     private Task<Divco> RunAsync(CancellationToken cancel, params string[] more) =>

@@ -27,6 +27,9 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
 
     public Dictionary<string, double> Metrics { get; init; } = [];
 
+    /// <summary>Changes the text of trial.json.</summary>
+    public Func<string, string> EditSettings { get; init; } = text => text;
+
     /// <summary>Writes the checkpoint into a folder, and returns its path.</summary>
     public string Write(string folder)
     {
@@ -45,7 +48,14 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
             },
         };
         var trial = SweepDefaults.Resolve(SweepDefaults.Apply(spec), []);
-        var facts = new CheckpointFacts("x/0", TrialHash.Of(trial), Epoch: 1, "cpu", Metrics, TrialFile.Write(trial))
+        var facts = new CheckpointFacts(
+            "x/0",
+            TrialHash.Of(trial),
+            Epoch: 1,
+            "cpu",
+            Metrics,
+            EditSettings(TrialFile.Write(trial))
+        )
         {
             ClassNames = hasClasses ? Classes : null,
             LabelVectors = Vectors,

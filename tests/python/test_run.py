@@ -345,7 +345,8 @@ class TestInterruptions:
 
         # If its caller dies, the program stops the sweep by itself.
         assert self.interrupt(signal.SIGKILL) == -signal.SIGKILL
-        subprocess.run(["flock", "--wait", "120", "results/.divco/run.lock", "true"], check=True)
+        for lock in pathlib.Path("results/.divco/run").glob("*/lock"):
+            subprocess.run(["flock", "--shared", "--wait", "120", lock, "true"], check=False)
         assert divco.Sweep(folder).state == "stopped"
 
         hashes = []

@@ -9,6 +9,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf.Reflection;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Commands;
 
@@ -44,7 +45,7 @@ internal static class AddCommand
         10_000_000
     );
 
-    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var request = new AddTrialsRequest
         {
@@ -94,28 +95,49 @@ internal static class AddCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
-        await SendFilesAsync(connection, request, terminal, cancel);
-        var sweep = await connection.Sweeps.AddTrialsAsync(request, connection.CheckDeadline);
-        terminal.WriteResult(sweep, Display.FormatState(sweep));
-    }
-
-    /// <summary>Sends the code, weights and images that the values name, and gives the request their names on the cluster.</summary>
-    private static async Task SendFilesAsync(
-        ClusterConnection connection,
-        AddTrialsRequest request,
-        Terminal terminal,
-        CancellationToken cancel
-    )
-    {
         var files = request
             .Parameters.Where(one => one.Key == DatasetFields.Path || UploadFields.Contains($"trial.{one.Key}"))
             .Where(one => IsCode(one.Key, one.Value.StringValue) || Path.Exists(one.Value.StringValue))
             .ToList();
-        if (files.Count == 0)
+        var packed = files.Count == 0 ? null : await PackAsync(connection, request, files, cancel);
+        if (connection.Folder is not null)
         {
-            return;
+            var before = await connection.GetSweep(request.Id!);
+            return await new SweepAmendment(before, packed ?? before.Spec, SendAsync).TrainAsync(
+                arguments,
+                terminal,
+                cancel
+            );
         }
 
+        SweepAmendment.MentionUnusedDevices(arguments, terminal);
+        var sweep = await SendAsync(connection);
+        terminal.WriteResult(sweep, Display.FormatState(sweep));
+        return ExitCode.Ok;
+
+        async Task<Sweep> SendAsync(ClusterConnection server)
+        {
+            if (packed is not null)
+            {
+                var sent = await SweepUpload.SendAsync(server, packed, terminal, cancel);
+                foreach (var (path, value) in files)
+                {
+                    request.Parameters[path] = sent.Parameters.GetValueOrDefault(path)?.Values[0] ?? value;
+                }
+            }
+
+            return await server.Sweeps.AddTrialsAsync(request, server.CheckDeadline);
+        }
+    }
+
+    /// <summary>Packs the code that the values name, and returns a spec with all their files. Null if it has errors, which the server will name.</summary>
+    private static async Task<SweepSpec?> PackAsync(
+        ClusterConnection connection,
+        AddTrialsRequest request,
+        List<KeyValuePair<string, Value>> files,
+        CancellationToken cancel
+    )
+    {
         foreach (var (_, path) in files.Where(file => !IsCode(file.Key, file.Value.StringValue)))
         {
             path.StringValue = Path.GetFullPath(path.StringValue);
@@ -137,17 +159,11 @@ internal static class AddCommand
             }
         }
 
-        var sent =
-            SweepSpecRules.Check(spec).Count > 0
-                ? spec
-                : await SweepUpload.SendAsync(connection, spec, terminal, cancel);
-        files.ForEach(file =>
-            request.Parameters[file.Key] = sent.Parameters.GetValueOrDefault(file.Key)?.Values[0] ?? file.Value
-        );
-
-        static bool IsCode(string path, string value) =>
-            path != DatasetFields.Path && UploadFields.IsCode($"trial.{path}", value);
+        return SweepSpecRules.Check(spec).Count == 0 ? spec : null;
     }
+
+    private static bool IsCode(string path, string value) =>
+        path != DatasetFields.Path && UploadFields.IsCode($"trial.{path}", value);
 
     private static (int Trial, int? Step)? OriginOf(string text) =>
         text.Split('@') switch

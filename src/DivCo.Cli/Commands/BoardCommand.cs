@@ -15,7 +15,7 @@ internal static class BoardCommand
 {
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        using var connection = NearestServer.Connect(arguments, cancel);
+        using var connection = NearestServer.ConnectToAny(arguments, cancel);
         var port = arguments.GetValue(Arguments.Port) ?? 0;
         var hosts = arguments.GetValue(Arguments.AllowedHosts);
         if (connection.Folder is { } folder)

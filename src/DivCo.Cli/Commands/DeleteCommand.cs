@@ -5,15 +5,12 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
 /// <summary><c>divco delete</c>: after confirmation, deletes a sweep, a trial, or the checkpoints of all but the best trials.</summary>
 internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
 {
-    private const string NameServer = "name its address with --server";
-
     public static readonly Option<int> KeepTop = Arguments.Count(
         "--keep-top",
         "Delete only checkpoints: those of all trials that have ended, except this many of the best",
@@ -57,8 +54,9 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             return;
         }
 
-        var kept = connection.Folder is { } results
-            ? await DeleteFolderAsync(sweep, results)
+        using var reserved = await ReserveAsync(connection, id);
+        var kept = connection.Folder is not null
+            ? DeleteFolder(new SweepFolder(sweep.Status.Results))
             : (await connection.Sweeps.DeleteAsync(new() { Id = id }, connection.Deadline)).KeptFiles;
         Report(new { id, deleted = true }, $"{id} was deleted", kept);
     }
@@ -89,13 +87,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             return;
         }
 
-        // Without a server, no run may start meanwhile. On a full disk, none can, and the lock may fail.
-        if (connection.Folder is { } results)
-        {
-            await LeftoverServers.WaitForExitAsync(results, NameServer, terminal.WriteInfo, cancel);
-        }
-
-        using var locked = connection.Folder is { } path && HasRoom(path) ? new ResultsFolder(path) : null;
+        using var reserved = await ReserveAsync(connection, sweep.Id);
         var deleted = await SendAsync(isDryRun: false);
         var result = new
         {
@@ -140,8 +132,6 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         terminal.WriteResult(json, text);
     }
 
-    private static bool HasRoom(string results) => DiskRoom.Has(results, 16 * DiskRoom.ForServer);
-
     private bool IsConfirmed(string what)
     {
         if (arguments.GetValue(Arguments.Yes))
@@ -167,39 +157,46 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         return isConfirmed;
     }
 
-    /// <summary>Deletes a sweep from a results folder that no server uses.</summary>
     /// <returns>The files that stay in the sweep's folder.</returns>
-    private async Task<IReadOnlyList<string>> DeleteFolderAsync(Sweep sweep, string results)
+    private static IReadOnlyList<string> DeleteFolder(SweepFolder folder)
     {
-        await LeftoverServers.WaitForExitAsync(results, NameServer, terminal.WriteInfo, cancel);
-        var files = new SweepFolder(sweep.Status.Results);
-        if (!HasRoom(results))
-        {
-            // No server can start on a full disk, so free the space first.
-            files.BeginDeletion();
-        }
-
-        using var folder = new ResultsFolder(results);
-        await DeleteRecordsAsync(sweep, folder);
-        files.BeginDeletion();
-        return files.EndDeletion();
+        folder.BeginDeletion();
+        return folder.EndDeletion();
     }
 
-    /// <summary>Starts a server without devices, because only a server can remove a sweep from the folder's records.</summary>
-    private async Task DeleteRecordsAsync(Sweep sweep, ResultsFolder folder)
+    /// <summary>Keeps runs away from a sweep that this command deletes by itself. Null if a server deletes it, or no run can start on the full disk.</summary>
+    /// <exception cref="CommandException">A server that this command can't reach trains the sweep.</exception>
+    private async Task<ResultsFolder?> ReserveAsync(ClusterConnection connection, string id)
     {
-        var server = new LocalServerOptions(arguments.GetValue(Arguments.ServerPath), "silo-0", folder, "cpu:0");
-        await using var servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, cancel);
-        using var connection = servers.Connect(cancel);
+        if (connection.Folder is not { } results)
+        {
+            return null;
+        }
+
+        var state = (await connection.GetSweep(id)).Status.State;
+        if (!state.HasEnded() && state != State.Interrupted)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{id} is {state.Describe()}; stop it first, or name the address of its server with --server"
+            );
+        }
+
+        if (!DiskRoom.Has(results, 16 * DiskRoom.ForServer))
+        {
+            return null;
+        }
+
+        var folder = new ResultsFolder(results);
         try
         {
-            await connection.Stop(sweep.Id);
-            await servers.FollowAsync(sweep.Id, cancel).LastAsync(cancel);
-            await connection.Sweeps.DeleteAsync(new() { Id = sweep.Id }, connection.Deadline);
+            await folder.ReserveSweepAsync(id, terminal.WriteInfo, cancel);
+            return folder;
         }
-        catch (RpcException unknown) when (unknown.StatusCode == StatusCode.NotFound)
+        catch
         {
-            // There are no records to remove: the results come from another machine, or the server has finished the deletion by itself.
+            folder.Dispose();
+            throw;
         }
     }
 }

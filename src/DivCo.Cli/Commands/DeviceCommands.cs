@@ -16,7 +16,7 @@ internal static class DeviceCommands
             return await MachineReport.WriteAsync(terminal, cancel);
         }
 
-        using var connection = NearestServer.Connect(arguments, cancel);
+        using var connection = NearestServer.ConnectToAny(arguments, cancel);
         var answer = await connection.ListDevices();
         var devices = answer.Devices;
         if (terminal.Json)

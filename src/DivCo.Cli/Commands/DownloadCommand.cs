@@ -40,7 +40,7 @@ internal static class DownloadCommand
             );
         }
 
-        using var connection = NearestServer.Connect(arguments, cancel);
+        using var connection = NearestServer.Connect(arguments, cancel, address.Sweep);
         var sweep = await connection.GetSweep(address.Sweep);
         var transfer = new Transfer(connection, terminal, cancel);
         var isWhole = SweepId.IsValid(id) && !isPicture;

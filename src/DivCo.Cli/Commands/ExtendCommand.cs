@@ -50,7 +50,7 @@ internal static class ExtendCommand
         SweepLimits.MaxPriority
     );
 
-    public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var request = new ExtendRequest
         {
@@ -83,12 +83,18 @@ internal static class ExtendCommand
             request.Spec = CheckpointSteps.Fill(request.Spec, stored.Trial.Checkpoint?.Every);
         }
 
-        if (request.Spec is not null)
+        if (connection.Folder is not null)
         {
-            request.Spec = await SweepUpload.SendAsync(connection, request.Spec, terminal, cancel);
+            var before = await connection.GetSweep(request.Id!);
+            return await new SweepAmendment(before, Plan(before.Spec, request), SendAsync).TrainAsync(
+                arguments,
+                terminal,
+                cancel
+            );
         }
 
-        var sweep = await connection.Sweeps.ExtendAsync(request, connection.CheckDeadline);
+        SweepAmendment.MentionUnusedDevices(arguments, terminal);
+        var sweep = await SendAsync(connection);
         var limits =
             from field in Limits.Descriptor.Fields.InDeclarationOrder()
             where field.Accessor.HasValue(sweep.Spec.Limits)
@@ -98,6 +104,25 @@ internal static class ExtendCommand
             Display.FormatState(sweep),
             $"limits: {{{string.Join(", ", limits)}}}; priority: {sweep.Spec.Resources.Priority}"
         );
+        return ExitCode.Ok;
+
+        async Task<Sweep> SendAsync(ClusterConnection server)
+        {
+            if (request.Spec is not null)
+            {
+                request.Spec = await SweepUpload.SendAsync(server, request.Spec, terminal, cancel);
+            }
+
+            return await server.Sweeps.ExtendAsync(request, server.CheckDeadline);
+        }
+    }
+
+    private static SweepSpec Plan(SweepSpec stored, ExtendRequest request)
+    {
+        var planned = DeviceAssignment.Complete(request.Spec ?? stored);
+        planned.Limits.MergeFrom(request.Limits ?? new Limits());
+        planned.Limits.MaxTrials += request.MoreTrials;
+        return planned;
     }
 
     /// <returns>Null if the command line changes no limit.</returns>

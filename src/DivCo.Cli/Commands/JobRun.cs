@@ -7,7 +7,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using Grpc.Core;
 
@@ -24,10 +23,11 @@ internal sealed class JobRun(
     JobFolder folder,
     ParseResult arguments,
     Terminal terminal,
+    SweepAmendment? amendment,
     CancellationTokenSource stop
 )
 {
-    private readonly RunCommand _run = new(arguments, terminal, stop.Token);
+    private readonly RunCommand _run = new(arguments, terminal, stop.Token) { Amendment = amendment };
     private ServerGroup? _servers;
 
     /// <summary>The sweep's code. The followers learn it from the leader.</summary>
@@ -36,22 +36,20 @@ internal sealed class JobRun(
     /// <inheritdoc cref="TaskNote.GrowsTrials"/>
     private bool _growsTrials;
 
-    /// <summary>Folder of the records on this node, if the results folder can't keep them. Otherwise null.</summary>
-    private string? _localRecords;
-
     public static async Task<ExitCode> RunAsync(
         SlurmJob job,
         ParseResult arguments,
         Terminal terminal,
+        SweepAmendment? amendment,
         CancellationToken cancel
     )
     {
         await job.ThrowIfEndedAsync(cancel);
-        using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, locks: false);
+        using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, isFollower: job.Rank > 0);
         var sweep = string.Join(' ', [arguments.GetValue(Arguments.Source), .. SweepSource.ListChanges(arguments)]);
         using var folder = new JobFolder(job, results.Path, sweep);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        var run = new JobRun(job, results, folder, arguments, terminal, stop);
+        var run = new JobRun(job, results, folder, arguments, terminal, amendment, stop);
         return job.Rank == 0 ? await run.LeadAsync() : await run.FollowAsync();
     }
 
@@ -126,10 +124,6 @@ internal sealed class JobRun(
             }
 
             folder.Delete();
-            if (_localRecords is not null)
-            {
-                Deletion.Delete(new WorkingFolder(_localRecords));
-            }
         }
 
         throw new CommandException(ExitCode.Unfinished, "the sweep isn't finished; to continue, submit the job again");
@@ -153,13 +147,14 @@ internal sealed class JobRun(
         // 1. Check the sweep, and divide the devices of all tasks.
         var chosen = await _run.PrepareAsync(sweep =>
         {
-            _code = SweepCode.Of(sweep);
+            _code = SweepCode.Of(sweep).Add(amendment?.Planned);
             _growsTrials = sweep.Resources.Grow;
             folder.Write(note => note with { Code = _code, GrowsTrials = _growsTrials });
             return ListDevicesAsync(stop.Token);
         });
         var complete = DeviceAssignment.Complete(chosen.Spec);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
+        await _run.ReserveAsync(chosen, results);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);
         RunCommand.CheckCores(complete, shares);
         RunCommand.CheckDevices(complete, shares, $"job {job.Id}");
@@ -180,7 +175,6 @@ internal sealed class JobRun(
         }
 
         // 2. Start the leader's server, then the others. The leader's port is fixed, so that they find its server again after a restart.
-        var records = ChooseRecords();
         CertsCommand.CreateForJob(folder.Path);
         IPEndPoint exchange;
         using (var free = ServerPorts.ListenOnFreePort(job.Tasks > 1 ? FindAddress() : IPAddress.Loopback))
@@ -195,7 +189,7 @@ internal sealed class JobRun(
             );
         }
 
-        var server = CreateServer($"{shares[0]}", exchange.Address, records) with { ExchangePort = exchange.Port };
+        var server = CreateServer($"{shares[0]}", exchange.Address) with { ExchangePort = exchange.Port };
         _servers = await ServerGroup.StartAsync([server], terminal.WriteInfo, stop.Token);
         folder.Write(note =>
             note with
@@ -227,27 +221,6 @@ internal sealed class JobRun(
         }
 
         return await training;
-    }
-
-    /// <summary>
-    /// Creates the folder of the records, and returns the options that make the leader's server use it. Records
-    /// on this node last only for this job, which is enough: the next job takes the sweep from its folder.
-    /// </summary>
-    private string[] ChooseRecords()
-    {
-        var records = RecordsLocation.Find(results.Path);
-        if (records == results.Layout.Records && RecordsFolder.FindJobProblem(folder.Path) is { } problem)
-        {
-            _localRecords = Directory.CreateTempSubdirectory("divco-records-").FullName;
-            terminal.WriteInfo(
-                $"keeping the records of this job in {_localRecords}, because in {results.Path}, {problem}"
-            );
-            return ["--data", _localRecords];
-        }
-
-        // If the records' folder exists, the server doesn't look for a local disk with file locks.
-        RecordsFolder.Create(records, results.Path);
-        return [];
     }
 
     private async Task<ExitCode> FollowAsync()
@@ -388,7 +361,6 @@ internal sealed class JobRun(
         {
             Code = _code,
             GrowsTrials = _growsTrials,
-            Launch = folder.Path[^8..],
             ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more],
         };
     }

@@ -24,10 +24,21 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     /// <summary>The CPU instructions that the servers will most likely get. If the check of a step has the same, PyTorch is only imported once.</summary>
     private string? _instructions = CpuInstructions.Wanted;
 
+    /// <summary>The request that starts the training of an existing sweep. Null to submit the sweep.</summary>
+    public SweepAmendment? Amendment { get; init; }
+
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+        RunAsync(arguments, terminal, amendment: null, cancel);
+
+    public static Task<ExitCode> RunAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        SweepAmendment? amendment,
+        CancellationToken cancel
+    ) =>
         SlurmJob.Current is { } job
-            ? JobRun.RunAsync(job, arguments, terminal, cancel)
-            : new RunCommand(arguments, terminal, cancel).RunHereAsync();
+            ? JobRun.RunAsync(job, arguments, terminal, amendment, cancel)
+            : new RunCommand(arguments, terminal, cancel) { Amendment = amendment }.RunHereAsync();
 
     /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
@@ -123,10 +134,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             _instructions = CpuInstructions.Predict(hardwareClass: null);
         }
 
-        // 1. Check the devices, the sweep and the images. The servers of a new sweep start meanwhile.
+        // 1. Check the devices, the sweep and the images. The servers start meanwhile.
         var results = arguments.GetValue(Arguments.Results)!;
         await using var start = new RunServers(results, terminal.WriteInfo, cancel);
         List<string> remarks = [];
+        var wanted = CpuInstructions.Wanted;
         var chosen = await PrepareAsync(CheckMachineAsync, BeginEarlyAsync);
         if (chosen.Finished is { } finished)
         {
@@ -136,15 +148,22 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             return SweepCommands.GetExitCode(finished);
         }
 
-        // 2. Start the servers, or wait for them.
-        if (!start.HasBegun)
+        // 2. Reserve the sweep. Start the servers, or start them again if its checkpoints need other instructions.
+        await ReserveAsync(chosen, start.Folder);
+        var early = CpuInstructions.Wanted;
+        var continued = start.Folder.Layout.GetSweep(chosen.Call?.Continues ?? chosen.Id);
+        if (SelectInstructions(CheckpointFolder.FindHardwareClass(continued)) is { } instructions)
         {
-            await BeginAsync(chosen.Spec, chosen.Call?.Continues ?? chosen.Id);
+            terminal.WriteInfo(instructions);
+        }
+
+        if (!start.HasBegun || CpuInstructions.Wanted != early)
+        {
+            await BeginAsync(chosen.Spec);
         }
 
         remarks.ForEach(terminal.WriteInfo);
-        var (servers, folder) = await start.UseAsync();
-        return await TrainAsync(chosen, servers, folder);
+        return await TrainAsync(chosen, await start.UseAsync(), start.Folder);
 
         async Task CheckMachineAsync(SweepSpec complete)
         {
@@ -169,55 +188,63 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             _instructions = CpuInstructions.Predict(earlier?.Call.Step?.HardwareClass);
             if (earlier is null && spec.Trial is not { HasStartFrom: true })
             {
-                await BeginAsync(spec, continued: null);
+                SelectInstructions(hardwareClass: null);
+                await BeginAsync(spec);
             }
         }
 
-        Task BeginAsync(SweepSpec spec, string? continued) =>
-            start.BeginAsync(locked => PlanServers(spec, continued, machine, locked, remarks.Add));
+        Task BeginAsync(SweepSpec spec)
+        {
+            remarks.Clear();
+            return start.BeginAsync(PlanServers(spec, machine, start.Folder, remarks.Add));
+        }
+
+        string? SelectInstructions(string? hardwareClass)
+        {
+            if (start.HasBegun)
+            {
+                // The early choice was only a guess, and must not pass for the user's.
+                Environment.SetEnvironmentVariable(CpuInstructions.Variable, wanted);
+            }
+
+            return machine.Gpus.Count == 0 ? CpuInstructions.Select(hardwareClass) : null;
+        }
     }
 
-    /// <summary>Chooses the devices and the CPU instructions of the servers.</summary>
-    /// <param name="continued">Id of the sweep whose checkpoints they may load. Null if there is none.</param>
+    /// <summary>Reserves the chosen sweep, and waits until the one that it continues is saved.</summary>
+    /// <inheritdoc cref="ResultsFolder.ReserveSweepAsync" path="/exception"/>
+    public async Task ReserveAsync(ChosenSweep chosen, ResultsFolder folder)
+    {
+        await folder.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, cancel);
+        if (chosen.Call?.Continues is { } earlier)
+        {
+            await folder.WaitForOrphansAsync(earlier, terminal.WriteInfo, cancel);
+        }
+    }
+
+    /// <summary>Chooses and reserves the devices of the servers.</summary>
     private List<LocalServerOptions> PlanServers(
         SweepSpec spec,
-        string? continued,
         DeviceChoice machine,
         ResultsFolder folder,
         Action<string> remark
     )
     {
         var processes = arguments.GetValue(Arguments.Processes);
-        var planned = DeviceAssignment.Complete(spec);
-        var devices = AssignDevices(planned, machine, processes);
+        var planned = DeviceAssignment.Complete(Amendment?.Planned ?? spec);
+        var choosesGpus = machine.Gpus.Count > 0 && arguments.GetValue(Arguments.Devices) is null;
+        var choosesAgain = choosesGpus && processes == 1 && LocalRuntime.Of(TrainingWay.Of(spec)).OccupiesIdleGpus;
+        var needed = machine;
+        var devices = folder.ReserveDevices(Choose, DeviceAssignment.CountUsable(planned, machine.Count));
         var options = devices.Select(
             (each, i) =>
                 CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
                 {
-                    Code = SweepCode.Of(spec),
+                    Code = SweepCode.Of(spec).Add(Amendment?.Planned),
+                    ChooseDevices = choosesAgain ? () => ChooseGpus(needed, folder) : null,
                     GrowsTrials = planned.Resources.Grow,
                 }
         );
-        if (
-            devices is [{ Gpus.Count: > 0 } only]
-            && arguments.GetValue(Arguments.Devices) is null
-            && LocalRuntime.Of(TrainingWay.Of(spec)).OccupiesIdleGpus
-        )
-        {
-            devices = [LocalMachine.ChooseAgain(only, folder.Layout)];
-            options = [options.Single() with { ChooseDevices = () => ChooseGpus(only, folder.Layout) }];
-        }
-
-        if (
-            machine.Gpus.Count == 0
-            && CpuInstructions.Select(
-                continued is null ? null : CheckpointFolder.FindHardwareClass(folder.Layout.GetSweep(continued))
-            )
-                is { } instructions
-        )
-        {
-            remark(instructions);
-        }
 
         var isDefinite = arguments.GetValue(Arguments.Devices) is { IsDefinite: true };
         if (DeviceAssignment.ExplainIdle(planned, isDefinite ? devices : [machine]) is { } idle)
@@ -231,6 +258,17 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             $"starting {CountText.Format(processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(folder.Path)}"
         );
         return [.. options];
+
+        IReadOnlyList<DeviceChoice> Choose()
+        {
+            var reserved = LocalMachine.ListReserved(folder.Layout);
+            var free = choosesGpus
+                ? LocalMachine.AvoidReserved([.. LocalMachine.ListGpus(machine)], reserved, planned.Resources.Workers)
+                : machine;
+            var assigned = AssignDevices(planned, free, processes);
+            needed = assigned[0];
+            return choosesAgain ? [LocalMachine.ChooseAgain(needed, folder.Layout)] : assigned;
+        }
     }
 
     /// <summary>Trains the sweep on running servers, and shows its progress. When cancelled, stops the sweep with checkpoints.</summary>
@@ -250,7 +288,16 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
 
             await BestCheckpoint.MentionStartAsync(connection, id, spec, terminal);
-            await chosen.StartHereAsync(connection, terminal, cancel);
+            if (Amendment is null)
+            {
+                await chosen.StartHereAsync(connection, terminal, cancel);
+            }
+            else
+            {
+                await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec);
+                await Amendment.StartAsync(connection);
+            }
+
             await ShowBoardAsync(connection.Address, $"sweeps/{id}");
         }
 
@@ -366,10 +413,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         );
     }
 
-    private DeviceChoice ChooseGpus(DeviceChoice before, ResultsLayout results)
+    private DeviceChoice ChooseGpus(DeviceChoice before, ResultsFolder folder)
     {
-        var chosen = LocalMachine.ChooseAgain(before, results);
-        foreach (var line in LocalMachine.DescribeAvoided(chosen, results))
+        var chosen = folder.ReserveDevices(() => [LocalMachine.ChooseAgain(before, folder.Layout)], before.Count)[0];
+        foreach (var line in LocalMachine.DescribeAvoided(chosen, folder.Layout))
         {
             terminal.WriteInfo(line);
         }
@@ -377,19 +424,27 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         return chosen;
     }
 
-    /// <exception cref="CommandException">There are too few devices, or another run has the results folder.</exception>
+    /// <exception cref="CommandException">There are too few devices.</exception>
     private void CheckMachine(SweepSpec complete, DeviceChoice machine, int processes)
     {
         CheckCores(complete, [machine]);
         var devices = AssignDevices(complete, machine, processes);
         CheckDevices(complete, devices, $"--processes {processes} --devices {devices[0]}");
-        ResultsFolder.ThrowIfUsed(arguments.GetValue(Arguments.Results)!);
     }
 
-    private string DescribeContinuation() =>
-        arguments.GetValue(Arguments.NoResume)
+    private string DescribeContinuation()
+    {
+        if (Amendment is not null)
+        {
+            // Repeating the command would add its trials again.
+            var results = Display.FormatPath(arguments.GetValue(Arguments.Results)!);
+            return $"{Quote(Display.Program)} resume {Amendment.Before.Id} --results {Quote(results)}";
+        }
+
+        return arguments.GetValue(Arguments.NoResume)
             ? "repeat the call without resume=False (--no-resume)"
             : "repeat the same call";
+    }
 
     /// <summary>Puts a word of a shell command into quotes if it contains special characters.</summary>
     private static string Quote(string word) =>

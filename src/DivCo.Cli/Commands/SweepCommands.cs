@@ -157,7 +157,7 @@ internal static class SweepCommands
     }
 
     /// <summary>Resumes a stopped or failed sweep or trial. If it has succeeded, only prints its state.</summary>
-    public static async Task ResumeAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public static async Task<ExitCode> ResumeAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var request = new ResumeRequest
         {
@@ -172,9 +172,16 @@ internal static class SweepCommands
             // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
             if (!hasSucceeded || trial is not null)
             {
-                var resumed = await connection.Sweeps.ResumeAsync(request, connection.Deadline);
+                if (connection.Folder is not null)
+                {
+                    var amendment = new SweepAmendment(sweep, sweep.Spec, SendAsync) { ResumesAll = false };
+                    return await amendment.TrainAsync(arguments, terminal, cancel);
+                }
+
+                SweepAmendment.MentionUnusedDevices(arguments, terminal);
+                var resumed = await SendAsync(connection);
                 terminal.WriteResult(resumed, Display.FormatState(resumed));
-                return;
+                return ExitCode.Ok;
             }
         }
         catch (RpcException intact) when (hasSucceeded && intact.StatusCode == StatusCode.FailedPrecondition)
@@ -183,6 +190,10 @@ internal static class SweepCommands
         }
 
         terminal.WriteResult(sweep, DescribeUnchanged(sweep, trial, "resume"));
+        return ExitCode.Ok;
+
+        Task<Sweep> SendAsync(ClusterConnection server) =>
+            server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync;
     }
 
     /// <summary>Returns the exit code for a sweep that has ended. A stopped sweep counts as failed.</summary>

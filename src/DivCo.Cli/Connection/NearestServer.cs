@@ -12,31 +12,55 @@ namespace DivCo.Cli.Connection;
 
 /// <summary>Chooses where a command finds its sweeps: at a server, or in a results folder.</summary>
 /// <param name="server">The server that the command line names, or else the default one.</param>
-internal sealed class NearestServer(Uri server, Credentials credentials, CancellationToken cancel)
+/// <param name="isWanted">Selects the runs whose servers can answer the command.</param>
+internal sealed class NearestServer(
+    Uri server,
+    Credentials credentials,
+    Predicate<RunNote> isWanted,
+    CancellationToken cancel
+)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(300);
 
     /// <summary>Connects to the sweeps that the command line means. A folder that the user names wins over any server.</summary>
-    public static ClusterConnection Connect(ParseResult arguments, CancellationToken cancel)
+    /// <param name="id">The sweep or trial that the command is about. Null to take it from the usual arguments, if it has one.</param>
+    public static ClusterConnection Connect(ParseResult arguments, CancellationToken cancel, string? id = null)
+    {
+        id ??= arguments.GetValue(Arguments.Sweep)
+            ?? arguments.GetValue(Arguments.Trial)
+            ?? arguments.GetValue(Arguments.SweepOrTrial);
+        return Connect(arguments, run => id is not null && run.Sweep == id.Split('/')[0], cancel);
+    }
+
+    /// <summary>Connects a command that is about a server, and not about a sweep. Of several runs, it takes the first.</summary>
+    public static ClusterConnection ConnectToAny(ParseResult arguments, CancellationToken cancel) =>
+        Connect(arguments, _ => true, cancel);
+
+    private static ClusterConnection Connect(
+        ParseResult arguments,
+        Predicate<RunNote> isWanted,
+        CancellationToken cancel
+    )
     {
         var server = arguments.GetValue(Arguments.Server)!;
         var token = Environment.GetEnvironmentVariable("DIVCO_TOKEN");
         var credentials = Credentials.Create(server, arguments.GetValue(Arguments.Authority), token);
-        var nearest = new NearestServer(server, credentials, cancel);
+        var nearest = new NearestServer(server, credentials, isWanted, cancel);
         if (arguments.GetResult(Arguments.Results) is { Implicit: false })
         {
             var isServerNamed = arguments.GetResult(Arguments.Server) is { Implicit: false };
             return nearest.ConnectToFolder(arguments.GetValue(Arguments.Results)!, isServerNamed);
         }
 
-        return Arguments.NamesServer(arguments) ? nearest.Open(server) : nearest.ConnectByDefault();
+        var canReadFolder = arguments.CommandResult.Command.Options.Contains(Arguments.Results);
+        return Arguments.NamesServer(arguments) ? nearest.Open(server) : nearest.ConnectByDefault(canReadFolder);
     }
 
     /// <summary>
     /// Connects a command whose user named neither a server nor a folder. First tries the server of a <c>divco run</c>
-    /// that uses the results folder, then the default address. If no server is running, reads the results folder.
+    /// that trains the sweep, then the default address. If no server is running, reads the results folder.
     /// </summary>
-    private ClusterConnection ConnectByDefault()
+    private ClusterConnection ConnectByDefault(bool canReadFolder)
     {
         var folder = Path.GetFullPath(Arguments.UsualResults);
 
@@ -44,6 +68,12 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
         if (ListRunServers(folder).FirstOrDefault(run => Serves(run, folder, isRun: true) != false) is { } found)
         {
             return Open(found, isRun: true);
+        }
+
+        // While runs use the folder, the user doesn't mean a server with other results.
+        if (canReadFolder && RunFolder.ListAlive(new ResultsLayout(folder)).Count > 0)
+        {
+            return ConnectToFolder(folder, isServerNamed: false);
         }
 
         var isFolderRead = !IsListening(server) && ResultsReader.HasSweeps(folder);
@@ -118,12 +148,13 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
     }
 
     /// <summary>Returns the addresses that a <c>divco run</c> has noted in a results folder. A copy of the folder has these notes too.</summary>
-    private static IEnumerable<Uri> ListRunServers(string folder)
-    {
-        var ready = new ResultsLayout(folder).ReadyFiles;
-        var files = Directory.Exists(ready) ? Directory.GetFiles(ready, "*.json") : [];
-        return files.Order(StringComparer.Ordinal).Select(Read).OfType<Uri>().Where(IsListening);
-    }
+    private IEnumerable<Uri> ListRunServers(string folder) =>
+        from run in RunFolder.List(new ResultsLayout(folder))
+        where isWanted(run.Note) && !run.Folder.WasKilled(run.Note)
+        orderby run.Note.Number
+        from address in run.Folder.ListReadyFiles().Select(Read).OfType<Uri>()
+        where IsListening(address)
+        select address;
 
     private static Uri? Read(string path)
     {

@@ -1,6 +1,7 @@
 using DivCo.Cli.Output;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
+using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
@@ -100,7 +101,7 @@ internal static class LocalMachine
     public static DeviceChoice ChooseAgain(DeviceChoice before, ResultsLayout results)
     {
         var gpus = GpuDriver.Start([]).Gpus;
-        var kinds = before.Gpus.Select(number => gpus.Single(gpu => gpu.Number == number).Hardware);
+        var kinds = ListGpus(before).Select(gpu => gpu.Hardware);
         return DeviceChoice.Cuda(kinds.CountBy(kind => kind).SelectMany(kind => Choose(kind.Key, kind.Value)));
 
         IEnumerable<int> Choose(string kind, int count)
@@ -118,14 +119,36 @@ internal static class LocalMachine
         }
     }
 
-    /// <summary>Sorts GPUs so that those without recent faults come first, and among them the free ones.</summary>
-    public static List<Gpu> Rank(IEnumerable<Gpu> gpus, ResultsLayout results) =>
+    /// <summary>Sorts GPUs so that working ones that no other run has reserved come first, then by their faults and their taken memory.</summary>
+    public static List<Gpu> Rank(IEnumerable<Gpu> gpus, ResultsLayout results)
+    {
+        var reserved = ListReserved(results);
+        var now = TimeProvider.System.GetUtcNow();
+        return
         [
             .. from gpu in gpus
             let history = GpuHistory.Read(results, gpu.Id)
-            orderby history.HasFailedTest, history.CountFaults(TimeProvider.System.GetUtcNow()), gpu.ReadTakenBytes()
+            orderby history.HasFailedTest, reserved.Contains(gpu.Id), history.CountFaults(now), gpu.ReadTakenBytes()
             select gpu,
         ];
+    }
+
+    /// <summary>Returns the GPUs among some resolved devices. Only starts the driver if there are any.</summary>
+    public static IEnumerable<Gpu> ListGpus(DeviceChoice devices) =>
+        devices.Gpus.Select(number => GpuDriver.Start([]).Gpus.Single(gpu => gpu.Number == number));
+
+    /// <summary>Returns the GPUs on which the runs of other processes train. They may not hold any memory yet.</summary>
+    public static HashSet<Guid> ListReserved(ResultsLayout results) =>
+        [.. RunFolder.ListAlive(results).Where(run => run.Pid != Environment.ProcessId).SelectMany(run => run.Gpus)];
+
+    /// <summary>Leaves out the reserved GPUs of each kind of which a trial finds enough others. A trial can only continue on its own kind.</summary>
+    public static DeviceChoice AvoidReserved(IReadOnlyList<Gpu> gpus, IReadOnlySet<Guid> reserved, int workers) =>
+        DeviceChoice.Cuda(
+            from gpu in gpus
+            let free = gpus.Count(other => other.Hardware == gpu.Hardware && !reserved.Contains(other.Id))
+            where free < workers || !reserved.Contains(gpu.Id)
+            select gpu.Number
+        );
 
     /// <summary>Returns a line for each GPU outside of a choice that servers have set aside.</summary>
     public static IEnumerable<string> DescribeAvoided(DeviceChoice chosen, ResultsLayout results) =>

@@ -7,10 +7,7 @@ internal sealed record LocalServerOptions(string? Executable, string Name, Resul
 {
     public string LogFile => Folder.Log(Name);
 
-    public string ReadyFile => Folder.ReadyFile(Launch is null ? Name : $"{Name}-{Launch}");
-
-    /// <summary>Tells apart commands whose servers have the same name, and which no lock keeps from starting together. Otherwise null.</summary>
-    public string? Launch { get; init; }
+    public string ReadyFile => Folder.Run.GetReadyFile(Name);
 
     /// <summary>Port of the API and the pages. 0 for any free port.</summary>
     public int ApiPort { get; init; }

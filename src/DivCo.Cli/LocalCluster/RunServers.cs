@@ -6,19 +6,46 @@ namespace DivCo.Cli.LocalCluster;
 /// <summary>The servers of a run on one machine, with their results folder. They may start during the checks, and leave no folder if those fail.</summary>
 internal sealed class RunServers(string results, Action<string> log, CancellationToken cancel) : IAsyncDisposable
 {
-    private readonly CancellationTokenSource _abandon = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-
     /// <summary>The folders that only exist because of these servers, the innermost first.</summary>
     private readonly List<string> _created = [];
+    private CancellationTokenSource? _abandon;
     private ResultsFolder? _folder;
     private Task<ServerGroup>? _starting;
     private volatile bool _isAwaited;
 
     public bool HasBegun => _starting is not null;
 
-    /// <summary>Locks the folder, and starts the servers without waiting for them.</summary>
-    /// <exception cref="CommandException">The folder can't be written, or others use it.</exception>
-    public async Task BeginAsync(Func<ResultsFolder, IReadOnlyList<LocalServerOptions>> plan)
+    /// <summary>The results folder, which the first use creates.</summary>
+    /// <exception cref="CommandException">The folder can't be written.</exception>
+    public ResultsFolder Folder => _folder ??= CreateFolder();
+
+    /// <summary>Starts servers without waiting for them, in place of any earlier ones. They train nothing until they get a request.</summary>
+    public async Task BeginAsync(IReadOnlyList<LocalServerOptions> options)
+    {
+        await StopAsync();
+        _abandon = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        _starting = StartAsync(options, _abandon.Token);
+    }
+
+    /// <summary>Waits until the servers are ready. From now on, their folder stays.</summary>
+    /// <inheritdoc cref="ServerGroup.StartAsync" path="/exception"/>
+    public Task<ServerGroup> UseAsync()
+    {
+        _isAwaited = true;
+        return _starting!;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await StopAsync();
+        _folder?.Dispose();
+        if (_folder is not null && !_isAwaited && _created.Count > 0)
+        {
+            RemoveCreated(_folder.Layout);
+        }
+    }
+
+    private ResultsFolder CreateFolder()
     {
         var bookkeeping = new ResultsLayout(Path.GetFullPath(results)).Bookkeeping;
         for (var path = bookkeeping; !Path.Exists(path); path = Path.GetDirectoryName(path)!)
@@ -26,48 +53,29 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
             _created.Add(path);
         }
 
-        _folder = new ResultsFolder(results);
-        await LeftoverServers.WaitForExitAsync(
-            _folder.Path,
-            "submit the sweep to it with 'divco submit FILE', choose another folder",
-            log,
-            cancel
-        );
-        _starting = StartAsync(plan(_folder));
+        return new ResultsFolder(results);
     }
 
-    /// <summary>Waits until the servers are ready. From now on, their folder stays.</summary>
-    /// <inheritdoc cref="ServerGroup.StartAsync" path="/exception"/>
-    public async Task<(ServerGroup Servers, ResultsFolder Folder)> UseAsync()
+    private async Task StopAsync()
     {
-        _isAwaited = true;
-        return (await _starting!, _folder!);
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        if (_starting is not null)
+        if (_starting is null)
         {
-            await _abandon.CancelAsync();
-            await ((Task)_starting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (_starting.IsCompletedSuccessfully)
-            {
-                await (await _starting).DisposeAsync();
-            }
-
-            if (!_isAwaited && _created.Count > 0)
-            {
-                RemoveCreated();
-            }
+            return;
         }
 
-        _folder?.Dispose();
+        await _abandon!.CancelAsync();
+        await ((Task)_starting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_starting.IsCompletedSuccessfully)
+        {
+            await (await _starting).DisposeAsync();
+        }
+
         _abandon.Dispose();
     }
 
-    private async Task<ServerGroup> StartAsync(IReadOnlyList<LocalServerOptions> options)
+    private async Task<ServerGroup> StartAsync(IReadOnlyList<LocalServerOptions> options, CancellationToken abandon)
     {
-        var servers = await ServerGroup.StartAsync(options, log, _abandon.Token);
+        var servers = await ServerGroup.StartAsync(options, log, abandon);
         if (!_isAwaited)
         {
             await WarmUpAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -78,32 +86,31 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
         // Both sides compile much code for their first calls. The answers don't matter.
         async Task WarmUpAsync()
         {
-            using var connection = servers.Connect(_abandon.Token);
+            using var connection = servers.Connect(abandon);
             await connection.ListDevices();
-            await connection.ListSweeps();
             await connection.GetSweep("warm-up");
         }
     }
 
-    private void RemoveCreated()
+    private void RemoveCreated(ResultsLayout layout)
     {
         // Others may have begun to use the folder meanwhile.
-        if (Directory.Exists(_folder!.Layout.KnownSweeps) || LeftoverServers.Exist(_folder.Path))
+        if (Path.Exists(layout.KnownSweeps) || Path.Exists(layout.Records) || Path.Exists(layout.RecordsNote))
         {
             return;
         }
 
         try
         {
-            var renamed = Path.Combine(_folder.Path, $"{Deletion.Prefix}{Guid.NewGuid():N}");
+            Deletion.Delete(new EmptyFolder(layout.Runs));
+            var renamed = Path.Combine(layout.Root, $"{Deletion.Prefix}{Guid.NewGuid():N}");
             Directory.Move(_created[0], renamed);
-            _folder.Dispose(); // NFS can't delete an open file
             Deletion.Delete(new WorkingFolder(renamed));
             _created.ForEach(path => Deletion.Delete(new EmptyFolder(path)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The step may have written its own files there.
+            // Another run has begun, or the step has written its own files there.
         }
     }
 }

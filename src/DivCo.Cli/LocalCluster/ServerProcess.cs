@@ -68,6 +68,9 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             "0",
             "--ready-file",
             options.ReadyFile,
+            "--run",
+            options.Folder.Run.Root,
+            .. options.Folder.Records is { } records ? ["--data", records] : (string[])[],
             "--parent-pid",
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
@@ -77,8 +80,11 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };
 
-        // Always keep the records of a run in its results folder, even if the user has set another folder for the records of other servers.
-        start.Environment.Remove("DIVCO_SERVER_DATA");
+        // A run has its own records, even if the user has set a place for those of other servers.
+        foreach (var name in (string[])["DATA", "REDIS", "REDIS_USER", "REDIS_PASSWORD_FILE", "REDIS_CA"])
+        {
+            start.Environment.Remove($"DIVCO_SERVER_{name}");
+        }
 
         // The results may have a stranger's sweep, whose code must not run.
         start.Environment.Remove("DIVCO_SERVER_ALLOW_CODE");

@@ -15,4 +15,8 @@ internal sealed record SweepCode(IReadOnlyList<string> Hashes, TrialRuntime Runt
             [.. UploadFields.ListCode(spec).Select(one => UploadFields.HashOf(one.Value)).Distinct()],
             TrainingWay.Of(spec).Runtime
         );
+
+    /// <summary>Returns this code together with that of another spec, if there is one.</summary>
+    public SweepCode Add(SweepSpec? spec) =>
+        spec is null ? this : this with { Hashes = [.. Hashes.Union(Of(spec).Hashes)] };
 }

@@ -32,6 +32,7 @@ internal sealed class VerificationRun(
     public async Task<VerifiedRun> RunAsync(CancellationToken cancel)
     {
         using var folder = new ResultsFolder(Path.Combine(root, plan.Name));
+        await folder.ReserveSweepAsync(Id, terminal.WriteInfo, cancel);
         var seconds = 0.0;
         var trial = new Trial();
         foreach (var stage in plan.Stages)

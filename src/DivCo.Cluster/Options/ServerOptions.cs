@@ -99,9 +99,10 @@ internal sealed record ServerOptions
     public long UploadBytes { get; init; }
 
     /// <summary>
-    /// Folder of the real images' features for evaluations. If some servers have no data folder, they are in the results folder.
+    /// Folder of the real images' features for evaluations. If some servers have no lasting data folder, they are in the results folder.
     /// </summary>
-    public string FeatureNets => Redis is null && Job is null ? Path.Combine(Data, "feature-nets") : Layout.FeatureNets;
+    public string FeatureNets =>
+        Redis is null && Settings.Run is null ? Path.Combine(Data, "feature-nets") : Layout.FeatureNets;
 
     /// <summary>The API of a job is only for its own user, like that of any <c>divco run</c>.</summary>
     public IPAddress ApiListen => Job is null ? Listen : IPAddress.Loopback;

@@ -162,6 +162,10 @@ internal sealed class ServerSettings
     )]
     public bool Metrics { get; init; }
 
+    [Description("Folder of the 'divco run' that this server belongs to; the server only changes that run's sweep")]
+    [Browsable(false)]
+    public string? Run { get; init; }
+
     [Description("JSON file to write when the server is ready, with its pid and addresses")]
     [Browsable(false)]
     public string? ReadyFile { get; init; }

@@ -1,12 +1,10 @@
-using DivCo.Protocol;
-
 namespace DivCo.Cluster.Results;
 
 /// <summary>
-/// The sign that a cluster trains a sweep: its coordinator touches decisions.jsonl every second. Other machines watch
+/// The sign that a cluster trains a sweep: its coordinator touches decisions.jsonl every second, and a run its note. Other machines watch
 /// the file's time change. Locks wouldn't work on every shared file system, and the clocks of machines needn't agree.
 /// </summary>
-internal sealed class Heartbeat(SweepFolder folder, TimeProvider time)
+internal sealed class Heartbeat(string path, TimeProvider time)
 {
     /// <summary>Number of looks, five seconds in all, after which an untouched file shows that nobody trains the sweep.</summary>
     private const int Looks = 20;
@@ -18,7 +16,7 @@ internal sealed class Heartbeat(SweepFolder folder, TimeProvider time)
 
     private volatile Observation? _last;
 
-    public void Touch() => File.SetLastWriteTimeUtc(folder.Decisions, time.GetUtcNow().UtcDateTime);
+    public void Touch() => File.SetLastWriteTimeUtc(path, time.GetUtcNow().UtcDateTime);
 
     /// <summary>Watches the file for five seconds, and returns true as soon as somebody touches it.</summary>
     public async Task<bool> Listen()
@@ -64,7 +62,7 @@ internal sealed class Heartbeat(SweepFolder folder, TimeProvider time)
     {
         try
         {
-            using var file = File.OpenHandle(folder.Decisions, share: FileShare.ReadWrite); // makes NFS fetch the time again
+            using var file = File.OpenHandle(path, share: FileShare.ReadWrite); // makes NFS fetch the time again
             return File.GetLastWriteTimeUtc(file);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -145,11 +145,18 @@ public sealed class ResultsReader(string folder) : CallInvoker
         Read(TrialId.TryParse(id, out var trial) ? trial.Sweep : id).Status.Trials.FirstOrDefault(one => one.Id == id)
         ?? throw NotFound($"trial {id}");
 
-    private async Task<bool> IsTraining(Sweep sweep) =>
-        !sweep.HasEnded()
-        && await _heartbeats
-            .GetOrAdd(sweep.Id, id => new Heartbeat(_layout.GetSweep(id), TimeProvider.System))
-            .IsAlive();
+    private async Task<bool> IsTraining(Sweep sweep)
+    {
+        // The servers of a killed run only save and exit.
+        var files = _layout.GetSweep(sweep.Id);
+        if (sweep.HasEnded() || RunFolder.ListOrphans(files).Count > 0)
+        {
+            return false;
+        }
+
+        return RunFolder.FindHolder(files) is not null
+            || await _heartbeats.GetOrAdd(sweep.Id, _ => new Heartbeat(files.Decisions, TimeProvider.System)).IsAlive();
+    }
 
     /// <summary>Reads a sweep. If it hasn't ended and nobody trains it, it's marked as interrupted.</summary>
     private async Task<Sweep> Observe(string id)
@@ -171,21 +178,17 @@ public sealed class ResultsReader(string folder) : CallInvoker
         return GetFiles(id).AddSkips(WithNewestCheckpoint(trial));
     }
 
-    /// <summary>Reads a sweep. If its file can't be read, returns a failed sweep with the reason, so that the other sweeps are still shown.</summary>
-    private async Task<Sweep> ShowOrExplain(string id)
+    /// <summary>Reads a sweep for a list. One from another version is listed too, because its weights can be exported.</summary>
+    private async Task<ListedSweep> ShowOrExplain(string id)
     {
+        var otherVersion = OtherVersion.Explain(_layout.GetSweep(id));
         try
         {
-            return Show(await Observe(id), withTrials: false);
+            return new(Show(await Observe(id), withTrials: false), otherVersion);
         }
         catch (RpcException e)
         {
-            return new Sweep
-            {
-                Id = id,
-                Spec = new SweepSpec { Name = id },
-                Status = new SweepStatus { State = State.Failed, Reason = e.Status.Detail },
-            };
+            return ListedSweep.Skip(id, otherVersion ?? e.Status.Detail);
         }
     }
 
@@ -197,11 +200,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 _layout.GetSweep(sweep.Id)
             ),
             GetSweepRequest sweep => Show(await Observe(sweep.Id), !sweep.WithoutTrials),
-            ListSweepsRequest => new ListSweepsResponse
-            {
-                Sweeps = { await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain)) },
-                Warnings = { _layout.DescribeMisnamedSweeps() },
-            },
+            ListSweepsRequest => ListedSweep.Combine(
+                await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain)),
+                _layout.DescribeMisnamedSweeps()
+            ),
             GetTrialRequest trial => await ShowTrial(trial.Id),
             ListTrialsRequest trials => Page(await Observe(trials.SweepId), trials),
             ListCheckpointsRequest checkpoints => new ListCheckpointsResponse
@@ -371,7 +373,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         new ResultsLayout(folder).ListSweeps().Where(sweep => File.Exists(sweep.Summary)).Select(sweep => sweep.Id);
 
     private RpcException NotFound(string what, string hint = "") =>
-        new(new Status(StatusCode.NotFound, $"there is no {what} in {folder}, and no server is running{hint}"));
+        new(new Status(StatusCode.NotFound, $"there is no {what} in {folder}{hint}"));
 
     private static RpcException NeedsServer() =>
         new(

@@ -83,6 +83,19 @@ internal sealed class SweepFiles(
         }
     }
 
+    /// <summary>Returns true if the files in a folder say that its sweep has succeeded.</summary>
+    public static bool ShowSuccess(SweepFolder folder)
+    {
+        try
+        {
+            return Read(folder).Status.State == State.Succeeded;
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Writes the files in the background. Does nothing if they were written a moment ago, unless the sweep has ended.</summary>
     public void Update(Func<Sweep> getSweep, bool hasEnded)
     {

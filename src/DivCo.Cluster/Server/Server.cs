@@ -68,8 +68,8 @@ internal static class Server
                 cancellation
             )
             : [];
-        // The command of a job creates the folder. It may be a temporary one, to which no note must lead.
-        if (options is { OpensRecords: true, Job: null })
+        // The records of a run are temporary, so no note must lead to them.
+        if (options is { OpensRecords: true, Settings.Run: null })
         {
             RecordsFolder.Create(options.Data, options.Results);
         }

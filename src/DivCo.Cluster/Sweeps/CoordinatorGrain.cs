@@ -75,6 +75,7 @@ internal sealed class CoordinatorGrain(
     )
     {
         await RequireFolder();
+        var exists = _record.IsKnown || await IsLeftByEarlierRun();
         var observed = call is null ? null : SweepCall.Parse(call);
         if (observed is { Continues: not null } && !File.Exists(Folder.SpecPath) && FindConflict(spec) is null)
         {
@@ -92,7 +93,7 @@ internal sealed class CoordinatorGrain(
         }
 
         var lost = LostResults.Judge(State, Folder, await _removal.FindLost(State));
-        if (_record.IsKnown || lost.Refusal is not null)
+        if (exists || lost.Refusal is not null)
         {
             await SaveCall(observed);
             await Write(lost.Refusal is null && !spec.Equals(State.Spec) ? State with { Spec = spec } : State);
@@ -336,16 +337,28 @@ internal sealed class CoordinatorGrain(
         }
     }
 
+    /// <summary>
+    /// Returns true if a submission must leave the sweep in the folder as it is. A run never has the record of an earlier one, and only
+    /// Resume continues that sweep. But if a kill came before the last sweep.json of a finished sweep, the submission completes it.
+    /// </summary>
+    private async Task<bool> IsLeftByEarlierRun()
+    {
+        var folder = Folder;
+        return options.Settings.Run is not null
+            && State.Spec is not null
+            && (State.Phase != SweepPhase.Succeeded || await Task.Run(() => SweepFiles.ShowSuccess(folder)));
+    }
+
     /// <summary>Returns why this id can't be given to a sweep with this spec. Null if it can.</summary>
     private string? FindConflict(SweepSpec spec)
     {
         spec = SettingChanges.WithResourcesOf(spec, State.Spec ?? spec);
-        if (!_record.IsKnown)
+        if (State.Spec is null)
         {
-            return Folder.FindRefusal(spec);
+            return OtherVersion.Explain(Folder) ?? Folder.FindRefusal(spec);
         }
 
-        return State.Spec!.Equals(spec)
+        return State.Spec.Equals(spec)
             ? null
             : $"sweep {Id} exists with another spec ({Folder.SpecPath}): {SweepDocument.DescribeDifference(SweepDocument.Write(State.Spec), spec)}";
     }

@@ -80,7 +80,7 @@ internal static class SweepPlan
                     Step = report.Step,
                     Checkpoints = ledger,
                     Collapse = collapse,
-                    StartedAt = report.StartedAt,
+                    StartedAt = trial.StartedAt ?? report.StartedAt,
                     EndedAt = report.EndedAt,
                 };
             })

@@ -39,10 +39,6 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
         }
     }
 
-    /// <summary>Returns the folder with the records: the one in the note if it still exists, otherwise the default folder.</summary>
-    public static string Find(string results) =>
-        ReadMarker(results) is { } saved && Directory.Exists(saved.Folder) ? saved.Folder : DefaultFolder(results);
-
     /// <summary>Writes the note, so that later runs with the same results folder find the records.</summary>
     public void WriteMarker(string results)
     {

@@ -36,14 +36,11 @@ public sealed record ResultsLayout(string Root)
     /// <summary>Folder of the logs of the servers that <c>divco run</c> starts.</summary>
     public string ServerLogs => Path.Combine(Bookkeeping, "logs");
 
-    /// <summary>Folder in which these servers note their addresses.</summary>
-    public string ReadyFiles => Path.Combine(Bookkeeping, "run");
+    /// <summary>Folder with a subfolder for each <c>divco run</c> that uses the results now.</summary>
+    public string Runs => Path.Combine(Bookkeeping, "run");
 
-    /// <summary>File that a <c>divco run</c> locks.</summary>
-    public string RunLock => Path.Combine(Bookkeeping, "run.lock");
-
-    /// <summary>File that says which process has <see cref="RunLock"/>, because other processes can't read a locked file.</summary>
-    public string RunHolder => Path.Combine(Bookkeeping, "run.holder");
+    /// <summary>File that a run locks for a moment, while it reserves a sweep or GPUs.</summary>
+    public string ReservationLock => Path.Combine(Bookkeeping, "reservation.lock");
 
     /// <summary>Folder with an empty file for each id that a sweep has had. See <see cref="SweepFolder.Inspect"/>.</summary>
     public string KnownSweeps => Path.Combine(Bookkeeping, "sweeps");

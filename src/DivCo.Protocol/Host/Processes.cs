@@ -7,15 +7,26 @@ public static class Processes
     /// Returns whether a process is running. If a process has exited, but its parent hasn't read the exit code yet, the process still exists with an
     /// empty command line.
     /// </summary>
-    public static bool IsRunning(string process)
+    public static bool IsRunning(string process) => ReadCommandLine(process).Length > 0;
+
+    /// <summary>Returns the ids of the processes whose command line has a text. A zero character ends each argument.</summary>
+    public static List<int> FindByArguments(string text) =>
+        [
+            .. from path in Directory.GetDirectories("/proc")
+            let id = int.TryParse(Path.GetFileName(path), out var number) ? number : 0
+            where id > 0 && ReadCommandLine($"{id}").Contains(text, StringComparison.Ordinal)
+            select id,
+        ];
+
+    private static string ReadCommandLine(string process)
     {
         try
         {
-            return File.ReadAllBytes($"/proc/{process}/cmdline").Length > 0;
+            return File.ReadAllText($"/proc/{process}/cmdline");
         }
-        catch (IOException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return false;
+            return "";
         }
     }
 }

@@ -81,8 +81,25 @@ public sealed record CodeBundle(
             throw new InvalidDataException($"its description has more than {MaxDescriptionBytes} bytes");
         }
 
-        var bundle = UntrustedJson.Parse<CodeBundle>(json.AsSpan(0, length), _json);
+        var bundle = ParseDescription(json.AsSpan(0, length));
         return bundle.FindError() is { } error ? throw new InvalidDataException(error) : bundle;
+    }
+
+    /// <summary>Damage would break the archive or the JSON. So if only the fields differ, another version wrote them.</summary>
+    private static CodeBundle ParseDescription(ReadOnlySpan<byte> json)
+    {
+        UntrustedJson.Parse<JsonElement>(json, _json);
+        try
+        {
+            return UntrustedJson.Parse<CodeBundle>(json, _json);
+        }
+        catch (InvalidDataException e)
+        {
+            throw new InvalidDataException(
+                $"another version of divco has packed it ({e.Message}); use that version, or get the weights with divco export",
+                e
+            );
+        }
     }
 
     /// <summary>ZipArchive keeps an object for each entry, so a large directory could use up the server's memory.</summary>

@@ -113,10 +113,11 @@ public sealed class ResultsReaderTests : IDisposable
     [InlineData("{}")]
     [InlineData("{\"status\": {\"trials\": [{}]}}")]
     [InlineData("{\"status\":")]
-    public async Task A_damaged_sweep_is_listed_as_failed(string json)
+    public async Task A_damaged_sweep_is_skipped_with_a_warning(string json)
     {
         Write("sweep.json", json);
-        Assert.Equal(State.Failed, Assert.Single((await Read<ListSweepsResponse>("list")).Sweeps).Status.State);
+        Assert.Empty((await Read<ListSweepsResponse>("list")).Sweeps);
+        Assert.Mentions((await Call("list")).Error, "photos-1", "sweep.json");
     }
 
     [Fact]

@@ -25,11 +25,11 @@ public sealed class FileSystemTests : IDisposable
         });
 
     [Fact]
-    public void A_job_notices_a_file_system_that_cannot_keep_records()
+    public void A_run_notices_a_file_system_that_cannot_keep_records()
     {
-        Assert.Null(RecordsFolder.FindJobProblem(_folder.Path));
+        Assert.Null(RecordsFolder.FindDiskProblem(Path.Combine(_folder.Path, "records")));
         RefusedCalls.Run(RefusedCalls.Link, InvalidArgument, () =>
-            Assert.NotNull(RecordsFolder.FindJobProblem(_folder.Path))
+            Assert.NotNull(RecordsFolder.FindDiskProblem(Path.Combine(_folder.Path, "records")))
         );
     }
 

@@ -122,7 +122,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
 
         using var second = _slurm.StartAsUser("srun --nodes=2 divco run sweep.yaml --devices cpu:1");
         Assert.True(await second.WaitForExit(Deadline.Training) == 2, $"{second}");
-        Assert.Mentions(second.Errors.Text, "job1-");
+        Assert.Mentions(second.Errors.Text, "tiny", "running");
 
         await WaitForStepAfter(ReadLastStep(), () => job.Output.Text);
         await _slurm.AsUser("scancel --signal=USR1 1");
@@ -376,7 +376,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
         JsonSerializer.Deserialize<JsonElement>(
             File.ReadAllText(
                 Directory
-                    .GetFiles(_slurm.PathOf("results/.divco/run"), $"job1-{rank}-*.json")
+                    .GetFiles(_slurm.PathOf("results/.divco/run"), $"job1-{rank}.json", SearchOption.AllDirectories)
                     .MaxBy(File.GetLastWriteTimeUtc)
                     ?? throw new FileNotFoundException($"server {rank} has no ready file")
             )

@@ -61,7 +61,7 @@ public sealed class LocalRunTests
 
         var second = await Run(scenario, "second");
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(second));
-        Assert.Contains("stopping first", second.Errors, StringComparison.Ordinal);
+        Assert.Mentions((await scenario.Run("get", "first", "--results", scenario.Results)).Output, "interrupted");
         Assert.Empty(scenario.Processes.Servers());
 
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "first")));

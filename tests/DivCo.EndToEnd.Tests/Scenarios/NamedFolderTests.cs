@@ -15,7 +15,8 @@ public sealed class NamedFolderTests
         var address = $"{server.Address}";
 
         // The copy has everything that could lead to the server: its records, its process id and, as after divco run, its address.
-        var run = Directory.CreateDirectory(Path.Combine(scenario.Results, ".divco", "run")).FullName;
+        var run = Directory.CreateDirectory(Path.Combine(scenario.Results, ".divco", "run", "a")).FullName;
+        File.WriteAllText(Path.Combine(run, "note"), """{"Pid": 1, "Host": "north", "Sweep": "trained"}""");
         File.Copy(Path.Combine(scenario.Folder, "north.ready"), Path.Combine(run, "north.json"));
         await scenario.Start("cp", "/bin/cp", ["-a", "results", "copy"]).WaitForExit();
 
@@ -25,7 +26,6 @@ public sealed class NamedFolderTests
         Assert.Equal((true, false), (HasSweep("results"), HasSweep("copy")));
         (await scenario.Run("get", "trained", "--results", "copy")).MustEndWith(3);
 
-        // Without the server, this command would be refused, because the folder is in use.
         Directory.CreateSymbolicLink(Path.Combine(scenario.Folder, "link"), scenario.Results);
         (await scenario.Run("delete", "trained", "--yes", "--results", "link", "--server", address)).MustSucceed();
         Assert.False(HasSweep("results"));

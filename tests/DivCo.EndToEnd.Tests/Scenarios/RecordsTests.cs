@@ -16,17 +16,11 @@ public sealed class RecordsTests
         await using var scenario = new Scenario { ServersFindRecords = true };
         scenario.Environment["HOME"] = "/proc";
         scenario.Environment["XDG_DATA_HOME"] = "";
-        var server = await scenario.Server("north", devices: 0);
+        await scenario.Server("north", devices: 0);
         await scenario.Submit(_spec, "--id", "waiting");
 
-        // divco run needs all devices, so it must not start while a server is running.
-        var refused = await scenario.Run(Run(scenario, "mine"));
-        refused.MustEndWith(2);
-        Assert.Contains("divco submit", refused.Errors, StringComparison.Ordinal);
-        await server.Stop();
-
+        Assert.NotEqual(0, (await scenario.Run(Run(scenario, "waiting"))).ExitCode);
         (await scenario.Run(Run(scenario, "mine"))).MustSucceed();
-        await server.Start();
         var listed = await scenario.Run("list");
         Assert.Contains("waiting", listed.Output, StringComparison.Ordinal);
         Assert.Contains("mine", listed.Output, StringComparison.Ordinal);

@@ -114,8 +114,6 @@ public sealed class StartFromTests
 
         AssertOneIsLeft(await scenario.Run("get", "s", "--output", "json"));
         AssertOneIsLeft(await scenario.Run([.. run, "--id", "s"]));
-        Directory.Delete(Path.Combine(scenario.Results, ".divco", "records"), recursive: true);
-        AssertOneIsLeft(await scenario.Run([.. run, "--id", "s"]));
 
         var again = Read(await scenario.Run(run)).Trials;
         Assert.Equal(3, again.Count(trial => trial.Remark.Contains("deleted", StringComparison.Ordinal)));

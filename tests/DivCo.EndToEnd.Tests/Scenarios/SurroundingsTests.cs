@@ -65,7 +65,7 @@ public sealed class SurroundingsTests
     }
 
     [Theory]
-    [InlineData("run sweep.yaml", "nobody")]
+    [InlineData("serve --no-restart", "nobody")]
     [InlineData("serve --no-restart", "54321")]
     public async Task A_results_folder_of_a_colleague_is_refused_with_the_name_of_its_owner(
         string command,

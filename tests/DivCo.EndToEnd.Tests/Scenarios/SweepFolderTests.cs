@@ -21,7 +21,7 @@ public sealed class SweepFolderTests
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task After_rm_the_same_job_trains_again_and_says_so()
+    public async Task After_rm_the_same_job_trains_again()
     {
         await using var scenario = new Scenario();
         scenario.Environment["SLURM_JOB_ID"] = "1";
@@ -32,7 +32,6 @@ public sealed class SweepFolderTests
         scenario.Environment["SLURM_JOB_ID"] = "2";
         var again = await scenario.Run(Run(scenario, Spec(steps: 8)));
         Assert.Equal(first, Hashes.From(again));
-        Assert.Mentions(again.Errors, "results/tiny", "removed", "set-aside");
         Assert.Equal(2, CheckpointFiles.Names(scenario, "tiny").Count());
 
         // A changed file is no longer refused either.
@@ -164,7 +163,7 @@ public sealed class SweepFolderTests
         await WaitForStep(scenario, "tiny", 4);
 
         // The job's server only answers on its own node.
-        await Shell(scenario, "rm results/.divco/run/*");
+        await Shell(scenario, "rm results/.divco/run/*/*.json");
         foreach (var command in new[] { "get tiny", "list" })
         {
             var shown = await scenario.Run([.. command.Split(' '), "--results", "results"]);
@@ -183,16 +182,17 @@ public sealed class SweepFolderTests
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task Of_two_runs_that_start_together_in_one_job_one_is_refused()
+    public async Task Of_two_runs_of_a_sweep_that_start_together_without_file_locks_one_is_refused()
     {
         await using var scenario = new Scenario();
         scenario.Environment["SLURM_JOB_ID"] = "1";
+        scenario.Environment["DOTNET_SYSTEM_IO_DISABLEFILELOCKING"] = "1";
         var run = Run(scenario, Spec(Endless));
-        DivcoProcess[] runs = [scenario.Divco([.. run, "--id", "a"]), scenario.Divco([.. run, "--id", "b"])];
+        DivcoProcess[] runs = [scenario.Divco([.. run, "--id", "a"]), scenario.Divco([.. run, "--id", "a"])];
         await Deadline.Until("one run to end", () => runs.Any(one => one.HasExited));
         var refused = runs.First(one => one.HasExited);
         Assert.Equal(2, await refused.WaitForExit());
-        await WaitForStep(scenario, refused == runs[0] ? "b" : "a", 4);
+        await WaitForStep(scenario, "a", 4);
         Assert.Single(new ResultsLayout(scenario.Results).ListSweeps());
     }
 

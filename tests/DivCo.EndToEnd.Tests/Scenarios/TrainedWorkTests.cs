@@ -142,17 +142,11 @@ public sealed class TrainedWorkTests
     [Trait("speed", "long")]
     public async Task A_damaged_record_is_named_and_can_be_rebuilt()
     {
-        await using var scenario = new Scenario();
-        string[] run =
-        [
-            "run",
-            scenario.Write("sweep.yaml", Specs.Tiny(steps: 4, workers: 1)),
-            "--id",
-            "s",
-            "--devices",
-            "cpu:1",
-        ];
-        (await scenario.Run(run)).MustSucceed();
+        await using var scenario = new Scenario { ServersFindRecords = true };
+        var server = await scenario.Server("lab");
+        var sweep = await scenario.Submit(Specs.Tiny(steps: 4, workers: 1), "--id", "s");
+        await sweep.WaitForSuccess();
+        await server.Stop();
         var records = Path.Combine(scenario.Results, ".divco", "records");
         foreach (
             var file in Directory
@@ -163,9 +157,15 @@ public sealed class TrainedWorkTests
             File.WriteAllText(file, "damaged");
         }
 
-        Assert.Contains(records, (await scenario.Run(run)).Errors, StringComparison.Ordinal);
+        await server.Start();
+        var listed = await scenario.Run("list");
+        listed.MustSucceed();
+        Assert.Mentions(listed.Errors, "skipping s", records);
+        Assert.Mentions((await scenario.Run("get", "s")).Errors, records);
+        await server.Stop();
         Directory.Move(records, records + ".old");
-        (await scenario.Run(run)).MustSucceed();
+        await server.Start();
+        await sweep.WaitForSuccess();
         Assert.Equal(["step-000004-e1"], CheckpointFiles.Names(scenario, "s"));
     }
 

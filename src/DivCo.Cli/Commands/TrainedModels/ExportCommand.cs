@@ -9,7 +9,13 @@ namespace DivCo.Cli.Commands;
 internal static class ExportCommand
 {
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
-        OfflineCheckpoint.UseAsync(arguments, terminal, checkpoint => Export(checkpoint, arguments, terminal), cancel);
+        OfflineCheckpoint.UseAsync(
+            arguments,
+            terminal,
+            checkpoint => Export(checkpoint, arguments, terminal),
+            cancel,
+            onlyWeights: true
+        );
 
     private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
@@ -26,12 +32,10 @@ internal static class ExportCommand
                 areAttributes: checkpoint.Manifest.LabelVectors is not null
             );
         files = [.. files, .. PyTorchExport.WriteValues(checkpoint.Manifest, folder)];
-        if (own?.Warning is not null)
-        {
-            terminal.WriteRemark(own.Warning);
-        }
+        string?[] remarks = [checkpoint.VersionWarning, own?.Warning];
+        remarks.OfType<string>().ToList().ForEach(terminal.WriteRemark);
 
-        string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), own?.Warning];
+        string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), .. remarks];
         foreach (var warning in warnings.OfType<string>())
         {
             File.AppendAllText(Path.Combine(folder, "README.md"), $"\n{warning}\n");

@@ -25,6 +25,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     private const string TrialName = CheckpointFolder.TrialFile;
     private const int MaxTrialBytes = 1 << 20;
 
+    /// <summary>Null unless <see cref="Config"/> has defaults in place of another version's settings.</summary>
+    public string? VersionWarning { get; private init; }
+
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
     /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
@@ -49,7 +52,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         Terminal terminal,
         Action<OfflineCheckpoint> use,
         CancellationToken cancel,
-        string? name = null
+        string? name = null,
+        bool onlyWeights = false
     )
     {
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
@@ -65,7 +69,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             return await Computation.RunAsync(
                 () =>
                 {
-                    var checkpoint = Open(folder, sweep);
+                    var checkpoint = Open(folder, sweep, onlyWeights);
                     if (listed is not null && checkpoint.Manifest.StateSha256 != listed.StateSha256)
                     {
                         throw new CommandException(
@@ -109,8 +113,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
     /// <param name="path">Path of the checkpoint's folder.</param>
     /// <param name="sweep">The folder of its sweep. Null to look above the checkpoint.</param>
+    /// <param name="onlyWeights">True to accept the settings of another version, because nothing is computed with them.</param>
     /// <exception cref="CommandException">The checkpoint can't be used. The message names the file, the problem and the solution.</exception>
-    public static OfflineCheckpoint Open(string path, SweepFolder? sweep = null)
+    public static OfflineCheckpoint Open(string path, SweepFolder? sweep = null, bool onlyWeights = false)
     {
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
         var file = Path.Combine(folder, TrialName);
@@ -135,10 +140,28 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             }
 
             // Don't rely on the trial's settings until Verify has checked this file against the manifest.
-            var trial = TrialFile.Read(File.ReadAllText(file));
+            var (trial, unknown) = TrialFile.ReadKnown(File.ReadAllText(file));
             var checkpoints = new CheckpointFolder(Path.GetDirectoryName(folder)!);
-            var hash = TrialHash.Of(trial);
+            var hash = unknown is null ? TrialHash.Of(trial) : null;
             var manifest = checkpoints.Verify(folder, hash, anyName: true);
+            if (unknown is not null && !onlyWeights)
+            {
+                throw new InvalidDataException(
+                    $"is from another version of divco ({unknown}); use that version, or get the weights with divco export"
+                );
+            }
+
+            // Another version may also lack settings of this one.
+            if (
+                onlyWeights
+                && SweepDefaults.Resolve(new() { Trial = trial }, []) is var complete
+                && !complete.Equals(trial)
+            )
+            {
+                unknown ??= "it lacks some settings";
+                trial = complete;
+            }
+
             if (SweepSpecRules.CheckResolved(trial) is [_, ..] violations)
             {
                 throw new CommandException(ExitCode.Failed, [.. violations.Select(one => $"{file} is invalid: {one}")]);
@@ -160,6 +183,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             {
                 StepName = trial.Step,
                 Trial = trial,
+                VersionWarning = unknown is null
+                    ? null
+                    : $"warning: the checkpoint is from another version of divco ({unknown}); the weights are exact, but check the exported settings",
             };
         }
         catch (InvalidDataException e)
@@ -318,7 +344,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         }
 
         using var connection = results is null
-            ? NearestServer.Connect(arguments, cancel)
+            ? NearestServer.Connect(arguments, cancel, address.Sweep)
             : ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         if (await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel) is var (trial, step))
         {

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
+using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -23,6 +24,11 @@ internal sealed class SweepService(
     private readonly SweepAdmission _admission = new(grains, options, uploads, time);
     private readonly SourceLookup _sources = new(grains, options);
 
+    /// <summary>Null unless this server belongs to a <c>divco run</c>.</summary>
+    private readonly RunFolder? _run = options.Settings.Run is { } path ? new(path) : null;
+
+    private Protocol.V1.SweepService.SweepServiceClient FromFolder => new(new ResultsReader(options.Results));
+
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
         var spec = SweepDefaults.Apply(request.Spec ?? new SweepSpec());
@@ -35,6 +41,7 @@ internal sealed class SweepService(
         }
 
         var id = request.Id != "" ? request.Id : SweepId.Create(spec.Name);
+        RefuseOutsideRun(id);
         using var sent = request.SourceManifest.IsEmpty ? null : new SentSource(request.SourceManifest.Memory, uploads);
         var given = request.Call.IsEmpty ? null : ParseCall(request);
         var source = await _sources.SetOrigin(given?.Continues ?? id, spec, sent);
@@ -80,14 +87,11 @@ internal sealed class SweepService(
     {
         var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, 1000);
         var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, size + 1);
-        var sweeps = await Task.WhenAll(ids.Take(size).Select(id => GetCoordinator(id).Get(withTrials: false)));
-        var response = new ListSweepsResponse { NextPageToken = ids.Count > size ? ids[size - 1] : "" };
-        response.Sweeps.AddRange(sweeps.Where(sweep => sweep is not null));
-        if (request.PageToken == "")
-        {
-            response.Warnings.AddRange(options.Layout.DescribeMisnamedSweeps());
-        }
-
+        var response = ListedSweep.Combine(
+            await Task.WhenAll(ids.Take(size).Select(GetOrSkip)),
+            request.PageToken == "" ? options.Layout.DescribeMisnamedSweeps() : []
+        );
+        response.NextPageToken = ids.Count > size ? ids[size - 1] : "";
         return response;
     }
 
@@ -102,8 +106,7 @@ internal sealed class SweepService(
         var isFirst = true;
         return Follow(context, async timer =>
         {
-            var sweep = await GetCoordinator(id)
-                .Get(withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
+            var sweep = await Find(id, withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
                 ?? throw ApiErrors.NotFound(id);
             var ended = sweep.HasEnded();
             if (ended)
@@ -128,15 +131,22 @@ internal sealed class SweepService(
     public override async Task<ListTrialsResponse> ListTrials(ListTrialsRequest request, ServerCallContext context)
     {
         var id = RequireValidId(request.SweepId);
-        return TrialPages.Check(request).ToList() is { Count: > 0 } violations
-            ? throw ApiErrors.InvalidSpec(violations)
+        if (TrialPages.Check(request).ToList() is { Count: > 0 } violations)
+        {
+            throw ApiErrors.InvalidSpec(violations);
+        }
+
+        return IsInOtherRun(id)
+            ? await FromFolder.ListTrialsAsync(request)
             : await GetCoordinator(id).List(request) ?? throw ApiErrors.NotFound(id);
     }
 
     public override async Task<Trial> GetTrial(GetTrialRequest request, ServerCallContext context)
     {
         var id = Parse(request.Id);
-        return new TrialFiles(id, options.GetTrialFolders(id)).AddSkips(await FindTrial(id));
+        return IsInOtherRun(id.Sweep)
+            ? await FromFolder.GetTrialAsync(request)
+            : new TrialFiles(id, options.GetTrialFolders(id)).AddSkips(await FindTrial(id));
     }
 
     public override Task History(
@@ -351,6 +361,7 @@ internal sealed class SweepService(
         var (sweep, trial) = TrialId.TryParse(id, out var trialId)
             ? (trialId.Sweep, trialId.Index)
             : (RequireValidId(id), (int?)null);
+        RefuseOutsideRun(sweep);
         await GetForChange(sweep, context);
         var result = await change(GetCoordinator(sweep), trial);
         return result switch
@@ -377,8 +388,23 @@ internal sealed class SweepService(
         return AccessRules.CheckMayChange(AccessGate.CallerOf(context.GetHttpContext()), sweep.Id, submitter);
     }
 
+    private void RefuseOutsideRun(string id)
+    {
+        if (_run?.ReadNote() is { } note && note.Sweep != id)
+        {
+            throw ApiErrors.Refused(
+                $"this server belongs to a divco run, and only trains its sweep {note.Sweep}; for {id}, use another command without --server"
+            );
+        }
+    }
+
     private async Task RefuseIfTrainedElsewhere(string id)
     {
+        if (FindOtherRun(id) is { } holder)
+        {
+            throw ApiErrors.Refused(holder.DescribeRefusal());
+        }
+
         if (await GetCoordinator(id).IsTrainedElsewhere())
         {
             throw ApiErrors.Refused(
@@ -388,7 +414,36 @@ internal sealed class SweepService(
     }
 
     private async Task<Sweep> Get(string id, bool withTrials = true) =>
-        await GetCoordinator(id).Get(withTrials) ?? throw await ExplainMissing(id);
+        await Find(id, withTrials) ?? throw await ExplainMissing(id);
+
+    private async Task<Sweep?> Find(string id, bool withTrials, ulong changedAfter = 0) =>
+        IsInOtherRun(id)
+            ? await FromFolder.GetAsync(new() { Id = id, WithoutTrials = !withTrials })
+            : await GetCoordinator(id).Get(withTrials, changedAfter);
+
+    private async Task<ListedSweep> GetOrSkip(string id)
+    {
+        try
+        {
+            return await Find(id, withTrials: false) is { } sweep
+                ? new(sweep)
+                : ListedSweep.Skip(id, await Task.Run(() => DecisionFile.FindFault(options.GetSweepFolder(id))));
+        }
+        catch (Exception e) when (!IsOutage(e))
+        {
+            return ListedSweep.Skip(id, e.GetBaseException().Message);
+        }
+
+        static bool IsOutage(Exception e) =>
+            e.GetBaseException() is OrleansException or TimeoutException or System.Net.Sockets.SocketException
+            || Obstacle.FromException(e) is { IsRedis: true };
+    }
+
+    private RunNote? FindOtherRun(string id) => RunFolder.FindHolder(options.GetSweepFolder(id), except: _run?.Name);
+
+    /// <summary>Returns true if only the files of another run show a sweep as it is. A coordinator without its record would show it as stopped.</summary>
+    private bool IsInOtherRun(string id) =>
+        FindOtherRun(id) is not null && File.Exists(options.GetSweepFolder(id).Summary);
 
     /// <summary>Returns the error for a sweep that the cluster doesn't know. Its folder may exist, but have a malformed record.</summary>
     private async Task<RpcException> ExplainMissing(string id) =>

@@ -6,7 +6,7 @@ namespace DivCo.Cluster.Storage;
 
 /// <summary>
 /// Location of the data folder that belongs to a results folder. All servers with the same results folder use the same data folder and see
-/// the same sweeps, for example <c>divco run</c> in one terminal and <c>divco serve</c> in another one.
+/// the same sweeps. Only the servers of a <c>divco run</c> have their own.
 /// </summary>
 internal static class RecordsFolder
 {
@@ -87,25 +87,11 @@ internal static class RecordsFolder
         Directory.CreateDirectory(folder, Owner);
     }
 
-    /// <summary>Returns why a job can't keep records in a folder. Null if it can. Unlike other servers, those of a job need no file locks.</summary>
-    /// <param name="scratch">A private folder on the same disk, in which the test may leave a file.</param>
-    public static string? FindJobProblem(string scratch)
-    {
-        try
-        {
-            return TryRenaming(scratch) is null ? CannotRename : null;
-        }
-        catch (FolderStoreException)
-        {
-            return CannotRename;
-        }
-    }
-
     /// <summary>
     /// Tests whether a disk has the features that the embedded storage needs. Returns null if the disk is suitable, otherwise the reason why it
     /// isn't.
     /// </summary>
-    private static string? FindDiskProblem(string folder)
+    public static string? FindDiskProblem(string folder)
     {
         var parent = Path.GetDirectoryName(folder)!;
         var trial = Path.Combine(parent, $".trial-{Guid.NewGuid():N}");

@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -60,9 +61,15 @@ internal sealed class DecisionFile(SweepFolder folder, ILogger log)
         return lines.Reverse().Select(TryParse).FirstOrDefault(batch => batch is not null);
     }
 
-    /// <summary>Reads the sweep. Null if the file is missing or damaged.</summary>
+    /// <summary>Reads the sweep. Null if the file is missing, damaged or from another version.</summary>
     public CoordinatorState? Read()
     {
+        _fault = OtherVersion.Explain(folder);
+        if (_fault is not null)
+        {
+            return null;
+        }
+
         try
         {
             if (FolderBounds.IsLink(_path))

@@ -33,7 +33,7 @@ internal sealed class SweepRecord(
         TrialsPerExtraBatch = 20;
 
     private readonly RecordCopy _copy = new(folder, log);
-    private readonly Heartbeat _heartbeat = new(folder, time);
+    private readonly Heartbeat _heartbeat = new(folder.Decisions, time);
     private readonly string _name = $"decisions/{id}";
     private long _firstBatch;
     private long _lastBatch;
@@ -77,7 +77,7 @@ internal sealed class SweepRecord(
         var batches = await ReadJournal();
         var content = await Task.Run(_copy.Open);
         _confirmed = _copy.Mark;
-        if (batches is not [.., { Sweep.IsDeleted: false } last])
+        if (batches is not [.., { Sweep.IsDeleted: false } last] || await Task.Run(() => IsOfOtherVersion(batches)))
         {
             await OpenFolder(Takeover.OnRequest);
             return;
@@ -243,6 +243,15 @@ internal sealed class SweepRecord(
     }
 
     private static string CreateRandomText() => Guid.NewGuid().ToString("N");
+
+    /// <summary>Also looks at the journal, because a user may have removed the folder of such a sweep to use its id again.</summary>
+    private bool IsOfOtherVersion(List<SweepBatch> batches) =>
+        OtherVersion.Explain(folder) is not null
+        || batches
+            .SelectMany(batch => batch.Trials)
+            .SelectMany(trial => trial.Parameters.Fields.Keys)
+            .Distinct()
+            .Any(path => ParameterPath.Find(path) is null);
 
     private async Task<List<SweepBatch>> ReadJournal()
     {

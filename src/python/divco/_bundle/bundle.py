@@ -50,6 +50,19 @@ IS_LOADING_VARIABLE = "DIVCO_LOADS_STEP"
 """Set in processes that import a step's file, so that a call of divco.run in that file can't start another sweep."""
 
 
+def _refuse_version(sign: str) -> StepError:
+    return StepError(
+        f"another version of divco has packed the step ({sign}); use that version, or get the weights with divco export"
+    )
+
+
+class _Contents(dict[str, Any]):
+    """The fields of contents.json. The archive has checksums, so a missing field is no damage."""
+
+    def __missing__(self, key: str) -> Any:
+        raise _refuse_version(f"it lacks {key}")
+
+
 class Bundle:
     """A step's code. A process can use only one bundle, because the bundle decides what it imports.
 
@@ -65,10 +78,10 @@ class Bundle:
         self._archive = zipfile.ZipFile(file)
         description = json.loads(self._archive.read(DESCRIPTION))
         if description["version"] != VERSION:
-            raise StepError(f"another release of divco has packed the step (format {description['version']})")
+            raise _refuse_version(f"format {description['version']}")
         self.name: str = description["name"]
         self.data: Any = None
-        self._contents = json.loads(self._archive.read(CONTENTS))
+        self._contents = _Contents(json.loads(self._archive.read(CONTENTS)))
         self.names_other_gpu: bool = self._contents["names_other_gpu"]
         self._switches: dict[str, Any] = self._contents["switches"]
         self._is_installed = False

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from divco._client.batch_and_replay import Batch, Replay, read_batch
 from divco._client.picture import Picture
 from divco._client.progress import Progress, read_index, read_parameters, read_state, render_table
-from divco._client.settings import to_changes
 from divco._core.arguments import PREFIX
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, execute, to_options, write_remark
@@ -161,7 +160,7 @@ class Sweep:
         """
         decision = to_options(inexact=inexact)
         if self._server is None:
-            return self._train(*decision, *to_options(trust_code=trust_code))
+            return self._train("resume", *decision, *to_options(trust_code=trust_code))
         if decision or self.state in ("stopped", "failed"):
             self._call("resume", self.id, *decision)
         return self.wait() if wait else self
@@ -170,13 +169,11 @@ class Sweep:
         self, trials: int = 0, *, hours: float | None = None, wait: bool = True, trust_code: bool = False
     ) -> Sweep:
         """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`."""
-        if self._server is not None:
-            self._call("extend", self.id, *to_options(trials=trials or None, hours=hours))
-            return self.wait() if wait else self
-        limits = {"max_trials": self._get()["spec"]["limits"]["max_trials"] + trials}
-        if hours is not None:
-            limits["max_hours"] = hours
-        return self._train("--extend", *to_changes([("limits", limits)]), *to_options(trust_code=trust_code))
+        limits = to_options(trials=trials or None, hours=hours)
+        if self._server is None:
+            return self._train("extend", *limits, *to_options(trust_code=trust_code))
+        self._call("extend", self.id, *limits)
+        return self.wait() if wait else self
 
     def download(self, results: AnyPath = "results") -> Sweep:
         """Copies a sweep from its cluster into a folder of results, and returns the copy."""
@@ -184,12 +181,10 @@ class Sweep:
             raise ValueError(f"{self.id} is already on this machine, in {self._folder}")
         return Sweep(self._call("download", self.id, *to_options(to=results))["path"], progress=self._progress)
 
-    def _train(self, *options: str) -> Sweep:
-        file = self._folder / "spec.yaml"
-        follow(
-            None, self._progress, "run", file, *to_options(id=self.id, devices=self._devices), *self._place, *options
-        )
-        return self
+    def _train(self, command: str, *options: str) -> Sweep:
+        follow(None, self._progress, command, self.id, *to_options(devices=self._devices), *self._place, *options)
+        # If another process trains the sweep, the command has only sent its request there.
+        return self.wait() if self.state in ("queued", "running") else self
 
     def _get(self) -> Json:
         return self._call("get", self.id)

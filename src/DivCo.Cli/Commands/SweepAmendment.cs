@@ -1,0 +1,65 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>A request of <c>extend</c>, <c>add</c> or <c>resume</c> for a sweep that no server has. The command then trains like <c>divco run</c>.</summary>
+/// <param name="Before">The sweep as its folder has it.</param>
+/// <param name="Planned">A spec with the code and the limits that the servers will need.</param>
+/// <param name="Send">Sends the request to a server.</param>
+internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<ClusterConnection, Task<Sweep>> Send)
+{
+    /// <summary>False if the request itself says which of the stopped trials continue.</summary>
+    public bool ResumesAll { get; init; } = true;
+
+    /// <summary>Returns true if a command may have to train by itself.</summary>
+    public static bool MayTrain(ParseResult arguments) =>
+        !Arguments.NamesServer(arguments) || arguments.IsGiven(Arguments.Results);
+
+    /// <summary>Prints a remark if the command names devices, although a server trains the sweep.</summary>
+    public static void MentionUnusedDevices(ParseResult arguments, Terminal terminal)
+    {
+        if (arguments.GetValue(Arguments.Devices) is { } devices)
+        {
+            terminal.WriteRemark($"not using --devices {devices}, because a server already has the sweep");
+        }
+    }
+
+    /// <summary>Runs the sweep's own spec.yaml, with this request in place of a submission.</summary>
+    public Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var folder = new SweepFolder(Before.Status.Results);
+        if (OtherVersion.Explain(folder) is { } refusal)
+        {
+            throw new CommandException(ExitCode.Failed, refusal);
+        }
+
+        List<string> words = ["run", folder.SpecPath, "--id", folder.Id, "--results", folder.Results.Root];
+        if (arguments.GetResult(Arguments.Devices) is { Tokens: [var devices] })
+        {
+            words.AddRange(Arguments.Devices.Name, devices.Value);
+        }
+
+        if (arguments.GetValue(Arguments.TrustCode))
+        {
+            words.Add(Arguments.TrustCode.Name);
+        }
+
+        return RunCommand.RunAsync(arguments.RootCommandResult.Command.Parse(words), terminal, this, cancel);
+    }
+
+    /// <summary>Sends the request to the servers of the run.</summary>
+    public async Task StartAsync(ClusterConnection connection)
+    {
+        var sweep = await Send(connection);
+        if (ResumesAll && Before.Status.State is State.Stopped or State.Interrupted)
+        {
+            await connection.Sweeps.ResumeAsync(new() { Id = sweep.Id }, connection.Deadline);
+        }
+    }
+}
