@@ -1,5 +1,6 @@
 using DivCo.Cli.Connection;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -24,7 +25,10 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
         var all = (await sweeps.ListSweeps(warnings)).Where(sweep => sweep.Spec?.Trial is not null).ToList();
         var folders = sweeps.Folder is { } results ? new ResultsLayout(results).ListSweeps() : [];
         var unlisted = folders.ExceptBy(all.Select(sweep => sweep.Id), folder => folder.Id);
-        return [.. all, .. unlisted.Select(ReadWithoutSummary).OfType<Sweep>()];
+        List<Sweep> found = [.. all, .. unlisted.Select(ReadWithoutSummary).OfType<Sweep>()];
+
+        // Without its unknown settings, a sweep of another version could pass for an equal one. Servers don't list it anyway.
+        return found.FindAll(sweep => sweeps.Folder is null || OtherVersion.Explain(new(sweep.Status.Results)) is null);
     }
 
     /// <summary>Reads the call and the trials of a result of <see cref="ListAsync"/>.</summary>
@@ -60,9 +64,10 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
         }
 
         var record = new DecisionFile(folder, NullLogger.Instance).Read();
+        var unfinished = RunFolder.FindHolder(folder) is null ? State.Interrupted : State.Running;
         var status = new SweepStatus
         {
-            State = record?.Phase == SweepPhase.Succeeded ? State.Succeeded : State.Interrupted,
+            State = record?.Phase == SweepPhase.Succeeded ? State.Succeeded : unfinished,
             SubmittedAt = Timestamp.FromDateTimeOffset(record?.SubmittedAt ?? default),
             Results = folder.Root,
         };
