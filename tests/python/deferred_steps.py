@@ -41,14 +41,20 @@ class Gan(nn.Module):
     def load_data(self):
         return [{"x": torch.arange(3.0).add(row).sin(), "shard": row // stand_in.ROWS % 2} for row in range(16)]
 
+    def before_last_pass(self):
+        """Lets DDP add up a rank's passes through D before it averages them. divco rounds in that order too."""
+        return self.D.no_sync() if hasattr(self.D, "no_sync") else contextlib.nullcontext()
+
     def backward_g(self, batch):
         self.fake = self.G(torch.randn_like(batch["x"]))
-        loss = F.softplus(-self.D(self.fake)).mean()
-        loss.backward()
+        with self.before_last_pass():
+            loss = F.softplus(-self.D(self.fake)).mean()
+            loss.backward()
         return loss
 
     def backward_d(self, batch):
-        F.softplus(self.D(self.fake.detach())).mean().backward()
+        with self.before_last_pass():
+            F.softplus(self.D(self.fake.detach())).mean().backward()
         F.softplus(-self.D(batch["x"])).mean().backward()
 
     def train_g(self, batch):
@@ -126,6 +132,9 @@ class Schedules(Gan):
 
 @accepted
 class FreezesOnce(Gan):
+    def before_last_pass(self):
+        return contextlib.nullcontext()  # G's pass is the only one
+
     def run(self, batch):
         self.train_g(batch)
         self.d.step()

@@ -1,6 +1,7 @@
 """Tests that an iteration with several shards either has the result of DDP, or is refused with its line."""
 
 import inspect
+import os
 import pathlib
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import deferred_steps as steps
 import divco
 import pytest
 import torch
+from conftest import KERNEL_VARIABLES
 from deferred_steps import STEPS, Gan, Late
 from divco._core.errors import StepError, UpdateError
 from stand_in import Trial, send
@@ -38,9 +40,10 @@ def assert_refused(trial, case, message):
 class TestAccepted:
     @pytest.mark.slow
     def test_all_have_the_weights_and_buffers_of_ddp(self):
-        subprocess.run([sys.executable, steps.__file__], check=True, timeout=PATIENCE_SECONDS)
+        variables = os.environ | KERNEL_VARIABLES
+        subprocess.run([sys.executable, steps.__file__], env=variables, check=True, timeout=PATIENCE_SECONDS)
         found = {create.__name__: Trial(create).train(STEPS).save()[0] for create in steps.ACCEPTED}
-        torch.testing.assert_close(found, torch.load("ddp.pt"))
+        torch.testing.assert_close(found, torch.load("ddp.pt"), rtol=0, atol=0)
 
     @pytest.mark.parametrize("create", steps.ACCEPTED)
     def test_audits_a_checkpoint_and_a_second_worker_change_no_bit(self, create):
@@ -59,7 +62,7 @@ class TestAccepted:
         with torch.compiler.set_stance("fail_on_recompile"):
             trial.train(4)
         trial.audit()
-        torch.testing.assert_close(trial.save()[0], Trial(Gan).train(4).save()[0])
+        torch.testing.assert_close(trial.save()[0], Trial(Gan).train(4).save()[0], rtol=0, atol=0)
 
     def test_functions_beyond_a_graph_break_keep_their_results(self):
         @torch.compiler.disable(recursive=False)

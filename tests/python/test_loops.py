@@ -10,6 +10,7 @@ import tempfile
 
 import pytest
 import torch
+from conftest import KERNEL_VARIABLES
 from torch.nn.utils import parameters_to_vector
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
@@ -22,7 +23,7 @@ def train(*arguments):
     """Runs Python in an empty folder, and returns the weights that it saves, as one vector."""
     # Unlike subprocess.run, timeout sends SIGTERM first, so that torchrun ends its processes.
     command = ["timeout", "--verbose", "--kill-after=60", str(PATIENCE_SECONDS), sys.executable, *arguments]
-    variables = os.environ | {"CUDA_VISIBLE_DEVICES": "-1"}  # on a GPU, the step would use TF32
+    variables = os.environ | KERNEL_VARIABLES | {"CUDA_VISIBLE_DEVICES": "-1"}  # on a GPU, the step would use TF32
     with tempfile.TemporaryDirectory() as folder:
         end = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True)
         assert end.returncode == 0, f"{arguments[-1]}\n{end.stdout}{end.stderr}"
