@@ -25,6 +25,8 @@ def misbehave(fault, here, step=0):
     mark.touch()
     if kind == "raise":
         raise OSError(116, "Stale file handle")
+    if kind == "lack":
+        raise torch.OutOfMemoryError("out of memory")
     if kind == "hang":
         threading.Event().wait()
     os.kill(os.getpid(), {"kill": signal.SIGKILL, "freeze": signal.SIGSTOP}[kind])
@@ -59,8 +61,14 @@ class Flaky(nn.Module):
     def d(self, batch):
         if batch["step"] == 3:
             pathlib.Path(f"{self.fault} is due").touch()
-        loss = self.D(self.G(batch["x"])).square()
+
+        # As in SAM, the weight moves and returns, and its version shows neither.
+        before = self.D.weight.data.clone()
+        self.D.weight.data.add_(0.05)
+        loss = self.D(self.G(batch["x"])).square().mean()
         misbehave(self.fault, "d", batch["step"])
+        loss.backward()
+        self.D.weight.data.copy_(before)
         return loss
 
     @divco.update("G")

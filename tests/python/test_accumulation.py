@@ -12,7 +12,7 @@ from assertions import assert_mentions
 from divco._child.data.loaders import Loaders
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
-from divco._core.errors import UpdateError
+from divco._core.errors import StepError
 from stand_in import ROWS, Trial, choose_rows, send
 from torch import nn
 from torch.nn import functional as F
@@ -248,7 +248,7 @@ class TestFaults:
             def fit(self, batch):
                 habit(self, self.loss(batch))
 
-        with pytest.raises(UpdateError, match=r"gradient_accumulation: 2.*the gradient of net.*shards.data"):
+        with pytest.raises(StepError, match=r"gradient_accumulation: 2.*the gradient of net.*shards.data"):
             Trial(Changes, shards=1, accumulation=2)
 
     def test_a_count_needs_a_returned_loss(self):
@@ -258,7 +258,7 @@ class TestFaults:
                 terms["fit"].backward()
                 return terms
 
-        with pytest.raises(UpdateError, match=r"its count.*Return the loss"):
+        with pytest.raises(StepError, match=r"its count.*Return the loss"):
             Trial(TooLate, shards=1, accumulation=2)
 
     @pytest.mark.parametrize(
@@ -272,7 +272,7 @@ class TestFaults:
     def test_an_iteration_that_would_notice_is_refused(self, create, message):
         trial = Trial(create, shards=1, accumulation=2).train(2)
         before = trial.hash()
-        with pytest.raises(UpdateError, match=f"{message}.*gradient_accumulation: 1"):
+        with pytest.raises(StepError, match=f"{message}.*gradient_accumulation: 1"):
             trial.train(3)
         assert trial.hash() == before
 

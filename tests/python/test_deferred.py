@@ -12,7 +12,7 @@ import pytest
 import torch
 from conftest import KERNEL_VARIABLES
 from deferred_steps import STEPS, Gan, Late
-from divco._core.errors import StepError, UpdateError
+from divco._core.errors import StepError
 from stand_in import Trial, send
 from workspace import PATIENCE_SECONDS
 
@@ -32,7 +32,7 @@ def find_line(case):
 def assert_refused(trial, case, message):
     """The next step must be refused, and leave the state as it is."""
     before = trial.hash()
-    with pytest.raises(UpdateError, match=f"{find_line(case)}.*{message}.*shards.data: 1"):
+    with pytest.raises(StepError, match=f"{find_line(case)}.*{message}.*shards.data: 1"):
         trial.train(trial.step + 1)
     assert trial.hash() == before
 
@@ -129,17 +129,14 @@ class TestRefused:
             def finish(self, step):
                 self.g.step()
 
-        with pytest.raises(StepError, match=r"test_deferred.py:\d+: .*the gradient of G") as refusal:
+        with pytest.raises(StepError, match=r"test_deferred.py:\d+: .*the gradient of G"):
             Trial(StepsAfterwards)
-        assert not isinstance(refusal.value, UpdateError)
 
     @pytest.mark.long
-    @pytest.mark.parametrize(
-        ("habit", "every"), [(steps.clipping, 70), (steps.an_average, 100), (steps.a_rate_from_the_rows, 70)]
-    )
-    def test_the_program_saves_the_steps_before_a_refusal(self, habit, every, server):
+    @pytest.mark.parametrize("habit", [steps.clipping, steps.a_rate_from_the_rows])
+    def test_the_program_keeps_its_last_checkpoint_after_a_refusal(self, habit, server):
         name = habit.__name__.replace("_", "-")
         settings = {"steps": 120, "batch_size": 8, "shards": {"data": 2}, "resources": {"workers": 2}}
         with pytest.raises(RuntimeError, match=find_line(habit).removeprefix("^")):
-            divco.run(step=Late(habit, 100), name=name, server=server, checkpoint={"every": every}, **settings)
-        assert list(pathlib.Path("results").glob(f"{name}*/trials/0/checkpoints/step-000100-*"))
+            divco.run(step=Late(habit, 100), name=name, server=server, checkpoint={"every": 70}, **settings)
+        assert list(pathlib.Path("results").glob(f"{name}*/trials/0/checkpoints/step-000070-*"))

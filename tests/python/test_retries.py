@@ -48,12 +48,16 @@ class TestChild:
         signal.signal(signal.SIGURG, handler)
 
     @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("hang", "interrupted")])
-    def test_a_failed_update_leaves_the_state_intact(self, fault, kind):
+    def test_a_failed_update_names_its_line(self, fault, kind):
         trial = stand_in.Trial(lambda: flaky_steps.Flaky(f"d {fault} 1 2")).train(2)
-        before = trial.hash()
         error = fail(trial.train, 3)
-        assert (error.kind, trial.hash()) == (kind, before)
+        assert error.kind == kind
         assert_mentions(str(error), "flaky_steps.py", "misbehave")
+
+    def test_an_experiment_that_fails_with_a_moved_weight_ends_the_child(self):
+        trial = stand_in.Trial(lambda: flaky_steps.Flaky("d raise 1 2")).train(2)
+        fields = {"step": 2, "update": "d", "shard": 0, "batch": trial.find_batch(0), "redraw": 0, "seconds": None}
+        assert fail(lambda: trial.worker.checks.examine(**fields)).kind == "crash"
 
     @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("kill", "interrupted")])
     def test_a_failed_loader_names_its_row(self, fault, kind):
@@ -83,7 +87,7 @@ class TestProgram:
 
     @pytest.mark.parametrize("workers", [1, 2])
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):
-        faults = ["d raise 2 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
+        faults = ["d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
         faults += ["row raise 1 0", "row kill 1 0", "measure raise 1 30", "sample raise 99 10"]
         trials = self.train(*faults, workers=workers)
         assert {(one.weights_sha256, one.value) for one in trials} == {(trials[0].weights_sha256, trials[0].value)}
@@ -101,10 +105,10 @@ class TestProgram:
         assert (unmeasured.weights_sha256, unmeasured.value) == (whole.weights_sha256, None)
         assert "error" not in unmeasured.metrics
         assert_mentions(unmeasured.reason, "step 30", "Stale file handle")
-        for trial, step in [(update, 15), (after, 10)]:
+        for trial in (update, after):
             assert_mentions(trial.reason, "3 times", "Stale file handle", "flaky_steps.py")
             newest = max(pathlib.Path("results").glob(f"*/trials/{trial.id[-1]}/checkpoints/step-*"))
-            assert newest.name.startswith(f"step-{step:06}")
+            assert newest.name.startswith("step-000010")
         assert "Stale file handle" in first.reason
         assert "3 times" not in first.reason
 

@@ -12,9 +12,6 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
     public bool IsMissing { get; init; }
 
-    /// <summary>True if an update was refused before it had changed anything, so that the steps so far can be saved.</summary>
-    public bool IsStateIntact { get; init; }
-
     /// <summary>True if an audit has refused the step. Its state can still be saved, as an inexact one.</summary>
     public bool IsFailedAudit { get; init; }
 

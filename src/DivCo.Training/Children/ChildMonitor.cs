@@ -12,7 +12,7 @@ public sealed class ChildMonitor
 
     /// <summary>
     /// Makes each busy child print its stack. If it runs the user's Python or waits for a loader, its request fails with
-    /// <see cref="ChildFault.Interrupted"/>. Unlike a kill, that can keep the state.
+    /// <see cref="ChildFault.Interrupted"/>. Unlike a kill, that names the line or the row.
     /// </summary>
     public void Interrupt()
     {

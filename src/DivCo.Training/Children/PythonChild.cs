@@ -26,7 +26,6 @@ internal sealed class PythonChild : IDisposable
     private readonly CancellationTokenRegistration _onKill;
     private readonly IDisposable? _occupation;
     private ChildException? _failure;
-    private ChildRequest? _lastRequest;
     private bool _isDisposed;
 
     public PythonChild(ChildHost host, ForkedProcess process)
@@ -60,19 +59,6 @@ internal sealed class PythonChild : IDisposable
     /// <summary>Sends a message without a result, and waits until it's done.</summary>
     /// <inheritdoc cref="Call{T}"/>
     public void Call(ChildRequest request) => SendAndReceive<object>(request);
-
-    /// <summary>
-    /// Allows further messages if the last one has failed, but has left the state intact. Only use them to save that state, because a GPU
-    /// may compute other bits from now on.
-    /// </summary>
-    public bool TryForgetFailure()
-    {
-        var isIntact = _failure is { Fault: ChildFault.Shortage or ChildFault.Raised or ChildFault.Interrupted }
-            ? _lastRequest is IKeepsStateOnFailure
-            : _failure is { IsStateIntact: true };
-        _failure = isIntact ? null : _failure;
-        return isIntact;
-    }
 
     /// <summary>Ends the child because an answer is impossible, and returns the exception to throw.</summary>
     public ChildException Reject(string reason, Exception? inner = null)
@@ -129,7 +115,6 @@ internal sealed class PythonChild : IDisposable
             throw _failure;
         }
 
-        _lastRequest = request;
         _recording?.Add(request);
         var files = request.ListFiles();
         var envelope = new Envelope(request.MessageName, request, [.. files.Keys]);
@@ -169,7 +154,6 @@ internal sealed class PythonChild : IDisposable
             {
                 IsMissing = error.IsMissing,
                 IsBadRow = error.IsBadRow,
-                IsStateIntact = error.IsStateIntact,
             };
         }
 

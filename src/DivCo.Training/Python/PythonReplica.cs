@@ -13,7 +13,7 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Python;
 
 /// <summary>The replica of a user's step. Its tensors are in a child Python, which runs the user's code with the user's PyTorch.</summary>
-/// <remarks>Every member may throw a <see cref="ChildException"/>. The replica must then be discarded, unless <see cref="TryPark"/> succeeds.</remarks>
+/// <remarks>Every member may throw a <see cref="ChildException"/>. The replica must then be discarded.</remarks>
 public sealed class PythonReplica : Replica
 {
     private readonly ChildHost _host;
@@ -60,9 +60,6 @@ public sealed class PythonReplica : Replica
 
     public StepMemory Memory => _state.Memory;
 
-    /// <inheritdoc cref="PythonState.IsParked"/>
-    public bool IsParked => _state.IsParked;
-
     /// <summary>The step in its child, for samples.</summary>
     internal PythonStep Python => _state.Python;
 
@@ -102,36 +99,6 @@ public sealed class PythonReplica : Replica
     private protected override long TensorBytes => _state.Files.Bytes;
 
     /// <summary>
-    /// Keeps the state after a <see cref="ChildException"/>, and ends the child. Until <see cref="Restart"/>, the state can only be sent, or saved
-    /// without a proof.
-    /// </summary>
-    /// <returns>False if the state is lost, because the child has ended, or has failed in the middle of a change.</returns>
-    public bool TryPark()
-    {
-        EndResults();
-        return IsParked || _state.TryPark();
-    }
-
-    /// <summary>Starts a child that proves a parked state for its checkpoint. If that fails too, the checkpoint gets no proof.</summary>
-    public void ProveParked(CancellationToken cancel)
-    {
-        if (!PromisesEqualBits)
-        {
-            return;
-        }
-
-        try
-        {
-            using var witness = new PythonState(Config, Dataset, _host, cancel);
-            _state.ProveIn(witness);
-        }
-        catch (Exception e) when (e is ChildException or OperationCanceledException)
-        {
-            // The weights are still worth saving.
-        }
-    }
-
-    /// <summary>
     /// Repeats the first rehearsal in a new child if a library has read a clock in it, because no audit sees a choice that lasts as long as its
     /// process. The old child ends first, so the device needs no more memory. Call it before any training.
     /// </summary>
@@ -156,19 +123,6 @@ public sealed class PythonReplica : Replica
                     + $"The step calls {ChildFinding.Clean(string.Join(", ", first.ClockReaders))}, which may choose kernels by the clock, "
                     + "as triton.autotune does. Turn that tuning off, or leave each kernel one configuration; otherwise, set exact: false"
             );
-        }
-    }
-
-    /// <summary>Gives a parked state to a new child. Does nothing if the replica has a child.</summary>
-    public void Restart(CancellationToken cancel)
-    {
-        if (_state.IsParked)
-        {
-            var next = new PythonState(Config, Dataset, _host, cancel);
-            using var parked = _state;
-            _state = next;
-            next.Load(parked.Files.Share(), parked.Updates, parked.History);
-            next.Python.Note(parked.Python.Carried);
         }
     }
 

@@ -40,8 +40,6 @@ internal sealed class PythonState : IDisposable
     /// <summary>Null unless the current state has passed an audit.</summary>
     private StateProof? _proof;
 
-    private bool _provesLastStep;
-
     /// <summary>Creates the step in a new child, and rehearses each update once. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
@@ -122,9 +120,6 @@ internal sealed class PythonState : IDisposable
     /// <summary>True until the state is trained or replaced.</summary>
     public bool IsInitial { get; private set; } = true;
 
-    /// <summary>True if the child has ended, and only <see cref="Files"/> have the state.</summary>
-    public bool IsParked { get; private set; }
-
     /// <inheritdoc cref="Replica.HasFailedAudit"/>
     public bool HasFailedAudit { get; private set; }
 
@@ -171,7 +166,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if the schedule has an audit before the next update.</summary>
     public bool IsAuditDue => _isAudited && Next == 0 && Schedule.IsAudited(Step, Batches.StepsPerEpoch);
 
-    private bool IsLast => Step >= Config.Steps || _provesLastStep;
+    private bool IsLast => Step >= Config.Steps;
 
     /// <summary>Returns the checksums of the tensors that the training hasn't changed. <see cref="Files"/> may lack them.</summary>
     public IReadOnlyDictionary<string, string> ListFrozen()
@@ -309,7 +304,7 @@ internal sealed class PythonState : IDisposable
     /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
     public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
     {
-        var proof = proves && Config.Step!.IsExact && !IsParked && !HasFailedAudit ? _proof ?? Prove(IsLast) : _proof;
+        var proof = proves && Config.Step!.IsExact && !HasFailedAudit ? _proof ?? Prove(IsLast) : _proof;
         var files = _listed is null ? Save() : Files;
         var outline = new PythonStepOutline(
             _listed!.Frozen,
@@ -331,36 +326,6 @@ internal sealed class PythonState : IDisposable
             Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
         };
         return (files.Share(), outline);
-    }
-
-    /// <summary>Copies the state to the host and ends the child, after a failure. Returns false if the state is lost.</summary>
-    public bool TryPark()
-    {
-        if (!Python.Child.TryForgetFailure())
-        {
-            return false;
-        }
-
-        try
-        {
-            _ = _listed is null ? Save() : Files;
-        }
-        catch (ChildException)
-        {
-            return false;
-        }
-
-        Python.Child.Dispose();
-        IsParked = true;
-        return true;
-    }
-
-    /// <summary>Gives a parked state a proof from a new child. That rehearses the last step, because the next one has failed.</summary>
-    public void ProveIn(PythonState witness)
-    {
-        witness.Load(Files.Share(), Updates, History);
-        _proof = witness.Prove(isLast: true);
-        _provesLastStep = true;
     }
 
     /// <summary>Replaces the state with verified files, and takes them over.</summary>

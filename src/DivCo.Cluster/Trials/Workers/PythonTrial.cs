@@ -51,8 +51,6 @@ internal sealed class PythonTrial(
 
     public override ChildMonitor Children { get; } = new();
 
-    protected override bool HasRescuedState => Replica?.IsParked == true;
-
     private string Place => Owner.Gpu is { } gpu ? $"cuda:{gpu.Number} of {Options.Name}" : Owner.Device.Id;
 
     public override void Preload(CancellationToken cancel)
@@ -133,7 +131,6 @@ internal sealed class PythonTrial(
 
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
     {
-        Replica?.Restart(_dismissed);
         _copies?.WaitForStarts(abort);
         try
         {
@@ -154,7 +151,6 @@ internal sealed class PythonTrial(
         CancellationToken abort
     )
     {
-        Replica!.Restart(_dismissed);
         try
         {
             return base.Train(communicator, reports, stopRequested, abort);
@@ -166,18 +162,10 @@ internal sealed class PythonTrial(
             reports.Flush(abort);
             throw;
         }
-        catch (ChildException e) when (e.Fault == ChildFault.Shortage)
+        catch (ChildException e) when (e.Fault is not (ChildFault.Crash or ChildFault.Device))
         {
-            if (!Replica.TryPark())
-            {
-                throw;
-            }
-
-            throw new MemoryShortageException(ReportShortage(e.Message));
-        }
-        catch (ChildException e) when (e.Fault is ChildFault.Raised or ChildFault.Interrupted || e.IsStateIntact)
-        {
-            Rescue(reports, abort);
+            // The user's code may have stopped anywhere, even between moving a weight and moving it back. So this state is never saved.
+            DeliverLastReports(reports, abort);
             throw;
         }
     }
@@ -204,16 +192,6 @@ internal sealed class PythonTrial(
         Replica?.Memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(Resources));
 
     protected override long EstimateHostBytes(PythonReplica replica) => replica.PeakChildBytes;
-
-    protected override void SaveNewestStep(uint epoch)
-    {
-        if (!Replica!.IsBetweenSteps)
-        {
-            Replica.Restart(CancellationToken.None);
-        }
-
-        SaveAlone(epoch);
-    }
 
     protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
     {
@@ -242,6 +220,18 @@ internal sealed class PythonTrial(
         }
     }
 
+    private static void DeliverLastReports(ReportSender reports, CancellationToken abort)
+    {
+        try
+        {
+            reports.Flush(abort);
+        }
+        catch (OperationCanceledException)
+        {
+            // The failure must still count. The next quorum sends the reports again.
+        }
+    }
+
     private static string Explain(Exception failure) =>
         failure is ChildException { IsBadRow: true } badRow ? PythonStepData.DescribeBadRow(badRow) : failure.Message;
 
@@ -259,41 +249,6 @@ internal sealed class PythonTrial(
             MeasuredStep = (failure as ChildException)?.MeasuredStep,
             HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
         };
-
-    /// <summary>Takes the state out of a failed child if it's intact, saves it, and delivers the last reports.</summary>
-    private void Rescue(ReportSender reports, CancellationToken abort)
-    {
-        if (Replica!.TryPark())
-        {
-            GetLastCommit();
-
-            // A checkpoint can't hold half a step, so such a state stays in memory.
-            if (Replica.IsBetweenSteps)
-            {
-                ProveAndSave();
-            }
-        }
-
-        try
-        {
-            reports.Flush(abort);
-        }
-        catch (OperationCanceledException)
-        {
-            // The failure must still count. The next quorum sends the reports again.
-        }
-    }
-
-    private void ProveAndSave()
-    {
-        // The state from which a retry has started is saved already, and a stop has no time for a new child.
-        if (Updates > Assignment!.Source.Commit.Updates && !Latest.Stop)
-        {
-            Replica!.ProveParked(_dismissed);
-        }
-
-        Save();
-    }
 
     /// <summary>Throws if the replica's inputs aren't those of the sweep's start.</summary>
     private void ShareInputs(PythonReplica replica, SweepFolder sweep)

@@ -65,9 +65,6 @@ internal abstract class WorkerTrial(
     /// <summary>Null if the trial computes in this process.</summary>
     public virtual ChildMonitor? Children => null;
 
-    /// <summary>True if the worker's state has outlasted a failure, so that the next quorum can start from it.</summary>
-    protected virtual bool HasRescuedState => false;
-
     protected OutputGate Output { get; } = new();
 
     /// <summary>The last update in the worker's state when its last action ended. Null if the worker has no state.</summary>
@@ -140,11 +137,7 @@ internal abstract class WorkerTrial(
         catch (Exception e)
         {
             var (exit, reason) = Classify(e);
-            if (exit != QuorumExit.Interrupted || !HasRescuedState)
-            {
-                Dispose();
-            }
-
+            Dispose();
             return new DeviceExit(exit, Held, reason);
         }
     }
@@ -165,7 +158,7 @@ internal abstract class WorkerTrial(
     /// <summary>Returns the hash of the worker's state.</summary>
     protected abstract string ComputeSha256();
 
-    /// <summary>Decides whether an action that failed may be tried again. The worker's state is discarded afterwards, unless it <see cref="HasRescuedState"/>.</summary>
+    /// <summary>Decides whether an action that failed may be tried again. The worker's state is discarded afterwards.</summary>
     protected virtual (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         (QuorumExit.Failed, failure.Message);
 

@@ -28,7 +28,7 @@ internal static class ChecksRole
         IReadOnlyList<RehearsedUpdate> Updates,
         IReadOnlyDictionary<string, double>? Decays,
         IReadOnlyList<TrainingBatch> Batch
-    ) : ChildRequest<StateProof>, IKeepsStateOnFailure;
+    ) : ChildRequest<StateProof>;
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the rehearsal is the whole next step, and the child should keep it unless it finds something.</param>
@@ -37,7 +37,7 @@ internal static class ChecksRole
         IReadOnlyDictionary<string, double>? Decays,
         IReadOnlyList<TrainingBatch> Batch,
         bool MayTrain
-    ) : ChildRequest<AuditResult>, IKeepsStateOnFailure;
+    ) : ChildRequest<AuditResult>;
 
     /// <summary>Computes one shard of an update, and looks for values that aren't finite.</summary>
     /// <param name="Step">Number of completed steps.</param>
@@ -50,7 +50,7 @@ internal static class ChecksRole
         IReadOnlyList<TrainingBatch> Batch,
         int Redraw,
         double? Seconds
-    ) : ChildRequest<ExaminedShard>, IKeepsStateOnFailure;
+    ) : ChildRequest<ExaminedShard>;
 
     /// <summary>Makes each later <see cref="TrainingRole.Apply"/> look for the operator that spoils the state.</summary>
     public sealed record WatchState : ChildRequest;

@@ -85,6 +85,3 @@ internal abstract record ChildRequest<TAnswer> : ChildRequest
 
 /// <summary>A request on which the result of a step depends, so that <see cref="StepRecording"/> must keep it.</summary>
 internal interface IReplayed;
-
-/// <summary>A request that leaves the state intact after an exception, an interruption or a lack of memory. The server can then still save that state.</summary>
-internal interface IKeepsStateOnFailure;

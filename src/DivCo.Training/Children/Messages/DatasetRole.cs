@@ -11,7 +11,7 @@ internal static class DatasetRole
 
     /// <summary>Returns consecutive batches of the user's <c>batch_sampler</c>. They depend only on the trial's seed and their numbers.</summary>
     /// <param name="First">Counted from 0, through all epochs.</param>
-    public sealed record ListBatches(long First, int Count) : ChildRequest<List<DatasetBatch>>, IKeepsStateOnFailure;
+    public sealed record ListBatches(long First, int Count) : ChildRequest<List<DatasetBatch>>;
 
     /// <summary>Saves a list of batches with <c>torch.save</c>. Returns the names of their rows.</summary>
     public sealed record WriteBatches(SafeFileHandle File, IReadOnlyList<DatasetBatch> Batches)

@@ -13,4 +13,4 @@ internal sealed record Reply<TAnswer>(TAnswer? Result, ChildError? Error, IReadO
     where TAnswer : class;
 
 /// <summary>The fields of a <see cref="ChildException"/>, as a child reports them.</summary>
-internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow, bool IsStateIntact);
+internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow);

@@ -8,7 +8,7 @@ namespace DivCo.Training.Children;
 internal static class StateRole
 {
     /// <summary>Checks the tensors of a checkpoint, which stay on the device.</summary>
-    public sealed record InspectState : ChildRequest<InspectedState>, IKeepsStateOnFailure;
+    public sealed record InspectState : ChildRequest<InspectedState>;
 
     /// <summary>Describes the tensors of a checkpoint. <see cref="WriteState"/> or <see cref="ReleaseCopy"/> must follow.</summary>
     public sealed record ListState : ChildRequest<ListedState>;

@@ -17,7 +17,7 @@ internal static class TrainingRole
         IReadOnlyDictionary<int, IReadOnlyList<TrainingBatch>> Batches,
         IReadOnlyList<DatasetBatch>? Later,
         bool Shares
-    ) : ChildRequest<ShardResults>, IReplayed, IKeepsStateOnFailure;
+    ) : ChildRequest<ShardResults>, IReplayed;
 
     /// <summary>Applies or skips the computed update, whose total is in slot 0.</summary>
     /// <param name="Unreached">Positions of the update's weights for which no shard had a gradient.</param>

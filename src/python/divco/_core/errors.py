@@ -24,10 +24,6 @@ class StepError(Exception):
     kind: messages.ChildFault = "refused"
 
 
-class UpdateError(StepError):
-    """An update that's refused before it has changed anything. The server saves the steps so far."""
-
-
 class RaisedError(StepError):
     """An exception of the user's code. It may not come again in a new child."""
 
@@ -75,7 +71,7 @@ class ShortageError(StepError):
 
 
 class LostStateError(StepError):
-    """A failure in the middle of a change of the state. A new child may succeed, but must not take this one's state."""
+    """A failure in the middle of a change of the state. A new child may succeed, but this one must not go on."""
 
     kind = "crash"
 

@@ -82,7 +82,6 @@ class ChildError(TypedDict):
     message: str
     is_missing: bool
     is_bad_row: bool
-    is_state_intact: bool
 
 
 class Reply(TypedDict):

@@ -78,16 +78,20 @@ class Rehearsals:
 
     @contextlib.contextmanager
     def experiment(self) -> Iterator[None]:
-        """Undoes and mutes a block that computes updates, but applies none. Exact updates need no copy."""
+        """Undoes and mutes a block that computes updates, but applies none. Exact updates need no copy.
+
+        Raises LostStateError if one leaves other weights, as SAM's does if it fails before it has moved them back.
+        """
         step = self.training.step
         is_exact = self.training.is_exact and not step.iteration
         savepoint = Savepoint(step, self.carried.take_snapshot) if is_exact else self.save()
-        versions = [weight._version for weight in step.trained.values()]
+        uncopied = step.trained | step.frozen if is_exact else {}
+        checksums = tensors.checksum_each(uncopied)
         try:
             with contextlib.redirect_stdout(MutedOutput()):
                 yield
         finally:
-            if is_exact and versions != [weight._version for weight in step.trained.values()]:
+            if tensors.checksum_each(uncopied) != checksums:
                 raise LostStateError("the step wrote to a weight while a skip was examined")
             savepoint.restore()
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from divco._child.process import remarks
 from divco._core import messages
-from divco._core.errors import MissingError, RowError, StepError, UpdateError
+from divco._core.errors import MissingError, RowError, StepError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
@@ -59,7 +59,6 @@ def _describe(error: StepError) -> messages.Reply:
             "message": str(error),
             "is_missing": isinstance(error, MissingError),
             "is_bad_row": isinstance(error, RowError),
-            "is_state_intact": isinstance(error, UpdateError),
         },
         "remarks": remarks.take(),
     }

@@ -1,4 +1,4 @@
-"""Lets the server end a hang without killing the child, whose state it can then save: see ChildMonitor.cs."""
+"""Lets the server end a hang without killing the child, which can then name the line: see ChildMonitor.cs."""
 
 import contextlib
 import faulthandler

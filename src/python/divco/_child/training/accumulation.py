@@ -13,7 +13,7 @@ from torch import Tensor
 
 from divco._child.training.gradient_sums import view_alone
 from divco._child.training.step import Step
-from divco._core.errors import UpdateError
+from divco._core.errors import StepError
 
 
 class Accumulation:
@@ -81,7 +81,7 @@ class Accumulation:
         self._note_versions()
 
     def check_unchanged(self) -> None:
-        """Raises UpdateError if an update has changed the sum in another way than with a backward pass."""
+        """Raises StepError if an update has changed the sum in another way than with a backward pass."""
         for name, weight in self._weights.items():
             known, version = self._versions.get(name, (None, 0))
             if weight.grad is not known or (known is not None and known._version != version):
@@ -137,8 +137,8 @@ class Accumulation:
     def _to_device(self, number: Tensor) -> Tensor:
         return number.to(self._step.device, non_blocking=True)
 
-    def _refuse(self, problem: str, fix: str) -> UpdateError:
-        return UpdateError(
+    def _refuse(self, problem: str, fix: str) -> StepError:
+        return StepError(
             f"with gradient_accumulation: {self._step.accumulation}, {self._update} {problem}. {fix}. "
             "Or split the batch with shards.data instead, which needs more memory for gradients"
         )

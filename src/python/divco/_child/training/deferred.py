@@ -23,7 +23,7 @@ from divco._child.training.optimizers import Entry, skipping
 from divco._child.training.step_calls import StepCall
 from divco._child.training.updates import Computed, ReadRows, Record
 from divco._core import messages
-from divco._core.errors import StepError, UpdateError, require
+from divco._core.errors import StepError, require
 
 
 class _Note(TypedDict):
@@ -93,7 +93,7 @@ class DeferredIteration(Iteration):
         return computed
 
     def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> Record:
-        """Raises UpdateError if the shards disagree. Even after a skip, the schedulers and flags have moved."""
+        """Raises StepError if the shards disagree. Even after a skip, the schedulers and flags have moved."""
         run = require(self._run, after="compute")
         notes: dict[int, _Note] = computed.changes.notes
         self._check_agreement(notes, "shards")
@@ -111,12 +111,9 @@ class DeferredIteration(Iteration):
         """The methods get placeholders too, because they would see gradients with one shard."""
         if not self.step.afters[self.name]:
             return
-        try:
-            with self._gradients.holding(self._leftovers.dropped):
-                super().call_afters(computed, shards)
-                self._leftovers.dropped = self._name_pending(self._gradients.list_pending())
-        except UpdateError as error:
-            raise StepError(str(error)) from None  # the state has changed
+        with self._gradients.holding(self._leftovers.dropped):
+            super().call_afters(computed, shards)
+            self._leftovers.dropped = self._name_pending(self._gradients.list_pending())
 
     def step_optimizer(self, entry: Entry, step: int, is_skipped: Tensor | None = None) -> None:
         """Clips and applies the gradients that an optimizer's weights have."""

@@ -20,7 +20,7 @@ from divco._child.training.object_graph import is_own_file
 from divco._child.training.optimizer_settings import is_followed
 from divco._child.training.optimizers import Entry
 from divco._child.training.step import Step
-from divco._core.errors import PRIVATE_FILES, StepError, UpdateError
+from divco._core.errors import PRIVATE_FILES, StepError
 from divco._core.placement import prevent_compiling
 
 _SKIPPED_FILES = (
@@ -149,11 +149,11 @@ class Guard(TorchFunctionMode):
         self._protected: dict[int | None, str] = {}
         self._stepped: dict[int | None, str] = {}
         self._disguised: list[tuple[Tensor, type]] = []
-        self._refusal: UpdateError | None = None
+        self._refusal: StepError | None = None
 
     def refuse(self, problem: str, fix: Fix, lines: list[str] | None = None) -> NoReturn:
-        """Raises UpdateError for the running line. `watching` raises it again if the user's code catches it."""
-        self._refusal = self._refusal or UpdateError(self.describe(problem, fix, lines))
+        """Raises StepError for the running line. `watching` raises it again if the user's code catches it."""
+        self._refusal = self._refusal or StepError(self.describe(problem, fix, lines))
         raise self._refusal
 
     def describe(self, problem: str, fix: Fix, lines: list[str] | None = None) -> str:
@@ -197,7 +197,7 @@ class Guard(TorchFunctionMode):
         finally:
             self._release()
         for (name, weight), version in zip(self._step.parameters.items(), versions):
-            if weight._version != version:  # too late to keep the state
+            if weight._version != version:
                 raise StepError(self.describe(f"writes to {name} in compiled code or an operator", Fix.AFTER))
         if self._refusal:
             raise self._refusal

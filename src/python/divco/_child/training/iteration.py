@@ -53,7 +53,7 @@ class DirectIteration(Iteration):
         read_rows: ReadRows,
         observe: Callable[[Outcome], None] = lambda _: None,
     ) -> Computed:
-        """Only reads the rows. So the steps before a row that can't be read are still saved."""
+        """Only reads the rows."""
         [rows] = read_rows(0)
         return Prepared(step, update, set(), StateChanges([]), rows=rows, observe=observe)
 

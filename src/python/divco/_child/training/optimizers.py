@@ -19,7 +19,7 @@ from divco._child.training.loss_scaling import LossScale
 from divco._child.training.schedulers import Returned, flatten
 from divco._child.training.step import Step, group_by_network
 from divco._core import messages
-from divco._core.errors import StepError, UpdateError, format_names
+from divco._core.errors import StepError, format_names
 
 AVERAGE = ".average"
 """The ending of an average's name in checkpoints."""
@@ -145,7 +145,7 @@ class Entry:
                 advice = "Keep it at 0 or above, or lower steps"
                 if None in self.intervals:
                     advice += '. If its scheduler counts epochs, return {"scheduler": ..., "interval": "epoch"}'
-                raise UpdateError(
+                raise StepError(
                     f"step {step}: the learning rate of {self.name} is {float(rate):.3g}, "
                     f"so its updates would raise the loss. {advice}"
                 )

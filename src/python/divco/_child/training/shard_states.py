@@ -10,7 +10,7 @@ from torch import Tensor
 
 from divco._child.training import finite
 from divco._child.training.step import Step
-from divco._core.errors import LostStateError, StepError, UpdateError
+from divco._core.errors import LostStateError, StepError
 from divco._state import merging, patches
 from divco._state.captured import Captured, is_same_form, is_same_tree, list_changed
 from divco._state.declared import EXTRA_STATE
@@ -272,4 +272,4 @@ def _refuse_update(update: str, old: Captured, new: Captured) -> StepError:
     elif any(name.endswith(".grad") for name in new.tensors.keys() - old.tensors.keys()):
         path = f"the gradients of {path}"
         fixes = "Call requires_grad_(False) on it, or make it a network that an update trains"
-    return UpdateError(f"{update} changes {path}, which all shards share. {fixes}, or set shards.data: 1")
+    return StepError(f"{update} changes {path}, which all shards share. {fixes}, or set shards.data: 1")

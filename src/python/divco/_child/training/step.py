@@ -11,7 +11,7 @@ from torch import Tensor, nn
 from divco._child.training.leftovers import Leftovers
 from divco._core import messages, tensors
 from divco._core.compiled import join, name_buffers, name_parameters
-from divco._core.errors import StepError, UpdateError, format_names
+from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 from divco.steps import After, Iteration, Update
@@ -208,7 +208,7 @@ class Step:
 
         frozen = self._frozen.items()
         if thawed := [name for name, weight in frozen if weight.grad is not None or is_left_thawed(name, weight)]:
-            raise UpdateError(
+            raise StepError(
                 f"{update} thaws {format_names(thawed)}, which no update trains. To train them, call requires_grad_() "
                 "on them at the end of __init__, and name their network in @divco.update; an update may then freeze "
                 "them in any of its calls. Otherwise, leave them frozen"

@@ -189,7 +189,7 @@ class Training:
                 for slot, pairs in enumerate(nodes):
                     add_up(pairs, slot)
         except BaseException:
-            # After a lack of memory, a new child takes this one's state.
+            # The training goes on after an experiment that has failed.
             self.step.prepare(None)
             self.buffers.discard_shard()
             raise
