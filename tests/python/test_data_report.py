@@ -157,10 +157,10 @@ class TestReport:
 
 @pytest.mark.long
 class TestMending:
-    def test_a_trial_keeps_its_last_good_step_and_goes_on_with_the_mended_file(self):
+    def test_a_trial_keeps_its_last_checkpoint_and_goes_on_with_the_mended_file(self):
         """The sample before the training leaves out a sixth of these rows."""
         clips = data_steps.write_clips("clips", 6000)
-        settings = {"step": data_steps.Filter, "steps": 50, "batch_size": 120, "checkpoint": {"every": 50}}
+        settings = {"step": data_steps.Filter, "steps": 50, "batch_size": 120, "checkpoint": {"every": 15}}
         settings |= {"shards": {"data": 2}, "devices": "cpu:2", "resources": {"workers": 2}}
         expected, _ = run(clips, results="expected", **settings)
 
@@ -174,9 +174,9 @@ class TestMending:
         error = refuse(RuntimeError, run, clips, **settings)
         assert_mentions(error, f"row {bad} ({file})", "ValueError", "fix the data")
         [saved] = pathlib.Path("results").glob("*/trials/0/checkpoints/step-*")
-        assert re.search("step-0+19-", saved.name)
+        assert re.search("step-0+15-", saved.name)
         [trial] = _program.call("get", saved.parts[1], "--results", "results")["status"]["trials"]
-        assert trial["checkpoint"]["step"] == 19
+        assert trial["checkpoint"]["step"] == 15
 
         file.write_text(f"{content}.0")  # the same row from other bytes
         sweep, shown = run(clips, **settings)

@@ -4,12 +4,10 @@ import collections
 import copy
 import dataclasses
 import enum
-import itertools
 import json
 import math
 import random
 import sys
-import threading
 import types
 from unittest import mock
 
@@ -18,6 +16,7 @@ import hidden_steps
 import numpy as np
 import pytest
 import torch
+from assertions import assert_mentions
 from divco import recipes
 from divco._child.training.buffers import BufferChanges
 from divco._child.training.shard_states import ShardStates
@@ -38,9 +37,13 @@ Point = collections.namedtuple("Point", "x y")
 Phase = enum.Enum("Phase", "early late")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(slots=True)
 class Total:
     value: float
+
+    def add(self, x):
+        self.value += x
+        return self.value
 
 
 class Owner:
@@ -60,31 +63,6 @@ class Owner:
         return self.itself.first
 
 
-class Locked:
-    """Only its state_dict can read its counter, but that omits its total, and returns a live list."""
-
-    def __init__(self):
-        self.lock = threading.Lock()
-        self.counter = itertools.count()
-        self.total = 0
-        self.seen = []
-
-    def state_dict(self):
-        count = next(self.counter)
-        self.counter = itertools.count(count)
-        return {"count": count, "seen": self.seen}
-
-    def load_state_dict(self, state):
-        self.counter = itertools.count(state["count"])
-        self.seen.clear()
-        self.seen += state["seen"]
-
-    def add(self, x):
-        self.total += x
-        self.seen.append(x)
-        return next(self.counter) + self.total + self.seen[0]
-
-
 def assign(step, value):
     step.kept = value
     return value
@@ -101,7 +79,6 @@ def count_signs(step, x):
 
 
 def move_layer(step, x):
-    step.kept = step.kept or [copy.deepcopy(step.G).requires_grad_(False)]
     return step.kept[0][0].weight.data.add_(x).mean()
 
 
@@ -126,14 +103,12 @@ KINDS = {
     "records": (lambda s: [], lambda s, x: append(s, *({"at": i, "x": torch.tensor(x)} for i in range(9)))[0]["x"]),
     "defaultdict": (lambda s: collections.defaultdict(lambda: [1]), count_signs),
     "set": (lambda s: set(), lambda s, x: max(assign(s, s.kept | {x}))),
-    "dataclass": (lambda s: None, lambda s, x: assign(s, Total(x + (s.kept.value if s.kept else 0))).value),
-    "namedtuple": (lambda s: Point(0, Phase.early), lambda s, x: assign(s, Point(s.kept.x + x, Phase.late)).x),
+    "dataclass": (lambda s: Total(0), lambda s, x: s.kept.add(x)),
+    "namedtuple": (lambda s: Point(Total(0), torch.zeros(())), lambda s, x: s.kept.y.add_(s.kept.x.add(x))),
+    "tuple": (lambda s: (0, Phase.early), lambda s, x: assign(s, (s.kept[0] + x, Phase.late))[0]),
     "owner": (Owner, lambda s, x: s.kept.add(x)),
-    "state_dict": (lambda s: Locked(), lambda s, x: s.kept.add(x)),
     "parameter": (lambda s: [nn.Parameter(torch.zeros(()))], lambda s, x: s.kept[0].data.add_(x)),
     "module": (lambda s: [copy.deepcopy(s.G)], move_layer),
-    "late module": (lambda s: None, move_layer),
-    "late generator": (lambda s: None, lambda s, x: assign(s, s.kept or random.Random(0)).random()),
     "alias": (lambda s: types.SimpleNamespace(all=[], newest=torch.zeros(())), write_through_alias),
     "swapped": (lambda s: [torch.zeros(()), torch.ones(())], swap),
     "layer": (lambda s: nn.Module(), lambda s, x: assign(s.kept, getattr(s.kept, "kept", 0) + x)),
@@ -182,7 +157,7 @@ class TestKinds:
     def test_each_shard_keeps_its_own_on_any_workers(self, kind):
         create = create_step("per_shard", *KINDS[kind])
         trial = assert_one_hash(create)
-        if kind in ("absent", "owner", "state_dict"):  # the loop can't copy these for a second shard
+        if kind in ("absent", "owner"):  # the loop can't copy these for a second shard
             trial = Trial(create, shards=1).train(4)
         assert_as_in_loop(trial, create)
 
@@ -337,18 +312,30 @@ class TestRefusals:
     @pytest.mark.parametrize(
         ("members", "words"),
         [
-            ({"per_shard": ("pol",), "pool": []}, "'pol'.*'pool'"),
+            ({"per_shard": ("n",), "n": property(lambda s: 0, lambda s, n: None)}, "'n'.*property"),
             ({"replicated": ("model.ema",)}, "'model.ema'.*'model'"),
             ({"per_shard": ("G.0.weight",)}, "G.0.weight.*after"),
             ({"per_shard": ("loss",)}, "'loss'.*method"),
             ({"per_shard": (3,)}, "3.*names"),
             ({"per_shard": "n", "replicated": "n", "n": 0}, "n is listed in both"),
-            ({"replicated": ("all",), "all": {"rows": iter([])}}, "all.*rows is a list_iterator.*state_dict"),
+            ({"replicated": ("all",), "all": {"rows": iter([])}}, "all.*rows is a list_iterator.*get_extra_state"),
         ],
     )
     def test_a_wrong_declaration_is_refused_before_the_first_step(self, members, words):
         with pytest.raises(StepError, match=words):
             Trial(type("Wrong", (Base,), members))
+
+    def test_a_misspelled_path_gets_a_warning(self):
+        [warning] = Trial(type("Wrong", (Base,), {"per_shard": ("pol",), "pool": []})).probed["warnings"]
+        assert_mentions(warning, "'pol'", "'pool'")
+
+    @pytest.mark.parametrize(
+        "create",
+        [lambda s: Total(1), lambda s: Point(1, 2), lambda s: nn.Tanh(), lambda s: s.G, lambda s: random.Random()],
+    )
+    def test_an_object_that_the_training_creates_or_moves_is_refused_before_the_first_step(self, create):
+        with pytest.raises(StepError, match="kept.0 is a .*in __init__"):
+            Trial(create_step("per_shard", lambda s: [], lambda s, x: len(append(s, create(s)))))
 
     @pytest.mark.parametrize(
         "node",
@@ -405,15 +392,6 @@ class TestOtherSteps:
         declared = Trial(create).load(1, Trial(Base).train(1).save())
         assert declared.worker.step.module.kept == 0
         Trial(Base).load(2, declared.train(2).save())
-
-    def test_a_single_network_takes_its_part(self):
-        step = type("Annealed", (Base,), {"replicated": ("G.0.heat", "count"), "count": 0})()
-        step.G[0].heat = [torch.ones(2), step.G[2]]
-        captured = DeclaredState(step).capture()
-        network = Base().G
-        DeclaredState(network).install(captured.tree, captured.tensors.__getitem__, inside="G")
-        assert network[0].heat[0].tolist() == [1, 1]
-        assert network[0].heat[1] is network[2]
 
 
 class TestBudgets:

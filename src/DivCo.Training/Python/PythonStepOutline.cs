@@ -37,7 +37,7 @@ internal sealed record PythonStepOutline(
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
-    /// <summary>True if the trial ended or failed here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
+    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
     public bool IsLast { get; init; }
 
     /// <summary>The proof of the trial's first step, if an error has prevented <see cref="Proof"/>. It's only compared after a change of the code or the data.</summary>

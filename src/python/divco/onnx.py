@@ -1,6 +1,6 @@
 """Converts networks to ONNX, with PyTorch's exporter. Needs torch, onnx, onnxscript and onnxruntime.
 
-For a built-in task, convert the folder from `divco export`. That runs the code in it, so you must trust the folder:
+For a built-in task, convert the folder from `divco export`:
 
     python -m divco.onnx FOLDER
 
@@ -19,6 +19,7 @@ import argparse
 import contextlib
 import copy
 import dataclasses
+import filecmp
 import functools
 import inspect
 import json
@@ -35,7 +36,7 @@ from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
 from divco._client.restoring_modules import borrow
-from divco._client.weights import FACTS, Export
+from divco._client.weights import FACTS, Export, read_facts
 from divco._core import switches
 from divco._core.batch import create_batch
 from divco._core.tensors import TYPES
@@ -78,7 +79,7 @@ def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> lis
     if step is not None:
         raise ValueError(f"{folder} is the export of a built-in task; remove the argument step")
 
-    facts = json.loads((folder / "model.json").read_text())
+    facts = read_facts(folder / "model.json")
     about = {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
     if facts["attributes"]:
         about["attributes"] = json.dumps(facts["attributes"])
@@ -87,7 +88,7 @@ def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> lis
     for name, (network, inputs) in networks.items():
         model = _convert(network, inputs, "images")
         onnx.helper.set_model_props(model, about)
-        onnx.save(model, folder / name)
+        onnx.save(model, _clear(folder / name))
     return [folder / name for name in networks]
 
 
@@ -145,7 +146,7 @@ def _export_step(folder: pathlib.Path, step: nn.Module) -> list[pathlib.Path]:
         for name, use in uses.items():
             with borrow(use.network):
                 use.network.eval().load_state_dict(use.weights)
-                export_network(use.network, use.inputs, folder / f"{name}.onnx")
+                export_network(use.network, use.inputs, _clear(folder / f"{name}.onnx"))
     return [folder / f"{name}.onnx" for name in uses]
 
 
@@ -184,9 +185,26 @@ def _create_example(entry: Json) -> Tensor:
     return zeros.float().uniform_(-1, 1) if zeros.is_floating_point() else zeros
 
 
+def _clear(file: pathlib.Path) -> pathlib.Path:
+    """Frees a name in an export. A stranger may have put a link to one of the user's files there."""
+    file.unlink(missing_ok=True)
+    return file
+
+
+def _find_own_copy(script: pathlib.Path) -> pathlib.Path:
+    """Returns the package's file with the same code. The export's own may be a stranger's, and never runs."""
+    for own in pathlib.Path(__file__).with_name("_generators").glob("*.py"):
+        if filecmp.cmp(own, script, shallow=False):
+            return own
+    raise ValueError(
+        f"{script} isn't what this version of divco writes, so divco won't run it; "
+        "export the trial again, or load the network yourself and call divco.onnx.export_network"
+    )
+
+
 def _load_built_in(folder: pathlib.Path, facts: Json) -> dict[str, tuple[nn.Module, dict[str, Tensor]]]:
     """Returns {name of the file: (network, {name of an input: an example})}."""
-    network = runpy.run_path(str(folder / "generator.py"))["load"](folder)
+    network = runpy.run_path(str(_find_own_copy(folder / "generator.py")))["load"](folder)
     random = torch.Generator().manual_seed(0)
 
     def draw(*shape: int) -> Tensor:

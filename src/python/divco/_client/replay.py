@@ -97,6 +97,7 @@ class Replayer(LocalWorker):
         if message["name"] == "configure":
             self.cleanup.callback(os.close, self.training.batches.file)
             self.cleanup.callback(os.close, self.training.changes_file)
+            self.checks.learn_wrappers()
         elif message["name"] == "apply":
             self._report_update()
 

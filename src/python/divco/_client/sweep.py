@@ -350,7 +350,7 @@ class Trial:
         Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
         For your own step, give the whole step, its only network, or networks by their names: `load_into(G=module)`.
         A network with `ema_decay` gets the averaged weights. For an EMA of your own, give the whole step.
-        A module also gets the declared state, extra state, numbers and small frozen tensors that lie in it.
+        A module also gets the state that it declares, and its extra state, numbers and small frozen tensors.
         You get a warning if its other attributes or its large frozen tensors differ from those of the training, or if
         it doesn't show whether it was built with the arguments that a search has chosen.
 

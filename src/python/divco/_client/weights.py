@@ -1,9 +1,11 @@
-"""Loads the files of `divco export` into a user's modules."""
+"""Loads the files of `divco export` into a user's modules.
+
+The files may be a stranger's. So their names only select among what a module has registered or declared.
+"""
 
 from __future__ import annotations
 
 import contextlib
-import json
 import pathlib
 import warnings
 from collections.abc import Mapping, Sequence
@@ -14,10 +16,11 @@ from torch import Tensor, nn
 
 from divco._client import comparison
 from divco._core import tensors
-from divco._core.compiled import join, unwrap
+from divco._core.compiled import join, name_buffers, unwrap
 from divco._core.errors import StepError, format_names
 from divco._program import AnyPath, Json
 from divco._state import descriptions
+from divco._state.captured import MOST_JSON_BYTES, parse_tree, refusing_damage
 from divco._state.declared import DeclaredState
 from divco.steps import Update
 
@@ -25,6 +28,7 @@ FACTS = "step.json"
 
 _OWN_TENSORS = "step.own"
 _STATE = "step.state"
+_TREE = "state.json"
 _WHOLE = ""
 """The place of a module that is the step itself. That of a network is its name."""
 
@@ -45,11 +49,11 @@ class Export:
     """
 
     def __init__(self, folder: AnyPath, trial: str):
-        paths = sorted(pathlib.Path(folder).iterdir())
+        paths = sorted(path for path in pathlib.Path(folder).iterdir() if path.is_file())
         self._trial = trial
         self._files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
         self._state = read_file(self._files.pop(_STATE)) if _STATE in self._files else {}
-        self.facts: Json = next((json.loads(file.read_bytes()) for file in paths if file.name == FACTS), {})
+        self.facts: Json = next((read_facts(file) for file in paths if file.name == FACTS), {})
 
     def load(
         self, modules: Sequence[Any], networks: Mapping[str, Any], searched: Mapping[str, Any]
@@ -65,7 +69,7 @@ class Export:
             for place, module in targets.items():
                 remarks += self._load_tensors(module, place, undo)
                 remarks += self._load_numbers(module, place, undo)
-                self._load_state(module, place, undo)
+                remarks += self._load_state(module, place, undo)
             if self.facts:
                 differences = comparison.compare_attributes(self._trial, targets, self.facts, comparison.BUILD_ALIKE)
                 remarks += differences or comparison.explain_searched(self._trial, targets, searched)
@@ -96,11 +100,12 @@ class Export:
         return whole | {place: _join(name, named[name], self._files[place]) for name, place in places.items()}
 
     def _read_step(self, step: nn.Module) -> dict[str, Tensor]:
+        networks = {key.partition(".")[0] for key in step.state_dict()} | dict(step.named_children()).keys()
         stored: dict[str, Tensor] = {}
         for name, file in self._files.items():
             if name == _OWN_TENSORS:
                 stored |= read_file(file)
-            elif getattr(step, name, None) is not None:
+            elif name in networks:
                 stored |= {f"{name}.{key}": tensor for key, tensor in read_file(file).items()}
             elif name in self.facts["changed"]:
                 raise ValueError(
@@ -160,19 +165,34 @@ class Export:
             f"has them. {comparison.BUILD_ALIKE}"
         ]
 
-    def _load_state(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> None:
+    def _load_state(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
         """Loads the buffers that a state_dict leaves out, the declared state and the extra state."""
+        buffers = name_buffers(module)
         try:
-            for name, stored in _select(self._state, join("buffer", place)).items():
-                module.get_buffer(name).data.copy_(stored)
-            if "state.json" in self._state:
-                tree = json.loads(tensors.to_bytes(self._state["state.json"]))["declared"]
-                device = next((str(weight.device) for weight in module.parameters()), "cpu")
-                DeclaredState(module, device).install(tree, self._state.__getitem__, place, undo)
-        except (AttributeError, StepError) as error:
+            with refusing_damage():
+                for name, stored in _select(self._state, join("buffer", place)).items():
+                    buffers[name].data.copy_(stored)
+                return self._load_declared(module, place, undo) if _TREE in self._state else []
+        except StepError as error:
             raise RuntimeError(
                 f"{type(module).__name__} can't take the state of {self._trial}: {error}. {comparison.BUILD_ALIKE}"
             ) from error
+
+    def _load_declared(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
+        """Returns a warning if a single network has state that only its step declares."""
+        tree = parse_tree(tensors.to_bytes(self._state[_TREE]))["declared"]
+        device = next((str(weight.device) for weight in module.parameters()), "cpu")
+        declared = DeclaredState(module, device, inside=place)
+        before = declared.capture().copy()
+        undo.callback(declared.install, before.tree, before.tensors.__getitem__)
+        declared.install(tree if place == _WHOLE else declared.select(tree), self._state.__getitem__)
+        left_out = [path for path in declared.list_undeclared(tree) if f"{path}.".startswith(f"{place}.")]
+        if not left_out:
+            return []
+        return [
+            f"{type(module).__name__} didn't get {format_names(left_out)} of {self._trial}, because it doesn't "
+            "declare that state itself; load the whole step"
+        ]
 
 
 def _preserve(tensor: Tensor, undo: contextlib.ExitStack) -> None:
@@ -205,6 +225,15 @@ def _join(name: str, given: Any, file: pathlib.Path) -> nn.Module:
     if len(parts) != len(given):
         raise ValueError(f"{name}: expected a module, or one for each of {format_names(parts)}; found {len(given)}")
     return nn.ModuleDict(dict(zip(parts, given)))
+
+
+def read_facts(path: AnyPath) -> Json:
+    """Returns the content of a JSON file. Raises ValueError if it's damaged."""
+    try:
+        with open(path, "rb") as file:
+            return parse_tree(file.read(MOST_JSON_BYTES + 1))
+    except StepError as error:
+        raise ValueError(f"{path} is damaged ({error.__cause__}); export the trial again") from error
 
 
 def read_file(path: AnyPath) -> dict[str, Tensor]:

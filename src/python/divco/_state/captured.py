@@ -4,13 +4,18 @@ import contextlib
 import dataclasses
 import json
 import marshal
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import torch
 from torch import Tensor
 
 from divco._core import tensors
+from divco._core.errors import ChangedError, StepError, summarize
 
+MOST_JSON_BYTES = 256 << 20
+
+_MOST_LEVELS = 150
 _PLAIN_FORMAT = 2  # later formats of marshal also show which objects are shared
 
 
@@ -33,6 +38,60 @@ class Captured:
 
     def is_same(self, other: "Captured") -> bool:
         return is_same_tree(self.tree, other.tree) and not list_changed(self.tensors, other.tensors)
+
+
+def format_tree(tree: dict[str, Any]) -> bytes:
+    """Returns the text for a file. Raises StepError if `parse_tree` would refuse it."""
+    text = json.dumps(tree, separators=(",", ":")).encode()
+    if len(text) > MOST_JSON_BYTES or _is_too_deep(tree):
+        raise StepError(
+            f"the state has over {MOST_JSON_BYTES >> 20} MiB of JSON, or over {_MOST_LEVELS} levels, which divco "
+            "can't store; keep long logs in tensors, and deep structures in flat lists"
+        )
+    return text
+
+
+def parse_tree(text: bytes) -> dict[str, Any]:
+    """Reverses `format_tree`. Raises ChangedError for any other text."""
+    with refusing_damage():
+        if len(text) > MOST_JSON_BYTES:
+            raise ValueError(f"it has over {MOST_JSON_BYTES >> 20} MiB of JSON")
+        tree = json.loads(text)
+        if type(tree) is not dict or _is_too_deep(tree):
+            raise ValueError(f"expected a mapping with at most {_MOST_LEVELS} levels")
+        return tree
+
+
+def _is_too_deep(tree: Any) -> bool:
+    level = [tree]
+    for _ in range(_MOST_LEVELS):
+        contents = (node.values() if type(node) is dict else node for node in level)
+        level = [part for content in contents for part in content if type(part) in (dict, list)]
+    return bool(level)
+
+
+@contextlib.contextmanager
+def refusing_damage() -> Iterator[None]:
+    """Turns the errors that a malformed tree causes into a ChangedError."""
+    try:
+        yield
+    except (torch.OutOfMemoryError, torch.AcceleratorError):
+        raise
+    except (ArithmeticError, AttributeError, LookupError, RuntimeError, TypeError, ValueError) as error:
+        raise ChangedError(f"the stored state doesn't fit the step: {summarize(error):.300}") from error
+
+
+def read_once(read: Callable[[str], Tensor]) -> Callable[[str], Tensor]:
+    """Returns a reader that refuses to repeat a tensor. Otherwise, a small file could fill the memory."""
+    used = set()
+
+    def read_new(name: str) -> Tensor:
+        if name in used:
+            raise ValueError(f"the tensor {name} is used twice")
+        used.add(name)
+        return read(name).detach()
+
+    return read_new
 
 
 def is_same_tree(one: Any, other: Any) -> bool:

@@ -1,33 +1,27 @@
-"""The objects that every new copy of a step has. A checkpoint names only these, so it can't import anything."""
+"""The objects that every new copy of a step has, and the rule for what a state may hold.
 
-import argparse
+A state is data: numbers, strings, tensors, arrays and plain containers. All else is *fixed*: the user's objects,
+functions, layers, and the containers around them. A fixed object can only be where the constructor has put it. So a
+file can change its data, but can't create it, or put it where other code would call it.
+"""
+
 import collections
-import functools
-import types
+import enum
 from typing import Any
 
 import numpy
 import torch
 from torch import Tensor, nn
-from torch.optim import Optimizer
-from torch.optim.lr_scheduler import LRScheduler
 
 from divco._core import tensors
 from divco._core.compiled import MARKS, unwrap
-from divco._state import objects
-from divco._state.mentions import Mentions
+from divco._state import objects, values
+from divco._state.places import PER_SHARD, REPLICATED
 
 LAYER_INTERNALS = frozenset({*vars(nn.Module()), *MARKS})
 
 _HOOKS = LAYER_INTERNALS - {"training", "_parameters", "_buffers", "_modules"}
-_STANDARD_CLASSES = (
-    *objects.CONTAINERS,
-    argparse.Namespace,
-    collections.Counter,
-    collections.defaultdict,
-    torch.Size,
-    types.SimpleNamespace,
-)
+_MOVABLE = (Tensor, numpy.ndarray, enum.Enum, *objects.GENERATORS)
 
 
 class Names:
@@ -61,9 +55,12 @@ class Catalog:
         self.links = Names()
         self.hidden: dict[int, frozenset[str]] = {}
         self.wrappers: dict[int, nn.Module] = {}
-        self._classes: dict[str, type] = {objects.name_class(kind): kind for kind in _STANDARD_CLASSES}
+        self._first_names: dict[int, frozenset[str]] = {}
+        self._fixed: set[int] = set()
+        self._homes: dict[int, dict[tuple[int, object], object]] = {}
+        """For the id of each object, its holders by their ids and its labels there. That also keeps them alive."""
         self._memories: set[int] = set()
-        for factory in (dict, float, int, list, set):
+        for factory in objects.FACTORIES:
             self.links.add(f"class {factory.__name__}", factory)
         for path, layer in layers.items():
             self.add_holder(path, layer)
@@ -71,17 +68,10 @@ class Catalog:
                 self.links.add(f"{path}.{key}", tensor)
                 self._memories.add(_identify_memory(tensor))
 
-    @functools.cached_property
-    def mentions(self) -> Mentions:
-        return Mentions(self._classes.values())
-
     def add_holder(self, path: str, holder: object) -> None:
         """Adds an object that has declared attributes, but isn't declared itself."""
         self.links.add(path, holder)
-        self._add_class(type(holder))
-        for key, value in objects.read_attributes(holder).items():
-            if isinstance(value, objects.CODE):
-                self.links.add(f"{path}.{key}", value)
+        self._fix(holder)
 
     def hide(self, holder: object, keys: frozenset[str]) -> None:
         self.hidden[id(holder)] = self.get_hidden(holder) | keys
@@ -89,51 +79,82 @@ class Catalog:
     def get_hidden(self, holder: object) -> frozenset[str]:
         return self.hidden.get(id(holder), frozenset())
 
-    def find_class(self, name: str) -> type | None:
-        """Returns a class whose instances a checkpoint may create. None if the step's code has no such class."""
-        kind = self._classes.get(name) or self._mentioned_classes.get(name)
-        return None if hasattr(kind, "__del__") else kind
+    def add_home(self, holder: object, label: object, value: object) -> None:
+        """Notes that the constructor has put a value into an attribute or an item."""
+        kind = type(value)
+        if kind in objects.ATOMS or kind in values.TYPES or _is_factory(holder, label, value):
+            return
+        for form in (value, unwrap(value)):
+            self._homes.setdefault(id(form), {})[id(holder), label] = holder
+        if self.is_fixed(value):
+            self._fix(holder)
+        if isinstance(value, enum.Enum):
+            for name, member in type(value).__members__.items():
+                self.links.add(f"member {objects.name_class(kind)}.{name}", member)
+
+    def is_fixed(self, value: object) -> bool:
+        kind = type(value)
+        if kind in objects.DATA_CLASSES:
+            return id(value) in self._fixed
+        return kind not in objects.ATOMS and kind not in values.TYPES and not issubclass(kind, _MOVABLE)
+
+    def has_fixed_container(self, items: list[Any]) -> bool:
+        return not self._fixed.isdisjoint(map(id, items))
+
+    def may_hold(self, holder: object, label: object, value: object) -> bool:
+        """Returns True if a state may have a value in an attribute or an item. Saving and loading both ask this."""
+        if not self.is_fixed(value) or _is_factory(holder, label, value):
+            return True
+        return (id(holder), label) in self._homes.get(id(value), ())
+
+    def may_assign(self, holder: object, name: str) -> bool:
+        """Returns True if a state may give an object an attribute of this name."""
+        return name in self._first_names.get(id(holder), ()) or objects.may_add(holder, name)
+
+    def enter(self, path: str, value: Any) -> list[tuple[str, Any]]:
+        """Notes the attributes and items of an object, and returns them with their paths."""
+        if isinstance(value, nn.Module):
+            self.hide(value, _HOOKS | {PER_SHARD, REPLICATED})
+        attributes = objects.read_attributes(value, self.get_hidden(value))
+        self._first_names[id(value)] = frozenset(attributes)
+        parts: list[tuple[object, Any]] = list(attributes.items())
+        if isinstance(value, objects.CONTAINERS):
+            keys, items = objects.read_items(value)
+            parts += zip(objects.label_items(keys), items)
+            parts += zip(objects.label_keys(), keys or ())
+        for label, part in parts:
+            self.add_home(value, label, part)
+        return [(f"{path}.{label}", part) for label, part in parts]
 
     def survey(self, roots: dict[str, Any], foreign: Names) -> Names:
-        """Returns the mutable objects that some roots reach. Adds the constants and the foreign ones to the links."""
+        """Returns the objects that some roots reach. Adds the constants and the foreign ones to the links."""
         originals = Names()
         waiting = collections.deque(roots.items())
         while waiting:
             path, value = waiting.popleft()
             if (original := unwrap(value)) is not value and self.wrappers.setdefault(id(original), value) is value:
                 value = original
-            if type(value) in objects.ATOMS or id(value) in originals.by_id:
+            if type(value) in objects.ATOMS or type(value) in values.TYPES or id(value) in originals.by_id:
                 continue
-            if id(value) in foreign.by_id or self._is_constant(value):
+            is_foreign = id(value) in foreign.by_id and not isinstance(value, (tuple, frozenset))
+            if is_foreign or self._is_constant(value):
                 self.links.add(path, value)
             elif isinstance(value, (Tensor, numpy.ndarray)):
                 if id(value) not in self.links.by_id and _is_writable(value):
                     originals.add(path, value)
             elif id(value) not in self.links.by_id or path in roots:  # a root may also be a holder
-                if not isinstance(value, (tuple, frozenset)):
-                    originals.add(path, value)
-                waiting += self._enter(path, value)
+                originals.add(path, value)
+                waiting += self.enter(path, value)
         return originals
 
-    @functools.cached_property
-    def _mentioned_classes(self) -> dict[str, type]:
-        kinds = reversed(self.mentions.classes)
-        return {objects.name_class(kind): kind for kind in kinds if _may_create(kind)}
-
-    def _add_class(self, kind: type) -> None:
-        if _may_create(kind):
-            self._classes.setdefault(objects.name_class(kind), kind)
-
-    def _enter(self, path: str, value: Any) -> list[tuple[str, Any]]:
-        self._add_class(type(value))
-        if isinstance(value, nn.Module):
-            self.hide(value, _HOOKS)
-        parts: list[tuple[object, Any]] = list(objects.read_attributes(value, self.get_hidden(value)).items())
-        if isinstance(value, objects.CONTAINERS):
-            keys, items = objects.read_items(value)
-            parts += zip(objects.label_items(keys, len(items)), items)
-            parts += [(f"keys.{at}", key) for at, key in enumerate(keys or ())]
-        return [(f"{path}.{label}", part) for label, part in parts]
+    def _fix(self, value: object) -> None:
+        """Fixes an object and all that hold it."""
+        waiting = [value]
+        while waiting:
+            key = id(waiting.pop())
+            if key not in self._fixed:
+                self._fixed.add(key)
+                waiting += self._homes.get(key, {}).values()
 
     def _is_constant(self, value: object) -> bool:
         if not isinstance(value, Tensor):
@@ -141,9 +162,9 @@ class Catalog:
         return hasattr(value, "divco_number") or _identify_memory(value) in self._memories
 
 
-def _may_create(kind: type) -> bool:
-    """Other standard classes could stand for a file or a process."""
-    return not objects.is_standard(kind.__module__) or issubclass(kind, (nn.Module, Optimizer, LRScheduler))
+def _is_factory(holder: object, label: object, value: object) -> bool:
+    is_place = type(holder) is collections.defaultdict and label == "default_factory"
+    return is_place and any(value is one for one in objects.FACTORIES)
 
 
 def _identify_memory(tensor: Tensor) -> int:

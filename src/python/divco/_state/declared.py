@@ -1,17 +1,15 @@
 """Captures and installs the state that a module declares."""
 
-import contextlib
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-import torch
 from torch import Tensor, nn
 
 from divco._core.compiled import join, name_layers
-from divco._core.errors import ChangedError, StepError, format_names, summarize
+from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import objects
-from divco._state.captured import Captured
+from divco._state.captured import Captured, refusing_damage
 from divco._state.catalog import LAYER_INTERNALS, Catalog, Names
 from divco._state.decoding import Decoder
 from divco._state.encoding import Encoder, UnstorableError
@@ -28,15 +26,18 @@ class _Attribute:
 
     def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
         value = self.place.read()
-        return {} if value is ABSENT else {path: value}
+        if value is ABSENT:
+            return {}
+        catalog.add_home(self.place, None, value)
+        return {path: value}
 
     def encode(self, encoder: Encoder, path: str) -> Any:
         value = self.place.read()
-        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path)
+        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path, self.place)
 
     def decode(self, decoder: Decoder, node: Any) -> None:
         if not decoder.is_kept(node):
-            self.place.write(ABSENT if node == _ABSENT_NODE else decoder.decode(node))
+            self.place.write(ABSENT if node == _ABSENT_NODE else decoder.decode(node, self.place))
 
 
 @dataclasses.dataclass
@@ -46,8 +47,7 @@ class _Layer:
     layer: nn.Module
 
     def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
-        attributes = objects.read_attributes(self.layer, catalog.get_hidden(self.layer))
-        return {f"{path}.{name}": value for name, value in attributes.items()}
+        return dict(catalog.enter(path, self.layer))
 
     def encode(self, encoder: Encoder, path: str) -> Any:
         return encoder.encode_attributes(self.layer, path)
@@ -77,7 +77,8 @@ class DeclaredState:
 
     Args:
         optimizers: The optimizers and schedulers that checkpoints hold anyway. None outside a training.
-        inside, paths: For a single network, its path in the step, and the step's declarations.
+        inside: For a single network, its path in the step.
+        paths: Declarations to try instead of the module's. They must never come from a file.
 
     Attributes:
         paths: The rule of each declared path.
@@ -93,9 +94,8 @@ class DeclaredState:
         inside: str = "",
         paths: Mapping[str, str] | None = None,
     ):
-        self._module = module
-        self._inside = inside
-        self.paths = read_declarations(module) if paths is None else dict(paths)
+        own = read_declarations(module) if paths is None else paths
+        self.paths = {join(inside, path): rule for path, rule in own.items()}
         layers = {join(inside, path): layer for path, layer in name_layers(module).items()}
         self._sources: dict[str, dict[str, _Attribute | _Layer | _ExtraState]] = {rule: {} for rule in _RULES}
         for path, layer in layers.items():
@@ -108,18 +108,22 @@ class DeclaredState:
         for position, optimizer in enumerate(optimizers or ()):
             self._catalog.links.add(f"optimizer {position}", optimizer)
         saved = set(self._catalog.links.by_id)
-        places = {path: self._find_place(path, rule) for path, rule in sorted(self.paths.items())}
-        for path, place in places.items():
+        self._places = {join(inside, path): Place(module, path.split("."), own[path]) for path in sorted(own)}
+        for path, place in self._places.items():
+            place.check_writable()
             self._add(path, place, saved)
         self._originals = self._survey(saved)
-        for place in places.values():
-            self._check(place)
 
     def __bool__(self) -> bool:
         return any(self._sources.values())
 
     def has(self, rule: str) -> bool:
         return bool(self._sources[rule])
+
+    def explain_absent(self) -> list[str]:
+        """Returns a warning for each path without a value. It's misspelled, unless a later step assigns it."""
+        absent = [place for place in self._places.values() if place.read() is ABSENT and not place.find_default()]
+        return [place.explain_absence(place.holder, place.keys[-1]) for place in absent]
 
     def move_to_device(self) -> None:
         """Moves the tensors as `Module.to` moves buffers. A constructor runs before the step has a device."""
@@ -134,7 +138,7 @@ class DeclaredState:
             return Captured({}, {})
         found: dict[str, Tensor] = {}
         trees = {rule: self._encode(rule, self._create_encoder(rule, found)) for rule in _RULES}
-        return Captured({"paths": self.paths, **trees}, found)
+        return Captured(trees, found)
 
     def capture_rule(self, rule: str) -> Captured:
         """Returns a part of `capture`. Its tree has a node for each path."""
@@ -155,35 +159,21 @@ class DeclaredState:
         stored = tree.get(REPLICATED, {}) | tree.get(PER_SHARD, {})
         return {rule: {path: stored[path] for path in stored if path in self._sources[rule]} for rule in _RULES}
 
-    def install(
-        self,
-        tree: Mapping[str, Any],
-        read: Callable[[str], Tensor],
-        inside: str = "",
-        undo: contextlib.ExitStack | None = None,
-    ) -> None:
+    def list_undeclared(self, tree: Mapping[str, Any]) -> list[str]:
+        """Returns the paths that `select` leaves out."""
+        declared = self._sources[REPLICATED] | self._sources[PER_SHARD]
+        return [path for rule in _RULES for path in tree.get(rule, {}) if path not in declared]
+
+    def install(self, tree: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
         """Reverses `capture`. Raises ChangedError if the tree is damaged, or belongs to another step.
 
         Args:
             read: Returns a tensor by its name.
-            inside: If the module is only a network of the step, its path there.
-            undo: Gets a callback that restores the present values.
         """
-        try:
-            state = self
-            if inside:
-                tree = {key: _select(part, inside) for key, part in tree.items()}
-                state = DeclaredState(self._module, self._catalog.device, None, inside, tree.get("paths", {}))
-            state._check_paths(tree)
-            if undo is not None:
-                before = state.capture().copy()
-                undo.callback(state.install, before.tree, before.tensors.__getitem__)
+        with refusing_damage():
+            self._check_paths(tree)
             for rule in _RULES:
-                state.install_rule(rule, tree.get(rule, {}), read)
-        except (torch.OutOfMemoryError, torch.AcceleratorError):
-            raise
-        except (ArithmeticError, AttributeError, LookupError, RuntimeError, TypeError, ValueError) as error:
-            raise ChangedError(f"the checkpoint's declared state doesn't fit the step: {summarize(error)}") from error
+                self.install_rule(rule, tree.get(rule, {}), read)
 
     def install_rule(self, rule: str, tree: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
         """Reverses `capture_rule`."""
@@ -208,17 +198,6 @@ class DeclaredState:
             except RecursionError:
                 raise UnstorableError(path, "nested hundreds of levels deep") from None
         return tree
-
-    def _find_place(self, path: str, rule: str) -> Place:
-        if not self._inside:
-            return Place(self._module, path.split("."), rule)
-
-        # These paths come from a checkpoint. They must not lead into Python's own objects, or into a library.
-        place = Place({"": self._module}, path.removeprefix(self._inside).split("."), rule)
-        is_special = any(key.startswith("__") or key in LAYER_INTERNALS - {"training"} for key in place.keys)
-        if is_special or any(isinstance(holder, objects.CONSTANTS) for holder in place.list_holders()):
-            raise ChangedError(f"the checkpoint declares {path!r:.100}, which is no attribute of the network")
-        return place
 
     def _add(self, path: str, place: Place, saved: set[int]) -> None:
         """Call it for shorter paths first. A longer path takes its attribute out of an object that is declared too."""
@@ -264,15 +243,3 @@ class DeclaredState:
             named.add(path, value)
         replicated = self._catalog.survey(roots[REPLICATED], foreign=named)
         return {REPLICATED: replicated, PER_SHARD: self._catalog.survey(roots[PER_SHARD], foreign=replicated)}
-
-    def _check(self, place: Place) -> None:
-        """An attribute may be absent at first, if some code can assign it. A single network lacks the step's code."""
-        place.check_writable()
-        key = place.keys[-1]
-        is_absent = place.read() is ABSENT and not place.find_default()
-        if is_absent and not self._inside and key not in self._catalog.mentions.names:
-            raise place.refuse(place.holder, key)
-
-
-def _select(by_path: Mapping[str, Any], network: str) -> dict[str, Any]:
-    return {path: value for path, value in by_path.items() if f"{path}.".startswith(f"{network}.")}

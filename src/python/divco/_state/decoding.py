@@ -1,57 +1,54 @@
-"""Reverses `encoding.py`. The JSON may come from a stranger, so it only selects objects and classes of the catalog."""
+"""Reverses `encoding.py`. The JSON may come from a stranger, so this creates only data, and calls none of the user's
+code. `catalog.py` has the rule.
+"""
 
 import collections
-import enum
-import random
-from collections.abc import Callable
+import itertools
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import numpy
-import torch
 from torch import Tensor, nn
 
 from divco._core import tensors
 from divco._core.compiled import respell
-from divco._core.errors import ChangedError
 from divco._state import objects
-from divco._state.captured import is_same_form
+from divco._state.captured import is_same_form, read_once
 from divco._state.catalog import Catalog, Names
-from divco._state.encoding import NUMBERS, VALUES, Node
+from divco._state.encoding import MOST_PACKED, Node
+from divco._state.values import CONVERTERS, NUMBERS
 
-_PARSERS: dict[str, Any] = {kind.__name__: parse for kind, (_, parse) in VALUES.items()} | NUMBERS
-_BIT_GENERATORS = {name: getattr(numpy.random, name) for name in ("MT19937", "PCG64", "PCG64DXSM", "Philox", "SFC64")}
+_PARSERS: dict[str, Any] = {kind.__name__: parse for kind, (_, parse) in CONVERTERS.items()} | NUMBERS
+_DATA_CLASSES: dict[str, Any] = {objects.name_class(kind): kind for kind in objects.DATA_CLASSES}
 
 
 class Decoder:
-    """Restores the originals in place, and creates all other objects anew. It copies each tensor that it reads."""
+    """Restores the originals in place, and creates all other data anew. It copies each tensor that it reads."""
 
     def __init__(self, catalog: Catalog, originals: Names, read: Callable[[str], Tensor]):
         self._catalog = catalog
         self._originals = originals
-        self._read = read
+        self._read = read_once(read)
         self._by_id: dict[int, Any] = {}
-        self._used: set[str] = set()
+        self._packs: dict[int, list[Any]] = {}
+        self._packed = 0
 
-    def decode(self, node: Any) -> Any:
+    def decode(self, node: Any, holder: object = None, label: object = None) -> Any:
+        """Returns the value for a place: see `Catalog.may_hold`. Without a place, it's data."""
         if type(node) in objects.ATOMS:
             return node
         value = self._decode(node)
+        if not self._catalog.may_hold(holder, label, value):
+            raise ValueError(f"it has a {objects.name_class(type(value))} where __init__ hasn't put it")
         return value if "is_unwrapped" in node else self._catalog.wrappers.get(id(value), value)
 
     def _decode(self, node: Node) -> Any:
         if "value" in node:
             return _PARSERS[node["value"]](node["content"])
         if "same" in node:
-            found = self._by_id[node["same"]]
-            return found[node["index"]] if "index" in node else found
+            return self._packs[node["same"]][node["index"]] if "index" in node else self._by_id[node["same"]]
         if "link" in node:
             return None if self.is_kept(node) else self._catalog.links.objects[node["link"]]
-        if "member" in node:
-            kind = self._find_class(node["class"])
-            members: Any = kind.__members__ if issubclass(kind, enum.Enum) else {}
-            return members[node["member"]]
-        if "generator" in node:
-            return self._remember(node, _create_generator(node["generator"], self.decode(node["content"])))
 
         original = self._originals.objects.get(node["origin"])
         if "is_array" in node:
@@ -65,80 +62,92 @@ class Decoder:
         stored = {key[1:]: part for key, part in node.items() if key.startswith(".")}
         attributes = {}
         for name, part in stored.items():
+            if not self._catalog.may_assign(value, name):
+                raise ValueError(f"it would replace {name!r:.100} of {objects.name_class(type(value))}")
             if not self.is_kept(part):
-                attributes[name] = self.decode(part)
+                attributes[name] = self.decode(part, value, name)
             elif name in present:
                 attributes[name] = present[name]
         objects.write_attributes(value, attributes, self._catalog.get_hidden(value))
 
     def decode_copy(self, node: Any) -> Any:
-        decoder = Decoder(self._catalog, Names(), self._read)
-        decoder._used = self._used
-        return decoder.decode(node)
+        return Decoder(self._catalog, Names(), self._read).decode(node)
 
     def is_kept(self, node: Any) -> bool:
-        """Returns True if an attribute with this node keeps its present value."""
-        if type(node) is not dict:
-            return False
-        is_missing = "link" in node and node["link"] not in self._catalog.links.objects
-        return "kept" in node or (is_missing and not self._catalog.is_complete)
+        """Returns True if an attribute keeps its value, because the node links to what only a training has."""
+        is_link = type(node) is dict and "link" in node
+        return is_link and not self._catalog.is_complete and node["link"] not in self._catalog.links.objects
 
     def _remember(self, node: Node, value: Any) -> Any:
         if "id" in node:
             self._by_id[node["id"]] = value
         return value
 
-    def _find_class(self, name: str) -> type:
-        kind = self._catalog.find_class(name)
-        if kind is None:
-            raise ChangedError(f"the checkpoint has a {name!r:.100}, but the step's code has no such class")
-        return kind
-
     def _decode_object(self, node: Node, value: Any) -> Any:
-        kind: type = type(value)
+        kind: Any = type(value)
         if value is None or objects.name_class(kind) != node["class"]:
-            value = self._create(node)
-        elif "state" in node:
-            value.load_state_dict(self.decode_copy(node["state"]))
+            kind = _find_data_class(node["class"])
+            if issubclass(kind, (tuple, frozenset)):
+                # These get no id. Otherwise, a few tuples that hold each other twice could take years to hash.
+                _, items = self._decode_content(node, kind())
+                return kind(items)
+            value = kind((), node["maxlen"]) if kind is collections.deque else kind()
+        elif not objects.is_plain(kind):
+            raise ValueError(f"it would change a {objects.name_class(kind)}")
+
         self._remember(node, value)
-        if "items" in node and not isinstance(value, (tuple, frozenset)):
-            keys = respell(self._decode_items(node["keys"]), dict.keys(value)) if "keys" in node else None
-            objects.write_items(value, keys, self._decode_items(node["items"]))
+        if objects.find_container(kind):
+            keys, items = self._decode_content(node, value)
+            if not issubclass(kind, (tuple, frozenset)):
+                objects.write_items(value, keys, items)
         self.decode_attributes(node, value)
         return value
 
-    def _create(self, node: Node) -> Any:
-        """Calls no constructor of the user's."""
-        kind = self._find_class(node["class"])
-        base = objects.find_plain_base(kind)
-        if issubclass(kind, (tuple, frozenset)):
-            return base.__new__(kind, self._decode_items(node["items"]))
-        value = base.__new__(kind)
-        if isinstance(value, collections.deque):
-            collections.deque.__init__(value, (), node["maxlen"])
-        elif isinstance(value, nn.Module):
-            nn.Module.__init__(value)
-        return value
+    def _decode_content(self, node: Node, container: Any) -> tuple[list[Any] | None, list[Any]]:
+        """Reverses `objects.read_items`."""
+        kind = type(container)
+        keys = self._decode_items(node["keys"], container, objects.label_keys()) if issubclass(kind, dict) else None
+        items = self._decode_items(node["items"], container, objects.label_items(keys))
+        if not objects.has_plain_keys(kind, keys, items):
+            raise ValueError("it has keys with their own __hash__ or __eq__")
+        return keys and respell(keys, dict.keys(container)), items
 
-    def _decode_items(self, items: Any) -> list[Any]:
+    def _decode_items(self, items: Any, holder: object, labels: Iterable[object]) -> list[Any]:
         if type(items) is list:
-            return items if set(map(type, items)) <= objects.ATOMS else list(map(self.decode, items))
+            if set(map(type, items)) <= objects.ATOMS:
+                return items
+            return [self.decode(item, holder, label) for label, item in zip(labels, items)]
         if "value" in items:
             return list(map(NUMBERS[items["value"]], items["content"]))
-        if "tensor" in items:
-            return self._remember(items, _unstack(self._decode_tensor(items, None)))
-        if items["records"] == "tuple":
-            return list(zip(*map(self._decode_items, items["items"])))
+        unpacked = self._unstack(items) if "tensor" in items else self._decode_records(items)
+        if "id" in items and items.get("records") != "tuple":
+            self._packs[items["id"]] = unpacked
+        return unpacked
 
-        rows = zip(*map(self._decode_items, items["items"]))
-        if items["records"] == "list":
-            return self._remember(items, list(map(list, rows)))
-        return self._remember(items, [dict(zip(items["keys"], row)) for row in rows])
+    def _decode_records(self, node: Node) -> list[Any]:
+        columns = [self._decode_items(column, None, itertools.count()) for column in node["items"]]
+        self._count_packed(len(columns[0]))
+        rows = zip(*columns)
+        if node["records"] == "tuple":
+            return list(rows)
+        if node["records"] == "list":
+            return list(map(list, rows))
+        return [dict(zip(node["keys"], row)) for row in rows]
+
+    def _unstack(self, node: Node) -> list[Tensor]:
+        stacked = self._decode_tensor(node, None)
+        self._count_packed(len(stacked))
+        return [row.data for row in stacked.unbind()]  # unlike views, these have their own versions for autograd
+
+    def _count_packed(self, count: int) -> None:
+        self._packed += count
+        if self._packed > MOST_PACKED:
+            raise ValueError(f"it has {self._packed} packed items, but at most {MOST_PACKED} are allowed")
 
     def _decode_tensor(self, node: Node, original: Any) -> Tensor:
         device = self._catalog.device if node["is_on_device"] else "cpu"
-        stored = tensors.arrange(self._read_once(node["tensor"]), device, node["strides"])
-        if not isinstance(original, Tensor):
+        stored = tensors.arrange(self._read(node["tensor"]), device, node["strides"])
+        if not issubclass(type(original), Tensor):
             tensor = nn.Parameter(stored.clone(), False) if "is_parameter" in node else stored.clone()
         else:
             tensor = original if original.is_leaf else original.detach_()
@@ -151,38 +160,16 @@ class Decoder:
         return tensor
 
     def _decode_array(self, node: Node, original: Any) -> Any:
-        stored = self._read_once(node["tensor"]).numpy()
-        if isinstance(original, numpy.ndarray) and original.shape == stored.shape and original.dtype == stored.dtype:
+        stored = self._read(node["tensor"]).numpy()
+        if type(original) is numpy.ndarray and original.shape == stored.shape and original.dtype == stored.dtype:
             original[...] = stored
             return original
         return stored.copy()
 
-    def _read_once(self, name: str) -> Tensor:
-        """Otherwise, a small file could fill the memory."""
-        if name in self._used:
-            raise ValueError(f"the tensor {name} is used twice")
-        self._used.add(name)
-        return self._read(name).detach()
 
-
-def _unstack(stacked: Tensor) -> list[Tensor]:
-    if stacked.numel() == 0:  # its shape could promise any number of items
-        raise ValueError("a stack of tensors is empty")
-    return [row.data for row in stacked.unbind()]  # unlike views, these have their own versions for autograd
-
-
-def _create_generator(name: str, state: Any) -> Any:
-    generator: Any
-    if name == "Python":
-        generator = random.Random(0)
-        generator.setstate(state)
-    elif name == "PyTorch":
-        generator = torch.Generator(state[0])
-        generator.set_state(state[1].cpu())
-    elif name == "RandomState":
-        generator = numpy.random.RandomState(0)
-        generator.set_state(state)
-    else:
-        generator = numpy.random.Generator(_BIT_GENERATORS[state["bit_generator"]](0))
-        generator.bit_generator.state = state
-    return generator
+def _find_data_class(name: str) -> Any:
+    if name not in _DATA_CLASSES:
+        raise ValueError(
+            f"it has a {name!r:.100} that the module lacks; files hold only data, so create it in __init__"
+        )
+    return _DATA_CLASSES[name]

@@ -7,23 +7,16 @@ None, numbers and strings stand for themselves. Any other value is a node with s
     origin            the name of an object that a new step has too, and that is restored in place
     tensor            the name of the tensor with the values of a tensor or an array
     class             the name of an object's class. The node has its `keys`, its `items`, and each `.attribute`
-    state             the result of `state_dict`, if the attributes don't show all of an object
-    kept              marks an attribute that is left to `load_state_dict`
     is_unwrapped      marks the original of a module that the state otherwise holds in torch.compile's wrapper
-    value, generator  the name of an immutable type or of a generator, with its `content`
+    value             the name of an immutable type, with its `content`
 
 Items of one form are packed, so that a long log or a pool costs no Python code for each item.
 """
 
 import collections
-import decimal
-import enum
-import fractions
+import itertools
 import operator
-import pathlib
-import random
-import types
-from collections.abc import Callable
+from collections.abc import Iterable
 from typing import Any
 
 import numpy
@@ -35,26 +28,15 @@ from divco._core.compiled import unwrap
 from divco._core.errors import StepError
 from divco._state import objects
 from divco._state.catalog import Catalog, Names
+from divco._state.values import CONVERTERS, NUMBERS
 
 Node = dict[str, Any]
 
 PREFIX = "declared."
 """The start of the names of all tensors."""
 
-_DTYPES = {str(one): one for one in vars(torch).values() if type(one) is torch.dtype}
-VALUES: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
-    bytes: (bytes.hex, bytes.fromhex),
-    complex: (repr, complex),
-    decimal.Decimal: (str, decimal.Decimal),
-    fractions.Fraction: (lambda one: [*one.as_integer_ratio()], lambda ratio: fractions.Fraction(ratio[0], ratio[1])),
-    pathlib.PosixPath: (str, pathlib.PosixPath),
-    range: (lambda one: [one.start, one.stop, one.step], lambda limits: range(*limits)),
-    torch.device: (str, torch.device),
-    torch.dtype: (str, _DTYPES.__getitem__),
-}
-"""Immutable types, with the functions that convert them to JSON and back."""
-
-NUMBERS = {numpy.dtype(code).name: numpy.dtype(code).type for code in "?bhilBHILefd"}
+MOST_PACKED = 1 << 20
+"""The number of tensors and records that a state may have in packed form. Each takes far more memory than in a file."""
 
 _FEWEST_RECORDS = 16
 _read_form = operator.attrgetter("shape", "dtype", "device", "layout")
@@ -63,9 +45,9 @@ _read_form = operator.attrgetter("shape", "dtype", "device", "layout")
 class UnstorableError(StepError):
     def __init__(self, path: str, found: str):
         super().__init__(
-            f"{path} is {found}, which divco can't store. Use numbers, strings, tensors, arrays, containers and plain "
-            "objects, list only the attributes that change, or let __init__ create an owner with state_dict and "
-            "load_state_dict"
+            f"{path} is {found}, which divco can't store. A checkpoint holds data: numbers, strings, tensors, arrays, "
+            "lists, tuples, sets and dictionaries. Create other objects in __init__, leave them in their places, and "
+            "change only their data. Or list only the attributes that change, or convert them in get_extra_state"
         )
 
 
@@ -85,14 +67,21 @@ class Encoder:
         self._seen: dict[int, tuple[Any, Node]] = {}
         self._packs: list[tuple[dict[int, Any], Node]] = []
         self._ids = 0
+        self._packed = 0
 
     def list_objects(self) -> list[Any]:
         """Returns the mutable objects whose content has been encoded."""
         packed = [item for items, _ in self._packs for item in items.values()]
         return [value for value, _ in self._seen.values()] + packed
 
-    def encode(self, value: Any, path: str) -> Any:
-        """Raises UnstorableError for a value that a checkpoint can't hold. `path` names it, and its tensors."""
+    def encode(self, value: Any, path: str, holder: object = None, label: object = None) -> Any:
+        """Raises UnstorableError for a value that a checkpoint can't hold. `path` names it, and its tensors.
+
+        Args:
+            holder, label: The value's place: see `Catalog.may_hold`. Without one, it must be data.
+        """
+        if not self._catalog.may_hold(holder, label, value):
+            raise UnstorableError(path, f"a {objects.name_class(type(value))} that __init__ hasn't put there")
         wrappers = self._catalog.wrappers
         if wrappers and value is not None and wrappers.get(id(unwrap(value))) is value:
             return self._encode(unwrap(value), path)
@@ -105,34 +94,34 @@ class Encoder:
         kind = type(value)
         if kind in objects.ATOMS:
             return value
-        if kind in VALUES:
-            return {"value": kind.__name__, "content": VALUES[kind][0](value)}
+        if kind in CONVERTERS:
+            return {"value": kind.__name__, "content": CONVERTERS[kind][0](value)}
         if kind in NUMBERS.values():
             return {"value": value.dtype.name, "content": value.item()}
         if reference := self._find_reference(value):
             return reference
-        if isinstance(value, enum.Enum):
-            return {"class": self._name_class(kind, path), "member": value.name}
 
-        node: Node = {"origin": self._originals.by_id.get(id(value))}
-        if not isinstance(value, (tuple, frozenset)):
+        node: Node = {"origin": None}
+        if not isinstance(value, (tuple, frozenset)) or self._catalog.is_fixed(value):
+            node["origin"] = self._originals.by_id.get(id(value))
             self._seen[id(value)] = (value, node)
         if isinstance(value, Tensor):
             node |= self._encode_tensor(value, path)
         elif kind is numpy.ndarray:
             node |= self._encode_array(value, path)
-        elif kind in objects.GENERATORS:
-            node |= self._encode_generator(value, path)
         else:
             node |= self._encode_object(value, path)
         return node
 
     def encode_attributes(self, value: object, path: str) -> Node:
         attributes = objects.read_attributes(value, self._catalog.get_hidden(value))
-        return {f".{name}": self.encode(part, f"{path}.{name}") for name, part in attributes.items()}
+        for name in attributes:
+            if not self._catalog.may_assign(value, name):
+                raise UnstorableError(f"{path}.{name}", "a new attribute with the name of a method or a layer")
+        return {f".{name}": self.encode(part, f"{path}.{name}", value, name) for name, part in attributes.items()}
 
     def encode_copy(self, value: Any, path: str) -> Any:
-        """Encodes the result of a method such as `state_dict`. Even its live objects are decoded to new ones."""
+        """Encodes the result of `get_extra_state`. Even its live objects are decoded to new ones."""
         return Encoder(self._catalog, Names(), self._tensors, self._stacks).encode(value, path)
 
     def _find_reference(self, value: object) -> Node | None:
@@ -152,67 +141,33 @@ class Encoder:
             node["id"] = self._ids
         return node["id"]
 
-    def _name_class(self, kind: type, path: str) -> str:
-        name = objects.name_class(kind)
-        if self._catalog.find_class(name) is not kind:
-            raise UnstorableError(path, f"a {name} that __init__ hasn't created")
-        return name
-
     def _encode_object(self, value: Any, path: str) -> Node:
         kind: type = type(value)
-        is_original = id(value) in self._originals.by_id
-        is_plain = objects.find_plain_base(kind) is not None
-        has_state_dict = objects.has_state_dict(value)
-        if isinstance(value, objects.CODE):
-            raise UnstorableError(path, "a function or a class that was no attribute after __init__")
-        if not is_plain and not (has_state_dict and is_original):
-            raise UnstorableError(path, f"a {objects.name_class(kind)}")
+        name = objects.name_class(kind)
+        if kind not in objects.DATA_CLASSES and id(value) not in self._originals.by_id:
+            raise UnstorableError(path, f"a {name} that __init__ hasn't put there")
+        if not objects.is_plain(kind):
+            raise UnstorableError(path, f"a {name}")
 
-        node: Node = {"class": objects.name_class(kind) if is_original else self._name_class(kind, path)}
+        node: Node = {"class": name}
         if isinstance(value, collections.deque):
             node["maxlen"] = value.maxlen
         if isinstance(value, objects.CONTAINERS):
             keys, items = objects.read_items(value)
+            if not objects.has_plain_keys(kind, keys, items):
+                raise UnstorableError(path, f"a {name} whose keys have their own __hash__ or __eq__")
             if keys is not None:
-                node["keys"] = self._encode_items(keys, None, f"{path}.keys")
-            node["items"] = self._encode_items(items, keys, path)
-        if has_state_dict and is_original:
-            return node | self._encode_with_state_dict(value, path, is_plain)
+                node["keys"] = self._encode_items(keys, path, value, objects.label_keys())
+            node["items"] = self._encode_items(items, path, value, objects.label_items(keys))
         return node | self.encode_attributes(value, path)
 
-    def _encode_with_state_dict(self, value: Any, path: str, is_plain: bool) -> Node:
-        """Prefers the attributes, because `state_dict` may omit some, or copy large tensors."""
-        attributes = objects.read_attributes(value, self._catalog.get_hidden(value))
-        has_closure = any(type(part) is types.FunctionType and part.__closure__ for part in attributes.values())
-        shows_all = is_plain and bool(attributes) and not has_closure
-        node: Node = {}
-        for name, part in attributes.items():
-            sizes = (len(self._seen), len(self._tensors), len(self._packs))
-            try:
-                node[f".{name}"] = self.encode(part, f"{path}.{name}")
-            except UnstorableError:
-                self._forget(*sizes)
-                node[f".{name}"] = {"kept": True}
-                shows_all = False
-        if not shows_all:
-            node["state"] = self.encode_copy(value.state_dict(), f"{path}.state_dict")
-        return node
-
-    def _forget(self, seen: int, found: int, packs: int) -> None:
-        while len(self._seen) > seen:
-            self._seen.popitem()
-        while len(self._tensors) > found:
-            self._tensors.popitem()
-        del self._packs[packs:]
-
-    def _encode_items(self, items: list[Any], keys: list[Any] | None, path: str) -> Any:
+    def _encode_items(self, items: list[Any], path: str, holder: object, labels: Iterable[object]) -> Any:
         kinds = set(map(type, items))
         if kinds <= objects.ATOMS:
             return items
         if len(kinds) == 1 and (packed := self._pack(items, path)):
             return packed
-        labels = objects.label_items(keys, len(items))
-        return [self.encode(item, f"{path}.{label}") for label, item in zip(labels, items)]
+        return [self.encode(item, f"{path}.{label}", holder, label) for label, item in zip(labels, items)]
 
     def _pack(self, items: list[Any], path: str) -> Node | None:
         """Returns one node for items of one type. None if their forms differ, or if one of them has a name already."""
@@ -221,7 +176,10 @@ class Encoder:
             return {"value": items[0].dtype.name, "content": numpy.array(items).tolist()}
         if not (self._can_stack(items) if kind is Tensor else _are_records(items)):
             return None
+        if self._packed + len(items) > MOST_PACKED or self._catalog.has_fixed_container(items):
+            return None
 
+        self._packed += len(items)
         node: Node = {}
         if kind is not tuple:
             by_id = dict(zip(map(id, items), items))
@@ -236,7 +194,10 @@ class Encoder:
         else:
             fields = list(items[0] if kind is dict else range(len(items[0])))
             columns = {field: list(map(operator.itemgetter(field), items)) for field in fields}
-            encoded = [self._encode_items(column, None, f"{path}.{field}") for field, column in columns.items()]
+            encoded = [
+                self._encode_items(column, f"{path}.{field}", None, itertools.count())
+                for field, column in columns.items()
+            ]
             node |= {"records": kind.__name__, "keys": fields, "items": encoded}
         return node
 
@@ -264,18 +225,6 @@ class Encoder:
         if array.dtype.kind not in "biufc":
             raise UnstorableError(path, f"an array of {array.dtype}")
         return {"tensor": self._keep(torch.from_numpy(array.copy()), path), "is_array": True}
-
-    def _encode_generator(self, generator: Any, path: str) -> Node:
-        state: object
-        if isinstance(generator, random.Random):
-            name, state = "Python", generator.getstate()
-        elif isinstance(generator, torch.Generator):
-            name, state = "PyTorch", (generator.device, generator.get_state())
-        elif isinstance(generator, numpy.random.RandomState):
-            name, state = "RandomState", generator.get_state()
-        else:
-            name, state = "NumPy", generator.bit_generator.state
-        return {"generator": name, "content": self.encode(state, path)}
 
     def _keep(self, tensor: Tensor, path: str) -> str:
         tensors.describe(path, tensor)  # refuses what a file can't hold

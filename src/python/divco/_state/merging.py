@@ -36,7 +36,7 @@ def list_tensors(node: Any) -> Iterator[str]:
 
 def collect(tree: dict[str, Any], read: Callable[[str], Tensor]) -> Captured:
     """Returns the nodes of some paths with their tensors."""
-    return Captured(tree, {name: read(name) for name in list_tensors(list(tree.values()))})
+    return Captured(tree, {name: read(name) for name in dict.fromkeys(list_tensors(list(tree.values())))})
 
 
 def repeat_change(initial: Mapping[str, Any], old: Captured, new: Captured, other: Captured) -> Captured:

@@ -1,10 +1,13 @@
 """Reads and writes the content of Python objects, without calling their code."""
 
+import argparse
 import collections
 import contextlib
 import enum
 import functools
+import itertools
 import logging
+import pathlib
 import random
 import re
 import sys
@@ -30,6 +33,8 @@ CONSTANTS = (
     enum.Enum,
     logging.Logger,
     numpy.dtype,
+    pathlib.PurePath,
+    range,
     re.Pattern,
     slice,
     torch.layout,
@@ -39,6 +44,14 @@ CONSTANTS = (
     weakref.ref,
 )
 """A state may refer to such an object, but doesn't hold its content."""
+
+DATA_CLASSES = frozenset(
+    {*CONTAINERS, argparse.Namespace, collections.Counter, collections.defaultdict, torch.Size, types.SimpleNamespace}
+)
+"""The only containers that a file can create. Their subclasses don't count."""
+
+FACTORIES = (dict, float, int, list, set)
+"""The functions that a file can give to a defaultdict."""
 
 _PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
 _HEAP_TYPE = 1 << 9
@@ -58,22 +71,52 @@ def name_class(kind: type) -> str:
 
 
 @functools.cache
-def find_plain_base(kind: type) -> Any:
-    """Returns the base that allocates instances. None if these have more content than items and attributes."""
+def is_plain(kind: type) -> bool:
+    """Returns True if instances consist of items and attributes, and no destructor would act on these."""
     for base in kind.__mro__:
         if not base.__flags__ & _HEAP_TYPE or isinstance(vars(base).get("__new__"), types.BuiltinFunctionType):
-            return base if base in _PLAIN_BASES else None
-    return None
+            return base in _PLAIN_BASES and find_member(kind, "__del__") is None
+    return False
+
+
+def find_member(kind: type, name: str) -> Any:
+    """Returns what a class or its bases define under a name. None if they don't."""
+    return next((vars(owner)[name] for owner in kind.__mro__ if name in vars(owner)), None)
+
+
+def may_add(value: object, name: str) -> bool:
+    """Returns False if a new attribute would hide a method, a property, a weight or a layer."""
+    member = find_member(type(value), name)
+    is_storage = isinstance(member, (types.MemberDescriptorType, functools.cached_property))
+    is_code = callable(member) or (hasattr(type(member), "__get__") and not is_storage)
+    return not is_code and not name.startswith("__") and find_registry(value, name) is None
+
+
+def find_registry(value: object, name: str) -> dict[str, Any] | None:
+    """Returns the dictionary in which a module has registered a name. None if it hasn't."""
+    if not issubclass(type(value), torch.nn.Module):
+        return None
+    registries = map(_get_dictionary(value).get, ("_parameters", "_buffers", "_modules"))
+    return next((one for one in registries if isinstance(one, dict) and name in one), None)
+
+
+def has_plain_keys(kind: type, keys: list[Any] | None, items: list[Any]) -> bool:
+    """Returns True if a container can take its content without calling the user's `__hash__` or `__eq__`."""
+    hashed = items if issubclass(kind, (set, frozenset)) else keys or ()
+    return set(map(type, hashed)) <= ATOMS or all(map(_is_plain_key, hashed))
+
+
+def _is_plain_key(key: Any) -> bool:
+    if issubclass(type(key), tuple) and not all(map(_is_plain_key, tuple.__iter__(key))):
+        return False
+    comparing = [owner for owner in type(key).__mro__ if vars(owner).keys() & {"__hash__", "__eq__"}]
+    return all(is_standard(owner.__module__) for owner in comparing)
 
 
 @functools.cache
 def find_container(kind: type) -> Any:
     """Returns the base whose methods read and write the items, even those of a frozen dictionary. None without one."""
     return next((base for base in CONTAINERS if issubclass(kind, base)), None)
-
-
-def has_state_dict(value: object) -> bool:
-    return all(callable(getattr(type(value), name, None)) for name in ("state_dict", "load_state_dict"))
 
 
 def read_items(value: Any) -> tuple[list[Any] | None, list[Any]]:
@@ -100,11 +143,16 @@ def write_items(value: Any, keys: list[Any] | None, items: list[Any]) -> None:
         base.extend(value, items)
 
 
-def label_items(keys: list[Any] | None, count: int) -> Iterable[object]:
+def label_items(keys: list[Any] | None) -> Iterable[object]:
     """Returns a name for each item that's the same in all processes."""
     if keys is None:
-        return range(count)
+        return itertools.count()
     return (strip_key(key) if type(key) in ATOMS else at for at, key in enumerate(keys))
+
+
+def label_keys() -> Iterable[str]:
+    """Like `label_items`, for the keys of a dictionary."""
+    return (f"keys.{at}" for at in itertools.count())
 
 
 def read_attributes(value: object, hidden: Collection[str] = ()) -> dict[str, Any]:

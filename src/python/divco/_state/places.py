@@ -10,6 +10,7 @@ from torch import nn
 
 from divco._core.compiled import join, unwrap
 from divco._core.errors import StepError
+from divco._state import objects
 
 PER_SHARD = "per_shard"
 REPLICATED = "replicated"
@@ -62,7 +63,7 @@ class Place:
         for key in self.keys[:-1]:
             found = _read(holder, key)
             if found is ABSENT or found is None:
-                raise self.refuse(holder, key)
+                raise StepError(self.explain_absence(holder, key))
             holder = unwrap(found)
             yield holder
 
@@ -83,32 +84,44 @@ class Place:
         return _read(holder, key)
 
     def write(self, value: Any) -> None:
+        """Calls none of the user's code, such as `__setattr__`, because the value may come from a file."""
         if value is self.read():
             return
         holder = self.holder
         key = self.keys[-1]
         item = _find_item(holder, key)
-        if item is ABSENT and value is ABSENT:
-            delattr(holder, key)
-        elif item is ABSENT:
-            setattr(holder, key, value)
-        elif value is ABSENT:
-            del holder[item]
+        registry = objects.find_registry(holder, key)
+        if item is not ABSENT:
+            _write_item(holder, item, value)
+        elif registry is not None:
+            _write_item(registry, key, value)
         else:
-            holder[item] = value
+            self.check_writable()
+            _write_attribute(holder, key, value)
 
     def check_writable(self) -> None:
-        member = inspect.getattr_static(self.holder, self.keys[-1], None)
-        if inspect.isfunction(member) and self.keys[-1] not in getattr(self.holder, "__dict__", ()):
+        holder = self.holder
+        key = self.keys[-1]
+        is_item = _find_item(holder, key) is not ABSENT or objects.find_registry(holder, key) is not None
+        member = objects.find_member(type(holder), key)
+        is_native = inspect.ismemberdescriptor(member) or inspect.isgetsetdescriptor(member)
+        is_own = key in getattr(holder, "__dict__", ())
+        if is_item or is_native:
+            return
+        if inspect.isfunction(member) and not is_own:
             raise StepError(f"{self.rule} has {join(*self.keys)!r}, a method; list the attributes that it changes")
-        if isinstance(member, property) and member.fset is None:
-            raise StepError(f"{self.rule} has {join(*self.keys)!r}, a property; list the attributes that it reads")
+        is_forwarded = member is None and not is_own and self.read() is not ABSENT
+        if inspect.isdatadescriptor(member) or is_forwarded:
+            raise StepError(
+                f"{self.rule} has {join(*self.keys)!r}, which a property or __getattr__ computes; "
+                "list the attributes that it reads"
+            )
 
-    def refuse(self, holder: Any, key: str) -> StepError:
+    def explain_absence(self, holder: Any, key: str) -> str:
         known = list(map(str, holder)) if isinstance(holder, dict) else dir(holder)
         similar = difflib.get_close_matches(key, set(known) - {key}, n=1)
         advice = f"did you mean {similar[0]!r}?" if similar else "correct the path, or give it a value in __init__"
-        return StepError(f"{self.rule} has {join(*self.keys)!r}, but {type(holder).__name__} has no {key!r}; {advice}")
+        return f"{self.rule} has {join(*self.keys)!r}, but {type(holder).__name__} has no {key!r}; {advice}"
 
 
 def _find_item(holder: Any, key: str) -> Any:
@@ -124,3 +137,22 @@ def _read(holder: Any, key: str) -> Any:
     if item is ABSENT:
         return getattr(holder, key, ABSENT)
     return holder.get(item, ABSENT) if isinstance(holder, dict) else holder[item]
+
+
+def _write_item(holder: Any, item: Any, value: Any) -> None:
+    kind: type = type(holder)
+    base = objects.find_container(kind)
+    if value is ABSENT:
+        base.__delitem__(holder, item)
+    else:
+        base.__setitem__(holder, item, value)
+
+
+def _write_attribute(holder: Any, key: str, value: Any) -> None:
+    base: Any = type if isinstance(holder, type) else object
+    if value is ABSENT:
+        base.__delattr__(holder, key)
+    else:
+        base.__setattr__(holder, key, value)
+    if isinstance(holder, dict) and dict.__contains__(holder, key):  # some configs have each value in both places
+        _write_item(holder, key, value)

@@ -271,4 +271,4 @@ def _unpack(packed: memoryview, device: str) -> dict[str, Any]:
         if tensor.nbytes:
             tensors.view_memory(tensor)[:] = packed[end : end + tensor.nbytes]
         end += tensor.nbytes
-    return serialization.decode(tree, stored.__getitem__, device)
+    return serialization.decode(tree, read=stored.__getitem__, device=device)

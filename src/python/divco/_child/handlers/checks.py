@@ -79,6 +79,7 @@ class Checks(messages.ChecksRole):
         training = self.trainer.training
         row: list[messages.TensorForm] = []
         files: list[list[messages.TensorForm]] = []
+        absent: list[str] = []
         idle: list[Entry] = []
         made_up = MadeUpSteps(self.rehearsals, self.device)
         is_first_step = all(update["step"] == 0 for update in updates)
@@ -96,6 +97,7 @@ class Checks(messages.ChecksRole):
             yield
             if call == Call(updates[-1]["name"], is_applying=True):
                 files[:] = map(tensors.describe_each, self.state.list_files()[:2])
+                absent[:] = training.step.declared.explain_absent()
                 idle[:] = made_up.list_idle()
 
         with process_group.watch() as group_users, self.constructor.source.reads.watch_variables():
@@ -105,6 +107,7 @@ class Checks(messages.ChecksRole):
                 proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
         for entry in idle:
             made_up.check_state(entry)
+        self.state.wrappers.is_complete = True
         self.first_proof = proof if is_new_child else None
         with self.device.checking():
             if training.is_exact:
@@ -116,13 +119,19 @@ class Checks(messages.ChecksRole):
             "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
             "summary": summary.describe(training) + self.constructor.describe(),
-            "warnings": [*self.constructor.source.list_warnings(), *rounding, *warnings],
+            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *warnings],
             "proof": proof,
             "row": row,
             "weights": files[0],
             "optimizer": files[1],
             "clock_readers": clock_readers,
         }
+
+    def learn_wrappers(self) -> None:
+        """Lets a child without a probe load the quantized state of its optimizers."""
+        made_up = MadeUpSteps(self.rehearsals, self.device)
+        for entry in made_up.list_idle():
+            made_up.check_state(entry)
 
     def prove(
         self,

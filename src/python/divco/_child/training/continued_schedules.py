@@ -12,8 +12,10 @@ from torch.optim.lr_scheduler import ReduceLROnPlateau
 
 from divco._child.training import object_graph
 from divco._child.training.optimizers import Entry, sum_factors
+from divco._child.training.state import load_schedulers
 from divco._child.training.step import Step
 
+_MOST_CALLS_PER_STEP = 1000
 _PLATEAU_PROGRESS = ("best", "num_bad_epochs", "cooldown_counter", "last_epoch")
 
 
@@ -74,8 +76,7 @@ def _has_function(scheduler: object) -> bool:
 
 def _load(entry: Entry, source: SourceSchedule) -> None:
     entry.optimizer.load_state_dict(dict(entry.optimizer.state_dict()) | {"param_groups": source.groups})
-    for scheduler, state in zip(entry.schedulers, source.schedulers):
-        scheduler.load_state_dict(state)
+    load_schedulers(entry, source.schedulers)
 
 
 def _take_reductions(entry: Entry, first_rates: list[float], source: SourceSchedule) -> None:
@@ -126,6 +127,8 @@ def _replay_calls(entry: Entry, step: Step, source: SourceSchedule) -> bool:
         if "last_epoch" in state and not isinstance(scheduler, ReduceLROnPlateau)
     }
     calls = max(counts.values(), default=0)
+    if calls > _MOST_CALLS_PER_STEP * (source.step + 1):  # a damaged count would never be reached
+        return False
 
     def move(call: int) -> None:
         """Each count is reached with the last call. An outer scheduler moves its inner ones."""

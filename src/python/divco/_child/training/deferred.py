@@ -23,7 +23,7 @@ from divco._child.training.optimizers import Entry, skipping
 from divco._child.training.step_calls import StepCall
 from divco._child.training.updates import Computed, ReadRows, Record
 from divco._core import messages
-from divco._core.errors import StepError, require
+from divco._core.errors import require
 
 
 class _Note(TypedDict):

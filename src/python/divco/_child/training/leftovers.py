@@ -43,7 +43,7 @@ class Leftovers:
             weight.grad = _unpack(captured[GRADIENTS].get(name), weight)
             weight.requires_grad_(captured["requires_grad"].get(name, first))
         for path, layer, first in self._layers:
-            mode = captured["training"].get(path, first)
+            mode = bool(captured["training"].get(path, first))
             if layer.training != mode:
                 layer.training = mode
 

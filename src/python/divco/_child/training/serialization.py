@@ -1,7 +1,11 @@
-"""The `state_dict` of an optimizer or a scheduler as JSON and named tensors, without pickle."""
+"""The `state_dict` of an optimizer or a scheduler as JSON and named tensors, without pickle.
+
+The JSON may come from a stranger. So it holds only data, and `check_attributes` keeps that away from code.
+"""
 
 import collections
-from collections.abc import Callable
+import dataclasses
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
@@ -10,6 +14,9 @@ from torch import Tensor
 from divco._child.training.object_graph import numpy
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
+from divco._state import objects
+from divco._state.captured import Captured, read_once, refusing_damage
+from divco._state.values import DTYPES
 
 _MAPPINGS = {kind.__name__: kind for kind in (dict, collections.OrderedDict, collections.Counter)}
 _SEQUENCES = {kind.__name__: kind for kind in (list, tuple, torch.Size)}
@@ -17,10 +24,55 @@ _SETS = {kind.__name__: kind for kind in (set, frozenset)}
 _FACTORIES = {kind.__name__: kind for kind in (dict, float, int, list)}
 
 
+@dataclasses.dataclass
+class Wrappers:
+    """The quantized tensors that the step's own optimizers have created in this process, without their values.
+
+    A file gives such a tensor only its values. Its class, its place and all its arguments come from here.
+
+    Attributes:
+        is_complete: True once the rehearsals before the training have ended. A new child wouldn't know later ones.
+    """
+
+    is_complete: bool = False
+    _known: dict[tuple[str, ...], tuple[Any, list[Any]]] = dataclasses.field(default_factory=dict)
+
+    def add(self, wrapper: Tensor, path: str) -> str:
+        """Returns a checksum of the wrapper's class and arguments."""
+        parts, context = tensors.open_wrapper(wrapper)
+        arguments = [context, wrapper.shape, wrapper.stride()]
+        encoder = Encoder("cpu")
+        tree = {type(wrapper).__qualname__: encoder.encode(arguments, f"{path}.context")}
+        form = Captured(tree, encoder.tensors).checksum()
+        key = (path, form, _describe_parts(parts))
+        if self.is_complete and key not in self._known:
+            raise StepError(
+                f"{path} is a {type(wrapper).__name__} that no optimizer has in this form after its first step, so "
+                "divco can't restore it; use plain tensors"
+            )
+        self._known[key] = (type(wrapper), arguments)
+        return form
+
+    def fill(self, path: str, form: str, parts: dict[str, Tensor]) -> Tensor:
+        key = (path, form, _describe_parts(parts))
+        if key not in self._known:
+            raise ChangedError(
+                f"the checkpoint's {path:.100} is quantized, but the step's optimizer has another form or shape there; "
+                "keep the optimizer and the classes of that trial"
+            )
+        kind, arguments = self._known[key]
+        return kind.__tensor_unflatten__(parts, *arguments)
+
+
+def _describe_parts(parts: Mapping[str, Tensor | None]) -> str:
+    return repr({name: None if part is None else (part.dtype, part.shape) for name, part in parts.items()})
+
+
 class Encoder:
     """Converts values to JSON, and collects their tensors in `tensors` without copying them."""
 
-    def __init__(self, device: str):
+    def __init__(self, device: str, wrappers: Wrappers | None = None):
+        self._wrappers = wrappers
         self._device = device
         self.tensors: dict[str, Tensor] = {}
 
@@ -36,10 +88,9 @@ class Encoder:
             return {"bytes": value.hex()}
         if kind is torch.dtype:
             return {"dtype": str(value).removeprefix("torch.")}
-        if tensors.is_wrapper(value) and not value.is_nested:
-            parts, context = tensors.open_wrapper(value)
-            rest = self.encode([context, value.shape, value.stride()], f"{path}.context")
-            return {"wrapper": [kind.__qualname__, self.encode(parts, path), rest]}
+        if self._wrappers and tensors.is_wrapper(value) and not value.is_nested:
+            parts, _ = tensors.open_wrapper(value)
+            return {"wrapper": [self._wrappers.add(value, path), self.encode(parts, path)]}
         if isinstance(value, Tensor):
             return {"tensor": self._encode_tensor(value, path)}
         if numpy is not None and isinstance(value, (numpy.ndarray, numpy.generic)):
@@ -72,11 +123,18 @@ class Encoder:
         return [name, tensor.device.type == self._device, tensors.read_order(tensor)]
 
 
-def decode(tree: Any, read: Callable[[str], Tensor], device: str) -> Any:
-    """Reverses `Encoder.encode`. `read` returns a tensor by its name, which is copied only if it must move."""
+def decode(
+    tree: Any, path: str = "", *, read: Callable[[str], Tensor], device: str, wrappers: Wrappers | None = None
+) -> Any:
+    """Reverses `Encoder.encode`. Raises ChangedError if the tree is damaged.
 
-    def visit(value: Any) -> Any:
-        if not isinstance(value, dict):
+    Args:
+        read: Returns a tensor by its name, which is copied only if it must move.
+    """
+    read = read_once(read)
+
+    def visit(value: Any, path: tuple[object, ...]) -> Any:
+        if type(value) in objects.ATOMS:
             return value
         [(kind, content)] = value.items()
         match kind:
@@ -85,34 +143,53 @@ def decode(tree: Any, read: Callable[[str], Tensor], device: str) -> Any:
             case "bytes":
                 return bytes.fromhex(content)
             case "dtype":
-                return {str(one): one for one in vars(torch).values() if type(one) is torch.dtype}[f"torch.{content}"]
+                return DTYPES[f"torch.{content}"]
             case "tensor":
                 name, is_on_device, strides = content
                 return tensors.arrange(read(name), device if is_on_device else "cpu", strides)
-            case "wrapper":
-                name, parts, rest = content
-                return _find_wrapper(name).__tensor_unflatten__(visit(parts), *visit(rest))
+            case "wrapper" if wrappers:
+                form, parts = content
+                return wrappers.fill(".".join(map(str, path)), form, visit(parts, path))
             case "array":
                 name, is_scalar = content
                 array = read(name).numpy()
                 return array[()] if is_scalar else array
             case "defaultdict":
-                return collections.defaultdict(_FACTORIES[content[0]], visit({"dict": content[1]}))
+                return collections.defaultdict(_FACTORIES[content[0]], visit({"dict": content[1]}, path))
             case "deque":
-                return collections.deque(map(visit, content[1]), content[0])
+                return collections.deque(visit({"list": content[1]}, path), content[0])
         if kind in _MAPPINGS:
-            return _MAPPINGS[kind]({visit(key): visit(part) for key, part in content})
-        return (_SEQUENCES | _SETS)[kind](map(visit, content))
+            pairs = [(visit(key, ()), part) for key, part in content]
+            return _MAPPINGS[kind]({key: visit(part, (*path, key)) for key, part in pairs})
+        if kind in _SETS:
+            return _SETS[kind](visit(part, ()) for part in content)
+        return _SEQUENCES[kind]([visit(part, (*path, position)) for position, part in enumerate(content)])
 
-    return visit(tree)
+    with refusing_damage():
+        return visit(tree, (path,))
 
 
-def _find_wrapper(name: str) -> Any:
-    """Returns a subclass of Tensor that this process has already. A checkpoint must not cause an import."""
-    waiting: list[type] = [Tensor]
-    while waiting:
-        kind = waiting.pop()
-        if kind.__qualname__ == name and hasattr(kind, "__tensor_unflatten__"):
-            return kind
-        waiting += kind.__subclasses__()
-    raise ChangedError(f"the checkpoint has tensors of the class {name!s:.60}, which the step doesn't import")
+def check_attributes(live: Any, own: Any, stored: Any) -> None:
+    """Raises ValueError if a stored `state_dict` has an attribute that the live object doesn't save.
+
+    Most `load_state_dict` copy all keys into `__dict__`, also into that of an inner scheduler or a function.
+
+    Args:
+        own: The live object's `state_dict`.
+    """
+    if isinstance(live, (list, tuple)) and isinstance(own, (list, tuple)) and any(map(_has_attributes, live)):
+        for parts in zip(live, own, stored, strict=True):
+            check_attributes(*parts)
+    elif _has_attributes(live) and own is None and stored is not None:
+        raise ValueError(f"it would change a {type(live).__name__} that has no state")
+    elif _has_attributes(live) and isinstance(own, dict):
+        attributes = objects.read_attributes(live)
+        for key, part in stored.items():
+            if key in own:
+                check_attributes(attributes.get(key), own[key], part)
+            elif attributes.get(key) is not None or not objects.may_add(live, str(key)):
+                raise ValueError(f"it would replace {key!r:.100} of {type(live).__name__}")
+
+
+def _has_attributes(value: object) -> bool:
+    return hasattr(value, "__dict__") and not isinstance(value, (Tensor, dict))

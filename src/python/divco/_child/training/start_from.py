@@ -9,7 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.training import constants, serialization
+from divco._child.training import constants
 from divco._child.training.continued_schedules import SourceSchedule, count_on, restart
 from divco._child.training.leftovers import GRADIENTS
 from divco._child.training.optimizers import AVERAGE, Entry
@@ -83,7 +83,7 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
         restarted = _take_optimizers(state, optimizer, tree, source)
         whole = {name for name, rows in taken.items() if rows is None}
         if ITERATION in tree and state.step.iteration:
-            _take_leftovers(state, serialization.decode(tree[ITERATION], optimizer.read, state.step.device), whole)
+            _take_leftovers(state, state.create_decoder(optimizer.read)(tree[ITERATION], ITERATION), whole)
         new_state = state.shards.start_from(tree, functools.partial(_read_declared, optimizer, chosen), whole)
 
     live = constants.list_tensors(state.step)
@@ -139,10 +139,7 @@ def _take_leftovers(state: State, stored: dict[str, Any], whole: set[str]) -> No
 
 def _take_optimizers(state: State, optimizer: StoredFile, tree: Mapping[str, Any], source: Source) -> list[str]:
     """Returns the networks whose own schedulers start again."""
-
-    def decode(value: Any) -> Any:
-        return serialization.decode(value, optimizer.read, state.step.device)
-
+    decode = state.create_decoder(optimizer.read)
     state.take_controls(tree, optimizer.read)
     restarted = []
     for entry in state.optimizers.entries:
@@ -181,8 +178,8 @@ def _find_schedule(
         source.step,
         source.is_fork,
         is_unchanged=created["optimizers"][entry.name] == state.creation["optimizers"][entry.name],
-        groups=decode(stored["rest"])["param_groups"],
-        schedulers=decode(stored["schedulers"]),
+        groups=decode(stored["rest"], f"optimizer.{entry.name}")["param_groups"],
+        schedulers=decode(stored["schedulers"], f"scheduler.{entry.name}"),
         first_rates=created["rates"][entry.name],
     )
 
@@ -203,11 +200,13 @@ def _continue_optimizer(
     for name in entry.weights:
         if name in source.taken and name in known and name not in new:
             weight = step.parameters[name]
-            states[name] = {key: _fit(one, weight, source.taken[name]) for key, one in decode(known[name]).items()}
+            old = decode(known[name], name)
+            states[name] = {key: _fit(one, weight, source.taken[name]) for key, one in old.items()}
 
     rest = dict(entry.optimizer.state_dict())
     if same and states and len(same["learned"]) == len(before):
-        _take_learned(rest["param_groups"], before, decode(same["rest"])["param_groups"], same["learned"])
+        old_groups = decode(same["rest"], f"optimizer.{entry.name}")["param_groups"]
+        _take_learned(rest["param_groups"], before, old_groups, same["learned"])
     if states:
         load_optimizer(entry, step, rest, states)
 

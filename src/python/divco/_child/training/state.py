@@ -5,10 +5,10 @@ optimizer's file has all the rest, and a JSON text that says what its tensors ar
 """
 
 import contextlib
-import json
+import functools
 import math
 import os
-from collections.abc import Collection, Hashable, Mapping
+from collections.abc import Callable, Collection, Hashable, Mapping
 from typing import Any, TypedDict
 
 import torch
@@ -26,7 +26,7 @@ from divco._core import messages, tensors
 from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import descriptions
-from divco._state.captured import Captured
+from divco._state.captured import Captured, format_tree, parse_tree, refusing_damage
 
 TREE = "state.json"
 ITERATION = "+iteration"
@@ -35,6 +35,7 @@ ITERATION = "+iteration"
 FROZEN_BYTES = 64 << 20
 """The room that a checkpoint has for tensors that the training hasn't changed."""
 
+_FUSED_STATE = ("exp_avg", "exp_avg_sq", "max_exp_avg_sq", "momentum_buffer", "sum")
 _NEVER_LEARNED = ("params", "lr", "initial_lr")
 
 _LARGE_ELEMENTS = 1 << 16
@@ -147,6 +148,7 @@ class State:
     def __init__(self, step: Step, optimizers: Optimizers, shards: ShardStates, constructor: Constructor):
         self.shards = shards
         self.lent = LentCopy()
+        self.wrappers = serialization.Wrappers()
         self.constructor = constructor
         self.creation = _describe_creation(step, optimizers, constructor)
         self._step = step
@@ -219,7 +221,7 @@ class State:
     def capture(self) -> Captured:
         """Returns the state of the optimizers and schedulers, and the declared state with shard 0's values."""
         declared = self._step.declared.capture()
-        encoder = serialization.Encoder(self._step.device)
+        encoder = serialization.Encoder(self._step.device, self.wrappers)
         optimizers = {entry.name: _encode_optimizer(entry, encoder) for entry in self._optimizers.entries}
         controls = self._optimizers.controls
         tree = {"optimizers": optimizers, "declared": declared.tree, "controls": list(controls)}
@@ -228,21 +230,24 @@ class State:
             tree[ITERATION] = encoder.encode({**self._step.leftovers.capture(), "scalers": scalers}, ITERATION)
         return Captured(tree, declared.tensors | encoder.tensors | controls)
 
+    def create_decoder(self, read: Callable[[str], Tensor]) -> Callable[[Any, str], Any]:
+        """Returns a function that decodes a part of the optimizers' state, given its node and its path."""
+        return functools.partial(serialization.decode, read=read, device=self._step.device, wrappers=self.wrappers)
+
     def install(self, tree: Mapping[str, Any], read: Any) -> None:
         """Reverses `capture`. `read` returns a tensor by its name."""
-
-        def decode(value: Any) -> Any:
-            return serialization.decode(value, read, self._step.device)
-
+        decode = self.create_decoder(read)
         with self._optimizers.keeping_groups():
             for entry in self._optimizers.entries:
                 stored = tree["optimizers"][entry.name]
-                states = {name: decode(state) for name, state in stored["state"].items()}
-                load_optimizer(entry, self._step, decode(stored["rest"]), states)
-                for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"])):
-                    scheduler.load_state_dict(state)
+                known = stored["state"]
+                states = {name: decode(known[name], name) for name in entry.weights if name in known}
+                if gone := known.keys() - states.keys():
+                    raise ChangedError(f"the optimizer of {entry.name} no longer has {format_names(sorted(gone))}")
+                load_optimizer(entry, self._step, decode(stored["rest"], f"optimizer.{entry.name}"), states)
+                load_schedulers(entry, decode(stored["schedulers"], f"scheduler.{entry.name}"))
         if ITERATION in tree:
-            self.take_leftovers(decode(tree[ITERATION]))
+            self.take_leftovers(decode(tree[ITERATION], ITERATION))
         declared = self._step.declared
         declared.install(declared.select(tree["declared"]), read)
         self.take_controls(tree, read)
@@ -258,8 +263,8 @@ class State:
         captured = self.capture()
         others = self.shards.capture_others()
         facts = {"frozen": frozen, "trained": list(self._step.trained), "creation": self.creation}
-        text = json.dumps(captured.tree | others.tree | facts, separators=(",", ":"))
-        tree = torch.frombuffer(bytearray(text.encode()), dtype=torch.uint8)
+        text = format_tree(captured.tree | others.tree | facts)
+        tree = torch.frombuffer(bytearray(text), dtype=torch.uint8)
         return weights, captured.tensors | others.tensors | {TREE: tree}, frozen
 
     def borrow(self, weights: StoredFile, optimizer: StoredFile) -> None:
@@ -331,7 +336,7 @@ def _describe_creation(step: Step, optimizers: Optimizers, constructor: Construc
     hyperparameters: dict[str, str] = {}
     for entry in optimizers.entries:
         if entry.network is None:
-            encoder = serialization.Encoder(step.device)
+            encoder = serialization.Encoder(step.device, serialization.Wrappers())
             context = [entry.weights, entry.start, entry.intervals]
             tree = _encode_optimizer(entry, encoder) | {"context": context}
             checksums[entry.name] = Captured(tree, encoder.tensors).checksum()
@@ -390,7 +395,7 @@ def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
 def read_tree(optimizer: StoredFile) -> dict[str, Any]:
     """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen", "trained" and "creation"."""
     text = optimizer.read(TREE)
-    return json.loads(bytes(tensors.view_memory(text)))
+    return parse_tree(bytes(tensors.view_memory(text)))
 
 
 def _sort(mapping: Mapping[Any, Any]) -> dict[Any, Any]:
@@ -441,10 +446,32 @@ def _read_scheduler(scheduler: Any, entry: Entry) -> dict[str, Any]:
     return {key: value for key, value in state.items() if not callable(value) and id(value) not in saved}
 
 
+def load_schedulers(entry: Entry, states: list[dict[str, Any]]) -> None:
+    for scheduler, state in zip(entry.schedulers, states):
+        own = _read_scheduler(scheduler, entry)
+        with refusing_damage():
+            serialization.check_attributes(scheduler, own, state)
+        scheduler.load_state_dict(state)
+
+
 def load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:
+    own = dict(entry.optimizer.state_dict())
+    with refusing_damage():
+        serialization.check_attributes(entry.optimizer, own, rest)
     by_position = {position: states[name] for position, name in enumerate(entry.weights) if name in states}
     entry.optimizer.load_state_dict(rest | {"state": rest["state"] | by_position})
 
     # load_state_dict has cast all to the types of the weights, which rounds the float32 state of bf16 weights.
     for name, state in states.items():
         entry.optimizer.state[step.parameters[name]].update({key: one for key, one in state.items() if key != "step"})
+    _check_fused_state(entry)
+
+
+def _check_fused_state(entry: Entry) -> None:
+    """PyTorch's fused kernels don't check shapes, and would write beyond the end of a tensor that's too small."""
+    weights = [weight for group in entry.optimizer.param_groups if group.get("fused") for weight in group["params"]]
+    for weight in weights:
+        sizes = dict.fromkeys(_FUSED_STATE, weight.numel()) | {"step": 1}
+        for key, value in entry.optimizer.state.get(weight, {}).items():
+            if key in sizes and isinstance(value, Tensor) and value.numel() != sizes[key]:
+                raise ChangedError(f"a stored {key} of {entry.name} has {value.numel()} values instead of {sizes[key]}")

@@ -1,0 +1,28 @@
+"""The immutable types that a state may hold, beside those of JSON."""
+
+import decimal
+import fractions
+import operator
+from collections.abc import Callable
+from typing import Any
+
+import numpy
+import torch
+
+DTYPES = {str(one): one for one in vars(torch).values() if type(one) is torch.dtype}
+
+CONVERTERS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
+    bytes: (bytes.hex, bytes.fromhex),
+    complex: (repr, complex),
+    decimal.Decimal: (str, decimal.Decimal),
+    fractions.Fraction: (
+        lambda one: [*one.as_integer_ratio()],
+        lambda ratio: fractions.Fraction(*map(operator.index, ratio)),  # "1e999999999" would fill the memory
+    ),
+    torch.device: (str, torch.device),
+    torch.dtype: (str, DTYPES.__getitem__),
+}
+"""The functions that convert each type to JSON and back."""
+
+NUMBERS = {numpy.dtype(code).name: numpy.dtype(code).type for code in "?bhilBHILefd"}
+TYPES = frozenset({*CONVERTERS, *NUMBERS.values()})
