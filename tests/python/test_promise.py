@@ -34,13 +34,13 @@ class TestProofs:
         pathlib.Path("raise").touch()
         with pytest.raises(RuntimeError, match="(?s)the disk is gone.*promised_steps.py"):
             run()
-        kept = hash_checkpoint("results", 5)
+        kept = hash_checkpoint("results", 3)
         os.remove("raise")
 
         pathlib.Path("new-library").touch()
-        with pytest.raises(RuntimeError, match="(?s)step 5.*update g.*start_from: .*/0@5"):
+        with pytest.raises(RuntimeError, match="(?s)step 3.*update g.*start_from: .*/0@3"):
             run()
-        assert kept == hash_checkpoint("results", 5)
+        assert kept == hash_checkpoint("results", 3)
 
         os.remove("new-library")
         run()

@@ -266,7 +266,7 @@ internal sealed class TrialGrain(
             var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
             if (decision.Cause == QuorumCause.Refused)
             {
-                // The worker has saved its last good step without a report. Users need that checkpoint even if the trial never goes on.
+                // After a failed audit, the worker saves without a report. Users need that checkpoint even if the trial never goes on.
                 await ReadFolder();
                 decision = TrialLifecycle.Next(State, view, QuorumTimeouts.Default);
             }
