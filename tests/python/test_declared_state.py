@@ -282,7 +282,12 @@ class TestRules:
     )
     def test_one_line_fixes_a_step_with_a_hidden_attribute(self, case):
         path = case.named.removeprefix("step.") or "scheduler"
-        assert_one_hash(type("Declared", (case,), {"per_shard": (path,)}), steps=8)
+        declared = type("Declared", (case,), {"per_shard": (path,)})
+        if case is hidden_steps.LazyGenerator:
+            with pytest.raises(StepError, match="rng.*in __init__"):
+                Trial(declared)
+        else:
+            assert_one_hash(declared, steps=8)
 
 
 @pytest.mark.long

@@ -63,7 +63,6 @@ def is_standard(module: object) -> bool:
     return package in sys.stdlib_module_names or package in ("numpy", "torch")
 
 
-@functools.cache
 def name_class(kind: type) -> str:
     """The user's module has no part in the name, because a script has another name when it's imported."""
     has_module = is_standard(kind.__module__) and kind.__module__ != "builtins"
