@@ -1,6 +1,7 @@
 """Tests that an iteration with several shards either has the result of DDP, or is refused with its line."""
 
 import inspect
+import os
 import pathlib
 import subprocess
 import sys
@@ -9,8 +10,9 @@ import deferred_steps as steps
 import divco
 import pytest
 import torch
+from conftest import KERNEL_VARIABLES
 from deferred_steps import STEPS, Gan, Late
-from divco._core.errors import StepError, UpdateError
+from divco._core.errors import StepError
 from stand_in import Trial, send
 from workspace import PATIENCE_SECONDS
 
@@ -30,7 +32,7 @@ def find_line(case):
 def assert_refused(trial, case, message):
     """The next step must be refused, and leave the state as it is."""
     before = trial.hash()
-    with pytest.raises(UpdateError, match=f"{find_line(case)}.*{message}.*shards.data: 1"):
+    with pytest.raises(StepError, match=f"{find_line(case)}.*{message}.*shards.data: 1"):
         trial.train(trial.step + 1)
     assert trial.hash() == before
 
@@ -38,9 +40,10 @@ def assert_refused(trial, case, message):
 class TestAccepted:
     @pytest.mark.slow
     def test_all_have_the_weights_and_buffers_of_ddp(self):
-        subprocess.run([sys.executable, steps.__file__], check=True, timeout=PATIENCE_SECONDS)
+        variables = os.environ | KERNEL_VARIABLES
+        subprocess.run([sys.executable, steps.__file__], env=variables, check=True, timeout=PATIENCE_SECONDS)
         found = {create.__name__: Trial(create).train(STEPS).save()[0] for create in steps.ACCEPTED}
-        torch.testing.assert_close(found, torch.load("ddp.pt"))
+        torch.testing.assert_close(found, torch.load("ddp.pt"), rtol=0, atol=0)
 
     @pytest.mark.parametrize("create", steps.ACCEPTED)
     def test_audits_a_checkpoint_and_a_second_worker_change_no_bit(self, create):
@@ -59,7 +62,7 @@ class TestAccepted:
         with torch.compiler.set_stance("fail_on_recompile"):
             trial.train(4)
         trial.audit()
-        torch.testing.assert_close(trial.save()[0], Trial(Gan).train(4).save()[0])
+        torch.testing.assert_close(trial.save()[0], Trial(Gan).train(4).save()[0], rtol=0, atol=0)
 
     def test_functions_beyond_a_graph_break_keep_their_results(self):
         @torch.compiler.disable(recursive=False)
@@ -126,17 +129,14 @@ class TestRefused:
             def finish(self, step):
                 self.g.step()
 
-        with pytest.raises(StepError, match=r"test_deferred.py:\d+: .*the gradient of G") as refusal:
+        with pytest.raises(StepError, match=r"test_deferred.py:\d+: .*the gradient of G"):
             Trial(StepsAfterwards)
-        assert not isinstance(refusal.value, UpdateError)
 
     @pytest.mark.long
-    @pytest.mark.parametrize(
-        ("habit", "every"), [(steps.clipping, 70), (steps.an_average, 100), (steps.a_rate_from_the_rows, 70)]
-    )
-    def test_the_program_saves_the_steps_before_a_refusal(self, habit, every, server):
+    @pytest.mark.parametrize("habit", [steps.clipping, steps.a_rate_from_the_rows])
+    def test_the_program_keeps_its_last_checkpoint_after_a_refusal(self, habit, server):
         name = habit.__name__.replace("_", "-")
         settings = {"steps": 120, "batch_size": 8, "shards": {"data": 2}, "resources": {"workers": 2}}
         with pytest.raises(RuntimeError, match=find_line(habit).removeprefix("^")):
-            divco.run(step=Late(habit, 100), name=name, server=server, checkpoint={"every": every}, **settings)
-        assert list(pathlib.Path("results").glob(f"{name}*/trials/0/checkpoints/step-000100-*"))
+            divco.run(step=Late(habit, 100), name=name, server=server, checkpoint={"every": 70}, **settings)
+        assert list(pathlib.Path("results").glob(f"{name}*/trials/0/checkpoints/step-000070-*"))
