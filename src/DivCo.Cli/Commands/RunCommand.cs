@@ -4,6 +4,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -67,9 +68,9 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         }
 
         var file = await CheckAsync(written);
-        if (isOwnSpec)
+        if (Amendment is not null)
         {
-            return new(own!.Id, file.Spec, Call: null) { IsInexact = arguments.GetValue(Arguments.Inexact) };
+            return new(own!.Id, file.Spec, Call: null);
         }
 
         return await finder.ChooseAsync(file);
@@ -218,6 +219,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         await folder.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, cancel);
         if (chosen.Call?.Continues is { } earlier)
         {
+            if (RunFolder.FindHolder(folder.Layout.GetSweep(earlier)) is { } holder)
+            {
+                throw new CommandException(ExitCode.Usage, holder.DescribeRefusal());
+            }
+
             await folder.WaitForOrphansAsync(earlier, terminal.WriteInfo, cancel);
         }
     }

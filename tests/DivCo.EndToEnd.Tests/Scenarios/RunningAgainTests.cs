@@ -52,6 +52,8 @@ public sealed class RunningAgainTests
         Assert.Mentions(second.Status.Trials[0].Start, "step-000010");
         Assert.Equal(ListResults(await Train(scenario, wider)), ListResults(second));
 
+        Assert.Equal("mine-2", (await scenario.Run("get", "mine", "-o", "json")).Json.GetProperty("id").GetString());
+        Assert.Mentions((await scenario.Run("export", "mine")).Errors, second.Status.Best);
         (await scenario.Run("delete", "mine", "--yes")).MustSucceed();
         Assert.Equal("mine-2", (await Train(scenario, [.. wider, "--id", "mine", "--resume"])).Id);
 

@@ -95,12 +95,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     /// <summary>Returns the files and environment variables that any trial of an earlier sweep has read, and that differ now.</summary>
     /// <param name="file">A checked sweep without errors.</param>
-    /// <exception cref="CommandException">They can't be compared.</exception>
-    public static IReadOnlyList<Observation> ListChangedReads(
-        SweepFile file,
-        SweepFolder earlier,
-        CancellationToken cancel
-    )
+    public static IReadOnlyList<string> ListChangedReads(SweepFile file, SweepFolder earlier, CancellationToken cancel)
     {
         var bundle = PythonStepFields
             .ListSteps(file.Spec)
@@ -108,11 +103,13 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             .FirstOrDefault();
         try
         {
-            return bundle is null ? [] : PythonStepInputs.ListChanged(earlier, bundle, cancel);
+            return bundle is null
+                ? []
+                : [.. PythonStepInputs.ListChanged(earlier, bundle, cancel).Select(read => read.Name)];
         }
-        catch (ChildException e)
+        catch (ChildException)
         {
-            throw new CommandException(ExitCode.Failed, e.Message);
+            return [$"its {Path.GetFileName(earlier.Reads)}, which can't be compared"];
         }
     }
 

@@ -1,6 +1,11 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
 using DivCo.Cli.Connection;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
@@ -24,5 +29,46 @@ internal static class Continuations
         }
 
         return found;
+    }
+
+    /// <summary>Returns a command line that names the newest continuation of its sweep.</summary>
+    public static async Task<ParseResult> FollowAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        // A deletion only hits what it names, and a Sweep in Python stays the one that it was.
+        var isLiteral = arguments.CommandResult.Command.Name == "delete" || terminal.MessageFormat == OutputFormat.Json;
+        Argument[] naming = [Arguments.Sweep, Arguments.SweepOrTrial, DownloadCommand.Address];
+        var named = naming
+            .Select(arguments.GetResult)
+            .OfType<ArgumentResult>()
+            .SelectMany(result => result.Tokens)
+            .FirstOrDefault();
+        if (isLiteral || named?.Value.Split('@')[0] is not { } id || !SweepId.IsValid(id))
+        {
+            return arguments;
+        }
+
+        try
+        {
+            using var connection = NearestServer.Connect(arguments, cancel, id);
+            var newest = await connection.FindNewest(id);
+            if (newest == id || !SweepId.AreNumberedAlike(id, newest))
+            {
+                return arguments;
+            }
+
+            terminal.WriteRemark($"{id} has continued as {newest}");
+            var words = arguments.Tokens.Select(token =>
+                ReferenceEquals(token, named) ? newest + token.Value[id.Length..] : token.Value
+            );
+            return arguments.RootCommandResult.Command.Parse([.. words]);
+        }
+        catch (RpcException)
+        {
+            return arguments; // the command retries, or reports the error
+        }
     }
 }

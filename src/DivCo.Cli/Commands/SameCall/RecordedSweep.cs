@@ -7,6 +7,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
+using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cli.Commands;
@@ -40,19 +41,27 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
 
     public static async Task<SweepCall> ReadCallAsync(ClusterConnection sweeps, string id)
     {
-        if (sweeps.Folder is { } results)
+        try
         {
-            return SweepCall.Read(new ResultsLayout(results).GetSweep(id)) ?? SweepCall.None;
-        }
+            if (sweeps.Folder is { } results)
+            {
+                return SweepCall.Read(new ResultsLayout(results).GetSweep(id)) ?? SweepCall.None;
+            }
 
-        var request = new GetSweepRequest
+            var request = new GetSweepRequest
+            {
+                Id = id,
+                WithoutTrials = true,
+                WithCall = true,
+            };
+            var sweep = await sweeps.Sweeps.GetAsync(request, sweeps.Deadline);
+            return sweep.HasCall ? SweepCall.Parse(sweep.Call.Span) : SweepCall.None;
+        }
+        catch (Exception e)
+            when (e is IOException or InvalidDataException or RpcException { StatusCode: StatusCode.DataLoss })
         {
-            Id = id,
-            WithoutTrials = true,
-            WithCall = true,
-        };
-        var sweep = await sweeps.Sweeps.GetAsync(request, sweeps.Deadline);
-        return sweep.HasCall ? SweepCall.Parse(sweep.Call.Span) : SweepCall.None;
+            return SweepCall.None; // it must not keep other calls from training, and a server names the file if this sweep continues
+        }
     }
 
     /// <summary>Returns a sweep that has neither trials nor counts. Null if the folder has no readable spec.</summary>

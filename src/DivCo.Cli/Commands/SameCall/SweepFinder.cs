@@ -83,11 +83,10 @@ internal sealed class SweepFinder(
     private async Task<List<RecordedSweep>> FindAsync(List<Sweep> all, SweepFile file)
     {
         List<RecordedSweep> found = [];
-        foreach (
-            var sweep in ChosenId is { } id
-                ? await Continuations.ListAsync(sweeps, all, id)
-                : await ListAlikeAsync(all, file)
-        )
+        var listed = ChosenId is { } id
+            ? await Continuations.ListAsync(sweeps, all, id)
+            : await ListAlikeAsync(all, file);
+        foreach (var sweep in listed)
         {
             found.Add(await RecordedSweep.ReadAsync(sweeps, sweep));
         }
@@ -110,10 +109,8 @@ internal sealed class SweepFinder(
             var areChosen = conflicts.TrueForAll(field =>
                 field.StartsWith("trial.", StringComparison.Ordinal) && !given.Contains(field)
             );
-            if (
-                conflicts.Count == 0
-                || (areChosen && conflicts.TrueForAll((await RecordedSweep.ReadCallAsync(sweeps, sweep.Id)).LeavesOpen))
-            )
+            var recorded = areChosen ? await RecordedSweep.ReadCallAsync(sweeps, sweep.Id) : null;
+            if (recorded is not null && conflicts.TrueForAll(recorded.LeavesOpen))
             {
                 alike.Add(sweep);
             }
@@ -209,11 +206,12 @@ internal sealed class SweepFinder(
         // The call has only constructed the first trial, and others may read other files.
         var names = call.ListDifferences(old.Call);
         var folder = old.Sweep.Status.Results;
-        var reads =
-            names.Count == 0 && Directory.Exists(folder)
-                ? PythonStepCheck.ListChangedReads(file, new(folder), cancel)
-                : [];
-        return [.. names.Concat(reads.Select(read => read.Name)).Select(Violation.Shorten)];
+        if (names.Count == 0 && Directory.Exists(folder))
+        {
+            names = PythonStepCheck.ListChangedReads(file, new(folder), cancel);
+        }
+
+        return [.. names.Select(Violation.Shorten)];
     }
 
     private ChosenSweep Continue(SweepFile file, SweepCall call, RecordedSweep old)

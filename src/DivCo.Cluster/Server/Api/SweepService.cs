@@ -85,7 +85,8 @@ internal sealed class SweepService(
 
     public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
-        var sweep = await Get(RequireValidId(request.Id), !request.WithoutTrials);
+        var id = RequireValidId(request.Id);
+        var sweep = await Get(request.Newest ? Experiment.FindNewest(options.Layout, id) : id, !request.WithoutTrials);
         return request.WithCall ? ResultsReader.AddCall(sweep, options.GetSweepFolder(sweep.Id)) : sweep;
     }
 
