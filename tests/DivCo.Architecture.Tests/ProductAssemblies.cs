@@ -10,6 +10,7 @@ internal static class ProductAssemblies
         .LoadAssemblies(
             Assembly.Load("DivCo.Protocol"),
             Assembly.Load("DivCo.Collectives"),
+            Assembly.Load("DivCo.Losses"),
             Assembly.Load("DivCo.Training"),
             Assembly.Load("DivCo.Board"),
             Assembly.Load("DivCo.Cluster"),

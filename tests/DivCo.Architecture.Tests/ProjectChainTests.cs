@@ -11,7 +11,7 @@ public sealed class ProjectChainTests
     [Theory]
     [InlineData("DivCo.Protocol")]
     [InlineData("DivCo.Collectives", "DivCo.Protocol")]
-    [InlineData("DivCo.Training", "DivCo.Collectives", "DivCo.Protocol")]
+    [InlineData("DivCo.Training", "DivCo.Losses", "DivCo.Collectives", "DivCo.Protocol")]
     [InlineData("DivCo.Board", "DivCo.Training", "DivCo.Protocol")]
     [InlineData("DivCo.Cluster", "DivCo.Board", "DivCo.Training", "DivCo.Collectives", "DivCo.Protocol")]
     public void A_compiled_project_uses_only_the_allowed_projects(string assembly, params string[] allowed)
@@ -22,5 +22,12 @@ public sealed class ProjectChainTests
             .Select(reference => reference.Name!)
             .Where(name => name.StartsWith("DivCo.", StringComparison.Ordinal) || name is "divco");
         Assert.Empty(ours.Except(allowed));
+    }
+
+    [Fact]
+    public void The_losses_need_only_TorchSharp()
+    {
+        var names = Assembly.Load("DivCo.Losses").GetReferencedAssemblies().Select(reference => reference.Name!);
+        Assert.Equal(["TorchSharp"], names.Where(name => !name.StartsWith("System.", StringComparison.Ordinal)));
     }
 }

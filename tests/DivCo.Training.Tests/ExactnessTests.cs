@@ -95,25 +95,8 @@ public sealed class ExactnessTests
     {
         var config = TestTrials.Config(2, 1) with { Steps = 200, BatchSize = 4, Negatives = 2, CheckpointEvery = 200 };
         var undisturbed = Train(config, 1);
-        using var done = new CancellationTokenSource();
-        var collector = new Thread(() =>
-        {
-            while (!done.IsCancellationRequested)
-            {
-                GC.Collect();
-                GC.WaitForPendingFinalizers();
-            }
-        });
-        collector.Start();
-        try
-        {
-            Assert.Equal(undisturbed, Train(config, 2));
-        }
-        finally
-        {
-            done.Cancel();
-            collector.Join();
-        }
+        using var collections = new ForcedCollections();
+        Assert.Equal(undisturbed, Train(config, 2));
     }
 
     [Fact]

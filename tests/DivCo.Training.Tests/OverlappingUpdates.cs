@@ -43,7 +43,7 @@ internal sealed class OverlappingUpdates : GanTask
 
         public override IReadOnlyList<FlatTensors> Trained => trained;
 
-        public override int StatisticsLength => 1;
+        protected override IReadOnlyList<string> SumNames => [LossName];
 
         public override ShardOutput Forward(int shard)
         {
@@ -60,9 +60,10 @@ internal sealed class OverlappingUpdates : GanTask
                 );
             }
 
-            return new ShardOutput(sum, null, []);
+            return new ShardOutput(Pack([new(LossName, sum[0], Count: 1)]), null, []);
         }
 
-        public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new(LossName, 1, statistics[0])];
+        protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means) =>
+            [new(LossName, 1, means[LossName])];
     }
 }

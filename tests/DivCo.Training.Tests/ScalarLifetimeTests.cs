@@ -12,6 +12,7 @@ public sealed class ScalarLifetimeTests
     private static readonly Dictionary<string, string?> MakingScalars = FindMakingScalars();
 
     [Theory]
+    [InlineData("DivCo.Losses.dll")]
     [InlineData("DivCo.Training.dll")]
     [InlineData("DivCo.Training.Tests.dll")]
     public void Nothing_calls_what_makes_a_scalar_inside_TorchSharp(string assembly)

@@ -235,7 +235,7 @@ public sealed class StepGraphTests : NullGpuTest
 
             public override IReadOnlyList<FlatTensors> Trained => task.State;
 
-            public override int StatisticsLength => 1;
+            protected override IReadOnlyList<string> SumNames => [LossName];
 
             public override ShardOutput Forward(int shard)
             {
@@ -244,10 +244,12 @@ public sealed class StepGraphTests : NullGpuTest
                 var input = task.Inputs.GetOrCreate("slope", step =>
                     [ComputeDevice.Cpu.From<double>([Slope(step)], 1)]
                 )[0];
-                return new ShardOutput(isFrozen ? weight * frozen : weight * input, null, []);
+                var loss = isFrozen ? weight * frozen : weight * input;
+                return new ShardOutput(Pack([new(LossName, loss[0], Count: 1)]), null, []);
             }
 
-            public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) => [new(LossName, 1, statistics[0])];
+            protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means) =>
+                [new(LossName, 1, means[LossName])];
 
             private static double Slope(int step) => step < Steps / 2 ? 1 : -1;
         }

@@ -1,4 +1,3 @@
-using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Gan;
@@ -12,7 +11,7 @@ internal static class Distance
     /// </summary>
     public static Tensor Sum(Tensor actual, Tensor expected) => (actual.to(float64) - expected.to(float64)).abs().sum();
 
-    /// <summary>Returns a vector of two numbers: the sum of absolute differences, and the number of elements.</summary>
-    public static Tensor SumAndCount(Tensor actual, Tensor expected) =>
-        stack([Sum(actual, expected), Layers.Number(actual, actual.NumberOfElements)]);
+    /// <summary>Returns the sum of absolute differences under a name, with the number of elements.</summary>
+    public static NamedSum Sum(string name, Tensor actual, Tensor expected) =>
+        new(name, Sum(actual, expected), actual.NumberOfElements);
 }

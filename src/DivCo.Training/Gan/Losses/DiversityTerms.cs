@@ -22,8 +22,8 @@ internal sealed class DiversityTerms : IDisposable
         }
 
         var weights = config.Terms.ToDictionary(term => term.Name, term => term.Weight);
-        Contrast = weights.TryGetValue(ContrastiveLoss.Name, out var weight)
-            ? new ContrastiveLoss(
+        Contrast = weights.TryGetValue(ContrastiveTerm.Name, out var weight)
+            ? new ContrastiveTerm(
                 weight,
                 config.Negatives,
                 config.Tau,
@@ -34,7 +34,7 @@ internal sealed class DiversityTerms : IDisposable
         SummedTerms =
         [
             .. from objective in Declarations.Objectives
-            where objective.Name != ContrastiveLoss.Name && weights.ContainsKey(objective.Name)
+            where objective.Name != ContrastiveTerm.Name && weights.ContainsKey(objective.Name)
             select (objective, (DiversityTerm)TrialSettings.Read(objective.Term, config.Spec), weights[objective.Name]),
         ];
         var needed = SummedTerms.Any(term => term.Objective.ComparesCodes) ? SecondCode.Compared : SecondCode.None;
@@ -42,7 +42,7 @@ internal sealed class DiversityTerms : IDisposable
     }
 
     /// <summary>The contrastive term, the only one that compares feature vectors. Null if the trial doesn't use it.</summary>
-    public ContrastiveLoss? Contrast { get; }
+    public ContrastiveTerm? Contrast { get; }
 
     /// <summary>The terms that are computed from sums over all samples, with their weights.</summary>
     public IReadOnlyList<(ObjectiveAttribute Objective, DiversityTerm Term, double Weight)> SummedTerms { get; }
@@ -53,54 +53,57 @@ internal sealed class DiversityTerms : IDisposable
     /// <summary>True if a term needs a network that estimates latents from images.</summary>
     public bool EstimatesLatents => SummedTerms.Any(term => term.Objective.EstimatesLatents);
 
-    /// <summary>Number of elements in the result of <see cref="Sums"/>.</summary>
-    public int Length => SummedTerms.Sum(term => term.Term.Length);
+    /// <summary>Returns the names of all sums that <see cref="Sums"/> can return.</summary>
+    /// <param name="directions">2 if the task translates images in both directions.</param>
+    public IEnumerable<string> ListSumNames(int directions = 1) =>
+        from direction in Enumerable.Range(0, directions)
+        from term in SummedTerms
+        from name in term.Term.SumNames
+        select Qualify(name, term.Objective, direction);
 
-    /// <summary>Returns the shard's sums for all of <see cref="SummedTerms"/>, concatenated in the order of the terms, float64.</summary>
-    /// <returns>Null if there are no such terms.</returns>
-    public Tensor? Sums(ShardSamples samples) =>
-        SummedTerms.Count == 0
-            ? null
-            : cat([
-                .. SummedTerms.Select(term =>
-                    term.Objective.ComparesCodes && samples.Code is null
-                        ? samples.Neighbour.new_zeros([term.Term.Length], float64)
-                        : term.Term.Sums(samples)
-                ),
-            ]);
+    /// <summary>Returns the shard's sums for all of <see cref="SummedTerms"/>.</summary>
+    /// <param name="direction">1 for the second direction of a translation.</param>
+    public IReadOnlyList<NamedSum> Sums(ShardSamples samples, int direction = 0) =>
+        [
+            .. from term in SummedTerms
+            where !term.Objective.ComparesCodes || samples.Code is not null
+            from sum in term.Term.Sums(samples)
+            select sum with
+            {
+                Name = Qualify(sum.Name, term.Objective, direction),
+            },
+        ];
 
-    /// <summary>Returns the loss terms with their weights.</summary>
-    /// <param name="sums">
-    /// The results of <see cref="Sums"/>, added over all shards. A task that translates images in both directions passes one tensor for each
-    /// direction. The losses of both directions are added.
-    /// </param>
-    public IEnumerable<LossTerm> Losses(params Tensor[] sums)
+    /// <summary>Returns the loss terms with their weights. The losses of both directions are added.</summary>
+    /// <param name="means">The means of <see cref="Sums"/> over all shards.</param>
+    public IEnumerable<LossTerm> Losses(IReadOnlyDictionary<string, Tensor> means, int directions = 1)
     {
-        var offset = 0;
         foreach (var (objective, term, weight) in SummedTerms)
         {
-            yield return new LossTerm(
-                objective.Metric,
-                weight,
-                sums.Select(one => term.Loss(one.narrow(0, offset, term.Length))).Aggregate(Layers.Add)
-            );
-            offset += term.Length;
+            var losses =
+                from direction in Enumerable.Range(0, directions)
+                let own = term.SumNames.ToDictionary(name => name, name => means[Qualify(name, objective, direction)])
+                select term.Loss(own);
+            yield return new LossTerm(objective.Metric, weight, losses.Aggregate(Layers.Add));
         }
     }
 
     public void Dispose() => Contrast?.Dispose();
+
+    private static string Qualify(string name, ObjectiveAttribute objective, int direction) =>
+        $"{objective.Name}/{direction}/{name}";
 }
 
 /// <summary>A loss term that is computed from sums over all samples of the batch. So its value doesn't depend on the number of shards.</summary>
 internal abstract class DiversityTerm
 {
-    /// <summary>Number of elements in the result of <see cref="Sums"/>.</summary>
-    public abstract int Length { get; }
+    /// <summary>The names of the <see cref="Sums"/>.</summary>
+    public abstract IReadOnlyList<string> SumNames { get; }
 
-    /// <summary>Returns the sums over the samples of a shard, float64, [<see cref="Length"/>].</summary>
-    public abstract Tensor Sums(ShardSamples samples);
+    /// <summary>Returns the sums over the samples of a shard.</summary>
+    public abstract IReadOnlyList<NamedSum> Sums(ShardSamples samples);
 
     /// <summary>Returns the value of the term, a float64 scalar.</summary>
-    /// <param name="sums">The results of <see cref="Sums"/>, added over all shards.</param>
-    public abstract Tensor Loss(Tensor sums);
+    /// <param name="means">The means of <see cref="Sums"/> over all shards, by name.</param>
+    public abstract Tensor Loss(IReadOnlyDictionary<string, Tensor> means);
 }

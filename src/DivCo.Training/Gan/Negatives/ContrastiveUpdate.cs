@@ -1,3 +1,4 @@
+using DivCo.Losses;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -8,7 +9,7 @@ namespace DivCo.Training.Gan;
 /// <param name="directions">Number of images for each latent: 2 if the task translates in both directions, and adds the terms of both.</param>
 internal abstract class ContrastiveUpdate(GanTask task, int directions = 1) : GanUpdate
 {
-    public sealed override ContrastiveLoss? Contrast => task.Terms.Contrast;
+    public sealed override ContrastiveTerm? Contrast => task.Terms.Contrast;
 
     public sealed override double ContrastShare => task.Latents.ContrastShareAt(task.Inputs.Step);
 
@@ -25,5 +26,5 @@ internal abstract class ContrastiveUpdate(GanTask task, int directions = 1) : Ga
         Contrast?.CreateTerm(rows, queries: Layers.Number(rows, Config.BatchSize));
 
     /// <summary>Scales feature vectors to unit length, if the trial asks for that.</summary>
-    protected Tensor Normalize(Tensor features) => Config.FeatureNorm ? FeatureNormalization.Apply(features) : features;
+    protected Tensor Normalize(Tensor features) => Config.FeatureNorm ? Contrastive.Normalize(features) : features;
 }

@@ -7,6 +7,10 @@ namespace DivCo.Training.Gan;
 /// distributed between x - R and x + R, where x is the query's element. Negatives are drawn from N(0, I), but each element differs from x by at least
 /// R. They are drawn directly, without rejection sampling, so the cost doesn't depend on R.
 /// </summary>
+/// <remarks>
+/// <see cref="Losses.Contrastive.Augment"/> draws from the same distributions. This class draws on the host, by step and sample, so that a latent
+/// has the same bits on any device and in any shard.
+/// </remarks>
 /// <param name="radius">R, above 0 and at most 3.</param>
 internal sealed class LatentAugmentation(ulong seed, double radius)
 {

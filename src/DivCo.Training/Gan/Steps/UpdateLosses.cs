@@ -20,7 +20,7 @@ internal sealed class UpdateLosses
     public UpdateLosses(
         string whole,
         IReadOnlyList<LossTerm> global,
-        ContrastiveLoss? contrast,
+        ContrastiveTerm? contrast,
         Tensor? sliceSum,
         double contrastShare
     )
@@ -32,7 +32,7 @@ internal sealed class UpdateLosses
         var values = stack([.. global.Select(term => term.Value.detach())]);
         if (HasContrast)
         {
-            _terms = [.. _terms, (ContrastiveLoss.Metric, contrast!.Weight, whole)];
+            _terms = [.. _terms, (ContrastiveTerm.Metric, contrast!.Weight, whole)];
             values = cat([values, sliceSum!.to(float64)]);
         }
 
@@ -58,7 +58,7 @@ internal sealed class UpdateLosses
             var (name, weight, whole) = _terms[i];
             if (name != whole)
             {
-                losses[name] = HasContrast && name == ContrastiveLoss.Metric ? values[i] / _contrastShare : values[i];
+                losses[name] = HasContrast && name == ContrastiveTerm.Metric ? values[i] / _contrastShare : values[i];
             }
 
             losses[whole] = losses.GetValueOrDefault(whole) + (weight * values[i]);

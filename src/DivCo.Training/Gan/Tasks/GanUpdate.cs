@@ -30,7 +30,7 @@ internal abstract class GanUpdate
     public virtual IReadOnlyList<RunningStatistics> RunningStatistics => [];
 
     /// <summary>Number of elements in <see cref="ShardOutput.Statistics"/>.</summary>
-    public abstract int StatisticsLength { get; }
+    public int StatisticsLength => SumNames.Count * NamedSum.Length;
 
     /// <summary>
     /// Returns true if the shard takes part in the update. Without the contrastive term, only one shard of each slice takes part: the
@@ -46,7 +46,8 @@ internal abstract class GanUpdate
 
     /// <summary>Returns all loss terms except the contrastive term.</summary>
     /// <param name="statistics">The sum of <see cref="ShardOutput.Statistics"/> over all shards.</param>
-    public abstract IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics);
+    public IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) =>
+        CreateTerms(NamedSum.ComputeMeans(SumNames, statistics));
 
     /// <summary>
     /// Returns the contrastive term for one slice of the batch. The terms of all slices are added. Null if the loss has no contrastive term.
@@ -55,7 +56,7 @@ internal abstract class GanUpdate
     public virtual LossTerm? SliceTerm(Tensor rows) => null;
 
     /// <summary>The contrastive term. Null if the loss has none.</summary>
-    public virtual ContrastiveLoss? Contrast => null;
+    public virtual ContrastiveTerm? Contrast => null;
 
     /// <summary>
     /// Weight of the contrastive term in this step: 1 on average, and 0 if the step compares no conditions. With <c>contrast_every: n</c>, the term
@@ -66,4 +67,14 @@ internal abstract class GanUpdate
 
     /// <summary>True if the loss has the contrastive term, which is computed separately for each slice of the batch.</summary>
     public bool HasSliceTerm => Contrast is not null;
+
+    /// <summary>The names of all sums that a shard can have.</summary>
+    protected abstract IReadOnlyList<string> SumNames { get; }
+
+    /// <summary>Returns the <see cref="ShardOutput.Statistics"/> with a shard's sums.</summary>
+    protected Tensor? Pack(IReadOnlyList<NamedSum> sums) => NamedSum.Pack(SumNames, sums);
+
+    /// <inheritdoc cref="GlobalTerms" path="/summary"/>
+    /// <param name="means">The mean over the whole batch for each of the <see cref="SumNames"/>.</param>
+    protected abstract IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means);
 }

@@ -1,3 +1,4 @@
+using DivCo.Losses;
 using DivCo.Training.Gan;
 using static TorchSharp.torch;
 
@@ -16,7 +17,7 @@ public sealed class DistanceTests
         Assert.Equal(0.048205483317, 0.01 * GaussianPrior.Divergence(mean, logVariance).item<double>(), 1e-12);
         Assert.Equal(0.005520582358, 0.01 * GaussianPrior.SquaredNorm(mean).item<double>() / 16, 1e-12);
         Assert.Equal(7.406145310864, 10 * Distance.Sum(mean, latent).item<double>() / 16, 1e-11);
-        Assert.Equal(0.370307265543, 0.5 * Distance.Sum(mean, latent).item<double>() / 16, 1e-12);
+        Assert.Equal(0.370307265543, 0.5 * LatentRegression.Compute(mean, latent).mean().item<double>(), 1e-12);
 
         static Tensor Rows(Func<int, int, double> value) =>
             tensor([.. Enumerable.Range(0, 16).Select(i => value(i / 8, i % 8))], [2, 8]);

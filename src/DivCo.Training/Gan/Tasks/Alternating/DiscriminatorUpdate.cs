@@ -16,9 +16,9 @@ internal sealed class DiscriminatorUpdate(
     Func<int, ShardTensors> shards
 ) : GanUpdate
 {
-    // Positions in the statistics. First come the two losses on real and on generated images, then the numbers of these images, then the R1 penalty.
-    private const int Counts = 2,
-        Slopes = 4;
+    private const string Real = nameof(Real);
+    private const string Fake = nameof(Fake);
+    private const string Penalty = nameof(Penalty);
 
     public override string LossName => "loss_d";
 
@@ -28,7 +28,7 @@ internal sealed class DiscriminatorUpdate(
     public override IReadOnlyList<RunningStatistics> RunningStatistics { get; } =
         Torch.RunningStatistics.CreateList(networks.DiscriminatorStatistics, calls: 2);
 
-    public override int StatisticsLength => config.R1 > 0 ? Slopes + 1 : Slopes;
+    protected override IReadOnlyList<string> SumNames => config.R1 > 0 ? [Real, Fake, Penalty] : [Real, Fake];
 
     public override ShardOutput Forward(int shard)
     {
@@ -42,32 +42,31 @@ internal sealed class DiscriminatorUpdate(
         var fakeCall = tensors.NewCall();
         var real = Discriminate(realCall, ofReals.Apply(reals), ofReals.ApplyToConditions(tensors.Conditions));
         var fake = Discriminate(fakeCall, fakes, Judged(ofFakes.ApplyToConditions(tensors.Conditions)));
-        Tensor?[] sums =
+        List<NamedSum> sums =
         [
-            MultiScaleLoss.Sum(real.Logits, adversarial.Real),
-            MultiScaleLoss.Sum(fake.Logits, adversarial.Fake),
-            Count(reals),
-            Count(fakes),
-            config.R1 > 0 ? GradientPenalty.Sum(real.Logits, reals) : null,
+            new(Real, MultiScaleLoss.Sum(real.Logits, adversarial.Real), reals.shape[0]),
+            new(Fake, MultiScaleLoss.Sum(fake.Logits, adversarial.Fake), fakes.shape[0]),
         ];
+        if (config.R1 > 0)
+        {
+            sums.Add(new(Penalty, GradientPenalty.Sum(real.Logits, reals), reals.shape[0]));
+        }
+
         return new ShardOutput(
-            stack([.. sums.OfType<Tensor>()]),
+            Pack(sums),
             Rows: null,
             [.. new[] { realCall.Result, fakeCall.Result }.OfType<FlatTensors>()]
         );
 
         Tensor Judged(Tensor samples) => LatentRows.Repeat(samples, config.ExtraCode ? 2 : 1);
-
-        static Tensor Count(Tensor rows) => Layers.Number(rows, rows.shape[0]);
     }
 
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means)
     {
-        var means = Layers.Mean(statistics.narrow(0, 0, Counts), statistics.narrow(0, Counts, Counts));
-        List<LossTerm> terms = [new(LossName, 1, means.sum())];
+        List<LossTerm> terms = [new(LossName, 1, Layers.Add(means[Real], means[Fake]))];
         if (config.R1 > 0)
         {
-            terms.Add(new(MetricNames.LossR1, config.R1 / 2, Layers.Mean(statistics[Slopes], statistics[Counts])));
+            terms.Add(new(MetricNames.LossR1, config.R1 / 2, means[Penalty]));
         }
 
         return terms;

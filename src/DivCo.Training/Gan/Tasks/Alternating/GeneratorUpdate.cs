@@ -12,11 +12,8 @@ namespace DivCo.Training.Gan.Alternating;
 internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks, Func<int, ShardTensors> shards)
     : ContrastiveUpdate(task)
 {
-    private const int AdversarialSum = 0,
-        Judged = 1,
-        TargetDistance = 2;
-
-    private int Diversity => Config.Paired is null ? 2 : 4;
+    private const string Adversarial = nameof(Adversarial);
+    private const string TargetDistance = nameof(TargetDistance);
 
     public override string LossName => "loss_g";
 
@@ -26,7 +23,10 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
     public override IReadOnlyList<RunningStatistics> RunningStatistics { get; } =
         Torch.RunningStatistics.CreateList(networks.GeneratorStatistics, calls: 1);
 
-    public override int StatisticsLength => Diversity + Task.Terms.Length;
+    protected override IReadOnlyList<string> SumNames { get; } =
+        task.Config.Paired is null
+            ? [Adversarial, .. task.Terms.ListSumNames()]
+            : [Adversarial, TargetDistance, .. task.Terms.ListSumNames()];
 
     protected override int FeatureLength => networks.Heads.FeatureLength;
 
@@ -35,21 +35,22 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         var tensors = shards(shard);
         var output = Discriminate(tensors);
         return new ShardOutput(
-            tensors.Rows.HoldsQueries ? Statistics(tensors, output) : null,
+            tensors.Rows.HoldsQueries ? Pack(Sums(tensors, output)) : null,
             tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(output.Trunk)) : null,
             [.. new[] { tensors.GeneratorStatistics }.OfType<FlatTensors>()]
         );
     }
 
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) =>
-        [
-            new("loss_adv", 1, Layers.Mean(statistics[AdversarialSum], statistics[Judged])),
-            .. Config.Paired is { } paired ? [TargetTerm(statistics, paired.LambdaL1)] : (LossTerm[])[],
-            .. Task.Terms.Losses(statistics.narrow(0, Diversity, Task.Terms.Length)),
-        ];
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means)
+    {
+        List<LossTerm> terms = [new("loss_adv", 1, means[Adversarial])];
+        if (Config.Paired is { } paired)
+        {
+            terms.Add(new("loss_l1", paired.LambdaL1, means[TargetDistance]));
+        }
 
-    private static LossTerm TargetTerm(Tensor statistics, double weight) =>
-        new("loss_l1", weight, Layers.Mean(statistics[TargetDistance], statistics[TargetDistance + 1]));
+        return [.. terms, .. Task.Terms.Losses(means)];
+    }
 
     private DiscriminatorOutput Discriminate(ShardTensors tensors)
     {
@@ -62,29 +63,23 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         );
     }
 
-    private Tensor Statistics(ShardTensors tensors, DiscriminatorOutput output)
+    private List<NamedSum> Sums(ShardTensors tensors, DiscriminatorOutput output)
     {
         var rows = tensors.Rows;
         var judged = output.ForRows(rows.DiscriminatorRows);
-        var adversarialSum = stack([
-            MultiScaleLoss.Sum(judged.Logits, Task.Adversarial.Generator),
-            Layers.Number(tensors.Images, judged.Logits.shape[0]),
-        ]);
+        var adversarial = MultiScaleLoss.Sum(judged.Logits, Task.Adversarial.Generator);
         var codes = rows.DiscriminatorRows(tensors.Latents);
-        var sums = Task.Terms.Sums(
-            new ShardSamples(
-                codes,
-                code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
-                () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk), codes)
-            )
+        var samples = new ShardSamples(
+            code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
+            () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk), codes)
         );
-        Tensor?[] parts =
-        [
-            adversarialSum,
-            Config.Paired is null ? null : Distance.SumAndCount(rows.Queries(tensors.Images), tensors.Reals),
-            sums,
-        ];
-        return parts.OfType<Tensor>().ToArray() is [var only] ? only : cat([.. parts.OfType<Tensor>()]);
+        List<NamedSum> sums = [new(Adversarial, adversarial, judged.Logits.shape[0]), .. Task.Terms.Sums(samples)];
+        if (Config.Paired is not null)
+        {
+            sums.Add(Distance.Sum(TargetDistance, rows.Queries(tensors.Images), tensors.Reals));
+        }
+
+        return sums;
     }
 
     private Tensor Features(Tensor trunk) =>

@@ -15,7 +15,7 @@ internal sealed class AdversarialTerms(GanTask task, PairedNetworks networks)
     /// other pairs.
     /// </summary>
     /// <param name="judged">Images generated with random latents, [samples, C, H, W], or [2 * samples, C, H, W] with <c>extra_code</c>.</param>
-    public void Add(int shard, ShardImages images, Tensor judged, Func<Tensor> otherTargets, ShardSums sums)
+    public void Add(int shard, ShardImages images, Tensor judged, Func<Tensor> otherTargets, List<NamedSum> sums)
     {
         var ofFakes = task.DrawAugmentation(shard, real: false);
         var ofReals = task.DrawAugmentation(shard, real: true);
@@ -48,22 +48,19 @@ internal sealed class AdversarialTerms(GanTask task, PairedNetworks networks)
         FlatTensors parameters,
         Tensor fakes,
         Tensor reals,
-        (Quantity Cost, Quantity Real, Quantity Fake) terms,
-        ShardSums sums
+        (string Cost, string Real, string Fake) terms,
+        List<NamedSum> sums
     )
     {
-        sums.Add(
-            terms.Cost,
-            MultiScaleLoss.Sum(discriminator.Forward(parameters.Constants, fakes), task.Adversarial.Generator),
-            fakes.shape[0]
-        );
+        var cost = MultiScaleLoss.Sum(discriminator.Forward(parameters.Constants, fakes), task.Adversarial.Generator);
+        sums.Add(new(terms.Cost, cost, fakes.shape[0]));
         var (real, fake) = DiscriminatorLosses.Sum(
             images => discriminator.Forward(parameters.Leaves, images),
             reals,
             fakes,
             task.Adversarial
         );
-        sums.Add(terms.Real, real, reals.shape[0]);
-        sums.Add(terms.Fake, fake, fakes.shape[0]);
+        sums.Add(new(terms.Real, real, reals.shape[0]));
+        sums.Add(new(terms.Fake, fake, fakes.shape[0]));
     }
 }

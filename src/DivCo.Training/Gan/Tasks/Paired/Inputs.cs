@@ -49,7 +49,7 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
     /// Runs the generator on the shard's conditions and latents. If the shard holds the queries of its slice, also runs the encoder and adds the KL
     /// divergence of the encoded latents to <paramref name="sums"/>.
     /// </summary>
-    public ShardImages Generate(int shard, ShardSums sums)
+    public ShardImages Generate(int shard, List<NamedSum> sums)
     {
         var (inputs, targets) = Copy(task.Latents.FirstOf(shard));
         var rows = task.RowsOf(shard);
@@ -89,11 +89,11 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
             );
     }
 
-    private Tensor Encode(Tensor targets, int shard, ShardSums sums)
+    private Tensor Encode(Tensor targets, int shard, List<NamedSum> sums)
     {
         var noise = task.DrawNoise(StreamPurpose.PosteriorNoise, task.Grid.SliceOf(shard), index: 0, task.LatentDim);
         var (mean, logVariance) = networks.Encoder!.Forward(networks.EncoderParameters!.Leaves, targets);
-        sums.Add(Quantity.Divergence, GaussianPrior.Divergence(mean, logVariance), targets.shape[0]);
+        sums.Add(new(Quantity.Divergence, GaussianPrior.Divergence(mean, logVariance), targets.shape[0]));
         return GaussianPrior.Sample(mean, logVariance, noise);
     }
 

@@ -19,7 +19,7 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
 
     public override IReadOnlyList<FlatTensors> Trained => Task.State;
 
-    public override int StatisticsLength => ShardSums.Length + Task.Terms.Length;
+    protected override IReadOnlyList<string> SumNames { get; } = [.. Quantity.All, .. task.Terms.ListSumNames()];
 
     private bool ComparesMeans => HasSliceTerm && Config.Paired!.Encoder == PairedEncoder.Vae;
 
@@ -28,30 +28,22 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
     public override ShardOutput Forward(int shard)
     {
         using var scope = NewDisposeScope();
-        var sums = new ShardSums();
+        List<NamedSum> sums = [];
         var images = batch.Generate(shard, sums);
         var order = images.Rows;
         if (order.HoldsQueries)
         {
             var judged = order.DiscriminatorRows(images.Random);
-            var distance = Distance.Sum(images.Encoded ?? order.Queries(images.Random), images.Targets);
-            sums.Add(Quantity.TargetDistance, distance, images.Targets.NumberOfElements);
+            var reconstructed = images.Encoded ?? order.Queries(images.Random);
+            sums.Add(Distance.Sum(Quantity.TargetDistance, reconstructed, images.Targets));
             _adversarialTerms.Add(shard, images, judged, () => batch.OtherTargets(shard), sums);
         }
 
         Tensor? found = null;
-        var diversity = Task.Terms.Sums(
-            new ShardSamples(images.Codes, order.HoldsQueries ? Code : null, () => (Found(), images.Codes))
-        );
+        var samples = new ShardSamples(order.HoldsQueries ? Code : null, () => (Found(), images.Codes));
+        sums.AddRange(Task.Terms.Sums(samples));
         var rows = order.Contrasted > 0 ? Features(images, Found) : null;
-        Tensor? statistics = null;
-        if (!sums.IsEmpty || Task.Terms.EstimatesLatents)
-        {
-            var own = sums.ToVector(images.Codes);
-            statistics = diversity is null ? own : cat([own, diversity]);
-        }
-
-        return new ShardOutput(statistics?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
+        return new ShardOutput(Pack(sums)?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
 
         (Tensor Images, Tensor Latents) Code(int code) =>
             (order.Code(images.Random, code), order.Code(images.Codes, code));
@@ -61,13 +53,12 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
             found ??= networks.Encoder!.Forward(networks.EncoderParameters!.Constants, images.Random).Mean;
     }
 
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means)
     {
-        var means = ShardSums.Means(statistics);
         List<LossTerm> losses =
         [
             new("loss_adv", 1, Sum(Quantity.EncodedCost, Quantity.RandomCost)),
-            new("loss_l1", Config.Paired!.LambdaL1, means[(int)Quantity.TargetDistance]),
+            new("loss_l1", Config.Paired!.LambdaL1, means[Quantity.TargetDistance]),
             new(
                 DiscriminatorLoss,
                 1,
@@ -79,15 +70,15 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
         ];
         if (networks.Encoder is not null)
         {
-            losses.Add(new("loss_kl", Config.Paired!.LambdaKl, means[(int)Quantity.Divergence]));
+            losses.Add(new("loss_kl", Config.Paired!.LambdaKl, means[Quantity.Divergence]));
         }
 
-        return [.. losses, .. Task.Terms.Losses(statistics.narrow(0, ShardSums.Length, Task.Terms.Length))];
+        return [.. losses, .. Task.Terms.Losses(means)];
 
-        Tensor Sum(Quantity first, Quantity ofSecondDiscriminator) =>
+        Tensor Sum(string first, string ofSecondDiscriminator) =>
             networks.RandomDiscriminator is null
-                ? means[(int)first]
-                : Layers.Add(means[(int)first], means[(int)ofSecondDiscriminator]);
+                ? means[first]
+                : Layers.Add(means[first], means[ofSecondDiscriminator]);
     }
 
     private Tensor Features(ShardImages images, Func<Tensor> found) =>

@@ -15,15 +15,13 @@ internal sealed class ContentDiscriminatorUpdate(
     Func<int, (Tensor A, Tensor B)> contents
 ) : GanUpdate
 {
-    private const int Sum = 0,
-        Samples = 1;
     private static readonly AdversarialLoss _bce = new(AdversarialForm.Bce);
 
     public override string LossName => "loss_content_d";
 
     public override IReadOnlyList<FlatTensors> Trained { get; } = [networks.ContentDiscriminatorParameters!];
 
-    public override int StatisticsLength => 2;
+    protected override IReadOnlyList<string> SumNames => [LossName];
 
     public override ShardOutput Forward(int shard)
     {
@@ -37,11 +35,11 @@ internal sealed class ContentDiscriminatorUpdate(
             _bce
         );
         var sum = Layers.Add(ofA, ofB);
-        return new ShardOutput(stack([sum, Layers.Number(sum, inputs.Samples)]), Rows: null, []);
+        return new ShardOutput(Pack([new(LossName, sum, inputs.Samples)]), Rows: null, []);
     }
 
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics) =>
-        [new(LossName, 1, Layers.Mean(statistics[Sum], statistics[Samples]))];
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means) =>
+        [new(LossName, 1, means[LossName])];
 }
 
 /// <summary>Trains the image discriminators on real and generated images. The generator gets no gradient. The discriminators share no weights.</summary>
@@ -56,21 +54,16 @@ internal sealed class ImageDiscriminatorUpdate(
 
     public override IReadOnlyList<FlatTensors> Trained { get; } = [networks.DiscriminatorParameters];
 
-    public override int StatisticsLength => discriminatorLosses.Count + 1;
+    protected override IReadOnlyList<string> SumNames { get; } = [.. discriminatorLosses.Select(loss => loss.Name)];
 
     public override ShardOutput Forward(int shard)
     {
-        Tensor[] costs = [.. discriminatorLosses.Select(loss => SumLosses(loss, shard))];
-        return new ShardOutput(stack([.. costs, Layers.Number(costs[0], inputs.Samples)]), Rows: null, []);
+        var sums = discriminatorLosses.Select(loss => new NamedSum(loss.Name, SumLosses(loss, shard), inputs.Samples));
+        return new ShardOutput(Pack([.. sums]), Rows: null, []);
     }
 
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
-    {
-        var means = Layers
-            .Mean(statistics.narrow(0, 0, discriminatorLosses.Count), statistics[discriminatorLosses.Count])
-            .unbind();
-        return [.. discriminatorLosses.Zip(means, (loss, mean) => new LossTerm(loss.Name, 1, mean))];
-    }
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means) =>
+        [.. SumNames.Select(name => new LossTerm(name, 1, means[name]))];
 
     /// <summary>
     /// Returns the sum of the losses on real images and on generated images. If a sample has several generated images, their losses are averaged.

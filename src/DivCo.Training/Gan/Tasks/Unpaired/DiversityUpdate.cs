@@ -16,13 +16,11 @@ namespace DivCo.Training.Gan.Unpaired;
 /// If that is the content encoder, only the other terms of this update train it.
 /// </remarks>
 internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, StepInputs inputs)
-    : ContrastiveUpdate(task, directions: 2)
+    : ContrastiveUpdate(task, Directions)
 {
-    // Positions in the statistics. The sums of the diversity terms follow, first for domain A and then for B.
-    private const int Samples = 0,
-        Adversarial = 1,
-        Cycle = 2,
-        Diversity = 3;
+    private const int Directions = 2;
+    private const string Adversarial = nameof(Adversarial);
+    private const string Cycle = nameof(Cycle);
 
     private static readonly Domain[] _both = [Domain.A, Domain.B];
 
@@ -31,7 +29,8 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     public override IReadOnlyList<FlatTensors> Trained { get; } =
     [networks.ContentEncoderParameters, networks.GeneratorParameters];
 
-    public override int StatisticsLength => Diversity + (2 * Task.Terms.Length);
+    protected override IReadOnlyList<string> SumNames { get; } =
+    [Adversarial, Cycle, .. task.Terms.ListSumNames(Directions)];
 
     protected override int FeatureLength =>
         Config.Unpaired!.Encoder == UnpairedEncoder.Content
@@ -56,7 +55,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
             );
         });
         return new ShardOutput(
-            order.HoldsQueries ? Sums(shard, order, reals, images, latents) : null,
+            order.HoldsQueries ? Pack(Sums(shard, order, reals, images, latents)) : null,
             order.Contrasted > 0 ? Rows(images, order) : null,
             []
         );
@@ -65,28 +64,16 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     /// <summary>
     /// Returns the loss terms. Each is the sum of two means, one for each direction of translation. For mode seeking, it's the sum of two ratios.
     /// </summary>
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means)
     {
-        var samples = statistics[Samples];
-        var weights = Config.Unpaired!;
-        var length = Task.Terms.Length;
-        List<LossTerm> losses = [new("loss_adv_random", 1, Layers.Mean(statistics[Adversarial], samples))];
-        if (length > 0)
+        List<LossTerm> losses =
+        [
+            new("loss_adv_random", 1, means[Adversarial]),
+            .. Task.Terms.Losses(means, Directions),
+        ];
+        if (Config.Unpaired!.Reconstruction == Reconstruction.Cycle)
         {
-            losses.AddRange(
-                Task.Terms.Losses(
-                    statistics.narrow(0, Diversity, length),
-                    statistics.narrow(0, Diversity + length, length)
-                )
-            );
-        }
-
-        using var elements = (Config.Model.Channels * Config.Model.ImageSize.Pixels).ToScalar();
-        if (weights.Reconstruction == Reconstruction.Cycle)
-        {
-            losses.Add(
-                new(MetricNames.LossCycle, weights.LambdaL1, Layers.Mean(statistics[Cycle].div(elements), samples))
-            );
+            losses.Add(new(MetricNames.LossCycle, Config.Unpaired.LambdaL1, means[Cycle]));
         }
 
         return losses;
@@ -94,27 +81,31 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
 
     /// <summary>Returns the statistics of a shard that holds queries.</summary>
     /// <param name="images">The generated images of both domains, which share the latents.</param>
-    private Tensor Sums(int shard, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
+    private List<NamedSum> Sums(int shard, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
     {
-        var back =
-            Config.Unpaired!.Reconstruction == Reconstruction.Cycle
-                ? Reconstruct(inputs.SliceOf(shard), order, reals, images)
-                : Layers.Number(latents, 0);
+        List<NamedSum> sums = [];
+        if (Config.Unpaired!.Reconstruction == Reconstruction.Cycle)
+        {
+            using var elements = (Config.Model.Channels * Config.Model.ImageSize.Pixels).ToScalar();
+            var distance = Reconstruct(inputs.SliceOf(shard), order, reals, images);
+            sums.Add(new(Cycle, distance.div(elements), inputs.Samples));
+        }
+
         var judged = Layers.Add(
             AdversarialLossSum(shard, Domain.A, images[0], order),
             AdversarialLossSum(shard, Domain.B, images[1], order)
         );
-        var sums = stack([Layers.Number(latents, inputs.Samples), judged, back]);
-        return Task.Terms.Length == 0 ? sums : cat([sums, Shown(Domain.A), Shown(Domain.B)]);
+        sums.Add(new(Adversarial, judged, inputs.Samples));
+        return [.. sums, .. Shown(Domain.A), .. Shown(Domain.B)];
 
-        Tensor Shown(Domain domain) =>
+        IReadOnlyList<NamedSum> Shown(Domain domain) =>
             Task.Terms.Sums(
                 new ShardSamples(
-                    latents,
                     code => (order.Code(images[(int)domain], code), order.Code(latents, code)),
                     () => (EstimateLatents(domain, order.Queries(images[(int)domain])), order.Queries(latents))
-                )
-            )!;
+                ),
+                direction: (int)domain
+            );
     }
 
     /// <summary>

@@ -17,13 +17,12 @@ internal sealed class TranslationUpdate(
     Func<int, AttributePass> passes
 ) : GanUpdate
 {
-    private const int Adversarial = 0,
-        Content = 1,
-        Self = 2,
-        Cycle = 3,
-        ContentNorm = 4,
-        Kl = 5,
-        Samples = 6;
+    private const string Adversarial = nameof(Adversarial);
+    private const string Content = nameof(Content);
+    private const string Self = nameof(Self);
+    private const string Cycle = nameof(Cycle);
+    private const string ContentNorm = nameof(ContentNorm);
+    private const string Kl = nameof(Kl);
     private static readonly AdversarialLoss _bce = new(AdversarialForm.Bce);
 
     public override string LossName => "loss_g";
@@ -31,21 +30,19 @@ internal sealed class TranslationUpdate(
     public override IReadOnlyList<FlatTensors> Trained { get; } =
     [networks.ContentEncoderParameters, networks.AttributeEncoderParameters!, networks.GeneratorParameters];
 
-    public override int StatisticsLength => 7;
+    protected override IReadOnlyList<string> SumNames { get; } = [Adversarial, Content, Self, Cycle, ContentNorm, Kl];
 
     public override ShardOutput Forward(int shard)
     {
         var pass = passes(shard);
         var a = OfDomain(shard, Domain.A, pass[Domain.A]);
         var b = OfDomain(shard, Domain.B, pass[Domain.B]);
-        return new ShardOutput(cat([Layers.Add(a, b), Layers.Number(a, inputs.Samples).view(1)]), Rows: null, []);
+        var sums = SumNames.Select(name => new NamedSum(name, Layers.Add(a[name], b[name]), inputs.Samples));
+        return new ShardOutput(Pack([.. sums]), Rows: null, []);
     }
 
     /// <summary>Returns the loss terms, each a mean over samples.</summary>
-    public override IReadOnlyList<LossTerm> GlobalTerms(Tensor statistics)
-    {
-        var means = Layers.Mean(statistics.narrow(0, 0, Samples), statistics[Samples]).unbind();
-        return
+    protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means) =>
         [
             new("loss_adv", 1, means[Adversarial]),
             new("loss_content", 1, means[Content]),
@@ -54,13 +51,11 @@ internal sealed class TranslationUpdate(
             new("loss_content_norm", config.Unpaired.LambdaKl, means[ContentNorm]),
             new("loss_kl", config.Unpaired.LambdaKl, means[Kl]),
         ];
-    }
 
     /// <summary>
-    /// Returns the sums over a domain's samples, in the order of the constants from <see cref="Adversarial"/> to <see cref="Kl"/>. Absolute
-    /// differences and squares are averaged over the elements of a sample.
+    /// Returns the sums over a domain's samples, by name. Absolute differences and squares are averaged over the elements of a sample.
     /// </summary>
-    private Tensor OfDomain(int shard, Domain domain, DomainImages pass)
+    private Dictionary<string, Tensor> OfDomain(int shard, Domain domain, DomainImages pass)
     {
         var discriminator = networks.Discriminators.Encoded[(int)domain];
         var maps = discriminator.Forward(
@@ -71,16 +66,16 @@ internal sealed class TranslationUpdate(
             networks.ContentDiscriminatorParameters!.Constants,
             pass.Content
         );
-        double pixels = pass.Reals.NumberOfElements / inputs.Samples;
-        double elements = pass.Content.NumberOfElements / inputs.Samples;
-        var sums = stack([
-            MultiScaleLoss.Sum(maps, adversarial.Generator),
-            _bce.Confusion(content),
-            Distance.Sum(pass.Rebuilt, pass.Reals),
-            Distance.Sum(pass.Cycled, pass.Reals),
-            GaussianPrior.SquaredNorm(pass.Content),
-            GaussianPrior.Divergence(pass.Mean, pass.LogVariance),
-        ]);
-        return sums / Layers.Numbers(sums, [1, 1, pixels, pixels, elements, 1]);
+        var pixels = Layers.Number(content, pass.Reals.NumberOfElements / inputs.Samples);
+        var elements = Layers.Number(content, pass.Content.NumberOfElements / inputs.Samples);
+        return new()
+        {
+            [Adversarial] = MultiScaleLoss.Sum(maps, adversarial.Generator),
+            [Content] = _bce.Confusion(content),
+            [Self] = Distance.Sum(pass.Rebuilt, pass.Reals) / pixels,
+            [Cycle] = Distance.Sum(pass.Cycled, pass.Reals) / pixels,
+            [ContentNorm] = GaussianPrior.SquaredNorm(pass.Content) / elements,
+            [Kl] = GaussianPrior.Divergence(pass.Mean, pass.LogVariance),
+        };
     }
 }

@@ -1,10 +1,13 @@
+using DivCo.Losses;
 using DivCo.Training.Gan;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan;
 
-public sealed class ModeSeekingLossTests
+public sealed class ModeSeekingTests
 {
+    private static readonly ModeSeekingTerm _term = new();
+
     /// <summary>The expected values come from PyTorch 1.13 in float64.</summary>
     [Fact]
     public void The_loss_and_its_gradient_have_the_values_of_the_released_code()
@@ -12,12 +15,7 @@ public sealed class ModeSeekingLossTests
         using var scope = NewDisposeScope();
         var first = Images(0);
         var second = Images(0.4).requires_grad_();
-        var statistics = Sums(first, second, Latents(Math.Sin), Latents(Math.Cos));
-        var values = statistics.data<double>().ToArray();
-        Assert.Equal(0.168401802079, values[0] / values[1], 1e-12);
-        Assert.Equal(0.898328687780, values[2] / values[3], 1e-12);
-        Assert.Equal((96.0, 16.0), (values[1], values[3]));
-        var loss = new ModeSeekingLoss().Loss(statistics);
+        var loss = ModeSeeking.Compute(first, second, Latents(Math.Sin), Latents(Math.Cos));
         Assert.Equal(5.334151763683, loss.item<double>(), 1e-9);
         Assert.Equal(3.232658665347, Norm(autograd.grad([loss], [second])[0]), 1e-9);
     }
@@ -35,7 +33,7 @@ public sealed class ModeSeekingLossTests
             .. Enumerable.Range(0, 2).Select(i => Sums(Row(first, i), Row(second, i), Row(z1, i), Row(z2, i))),
         ];
         var sum = stack([.. shards.Select(shard => shard.detach())]).sum(dim: 0).requires_grad_();
-        var loss = new ModeSeekingLoss().Loss(sum);
+        var loss = _term.Loss(NamedSum.ComputeMeans(_term.SumNames, sum));
         Assert.Equal(5.334151763683, loss.item<double>(), 1e-9);
         var ofSum = autograd.grad([loss], [sum])[0];
         var parts = shards.Select(shard => autograd.grad([shard], [second], [ofSum])[0]).ToArray();
@@ -44,14 +42,14 @@ public sealed class ModeSeekingLossTests
         static Tensor Row(Tensor rows, int i) => rows.narrow(0, i, 1);
     }
 
-    private static Tensor Sums(Tensor first, Tensor second, Tensor latents, Tensor otherLatents) =>
-        new ModeSeekingLoss().Sums(
-            new ShardSamples(
-                first,
-                code => code == 0 ? (first, latents) : (second, otherLatents),
-                () => throw new InvalidOperationException()
-            )
+    private static Tensor Sums(Tensor first, Tensor second, Tensor latents, Tensor otherLatents)
+    {
+        var samples = new ShardSamples(
+            code => code == 0 ? (first, latents) : (second, otherLatents),
+            () => throw new InvalidOperationException()
         );
+        return NamedSum.Pack(_term.SumNames, _term.Sums(samples))!;
+    }
 
     private static double Norm(Tensor tensor) =>
         Math.Sqrt(tensor.contiguous().data<double>().ToArray().Sum(x => x * x));

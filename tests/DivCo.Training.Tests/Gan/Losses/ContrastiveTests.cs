@@ -1,11 +1,11 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Losses;
+using DivCo.Training.RandomNumbers;
 using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan;
 
-public sealed class ContrastiveLossTests
+public sealed class ContrastiveTests
 {
     private const int Features = 8;
 
@@ -109,11 +109,109 @@ public sealed class ContrastiveLossTests
         Assert.True(gradient.isfinite().all().item<bool>());
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public void Forced_garbage_collections_change_no_published_value()
+    {
+        using var queries = zeros(1, 2);
+        using var features = Rows(batch: 1, negatives: 10, float64);
+        using var collections = new ForcedCollections();
+        for (var round = 0; round < 100 || collections.Count < 1000; round++)
+        {
+            foreach (var row in Golden)
+            {
+                var (batch, negatives, tau, normalised, loss, norm, query, positive, negative) = row.Data;
+                Has_the_published_value_and_gradient(
+                    batch,
+                    negatives,
+                    tau,
+                    normalised,
+                    loss,
+                    norm,
+                    query,
+                    positive,
+                    negative
+                );
+            }
+
+            new ModeSeekingTests().The_loss_and_its_gradient_have_the_values_of_the_released_code();
+
+            // Without a dispose scope, only the loss keeps its arguments alive.
+            using var unscoped = new Contrastive().Compute(
+                (_, _) => features.clone(),
+                queries.clone(),
+                queries.clone()
+            );
+            Assert.Equal(1.879969707817, unscoped.item<double>(), 1e-9);
+        }
+    }
+
+    [Theory]
+    [InlineData(0.001)]
+    [InlineData(3)]
+    public void Equal_uniform_numbers_give_the_latents_of_the_built_in_tasks(double radius)
+    {
+        const int Negatives = 50;
+        using var scope = NewDisposeScope();
+        using var random = new Generator(seed: 7);
+        using var same = new Generator(seed: 7);
+        double[] queries = [-4, -0.5, 0, 2];
+        var contrastive = new Contrastive(radius: radius, negatives: Negatives);
+        var found = contrastive.Augment(tensor(queries).clone(), random).data<double>().ToArray();
+
+        double[] expected =
+        [
+            .. queries,
+            .. DrawUniform(1).Select((u, i) => queries[i] + (((2 * u) - 1) * radius)),
+            .. DrawUniform(Negatives).Select((u, i) => new TruncatedNormal((float)queries[i % 4], radius).Quantile(u)),
+        ];
+        Assert.Equal(expected, found, (one, other) => Math.Abs(one - other) < 1e-6);
+
+        double[] DrawUniform(int blocks) => [.. rand([blocks * 4], float64, generator: same).data<double>()];
+    }
+
+    [Fact]
+    public void Each_latent_gets_the_condition_of_its_query_and_the_caller_keeps_its_tensors()
+    {
+        using var scope = NewDisposeScope();
+        Tensor? kept = null;
+        var contrastive = new Contrastive(negatives: 1, every: 2);
+        var losses = contrastive.Compute(FeaturesOf, zeros(3, 4), tensor((long[])[5, 6, 7]).clone());
+        Assert.Equal([5, 7, 5, 7, 5, 7], kept!.data<long>().ToArray());
+        Assert.Equal([2], losses.shape);
+        Assert.Equal(float32, losses.dtype);
+
+        Tensor FeaturesOf(Tensor latents, Tensor labels)
+        {
+            kept = labels.clone();
+            return latents.view(-1, 2, 2).to(bfloat16);
+        }
+    }
+
+    [Fact]
+    public void Wrong_arguments_are_refused_with_their_values()
+    {
+        using var scope = NewDisposeScope();
+        var contrastive = new Contrastive();
+        Assert.Mentions(Refuse(() => new Contrastive(tau: double.NaN)), "NaN", "tau");
+        Assert.Mentions(Refuse(() => new Contrastive(negatives: -1)), "-1", "negatives");
+        Assert.Mentions(Refuse(() => contrastive.Compare(zeros(13, 12))), "[13, 12]", "features");
+        Assert.Mentions(Refuse(() => contrastive.Augment(zeros(2, 4, float16))), "Float16");
+        Assert.Mentions(Refuse(() => contrastive.Compute((z, _) => z, zeros(2, 4), zeros(3))), "[3]", "conditions");
+
+        // A function that ignores its arguments, and uses the original batch.
+        var batch = zeros(12, 4);
+        Assert.Mentions(Refuse(() => contrastive.Compute((_, _) => batch, batch, batch)), "144", "[12, 4]");
+
+        static string Refuse(Func<object> call) => Assert.ThrowsAny<ArgumentException>(call).Message;
+    }
+
     private static (double Value, Tensor Gradient) Evaluate(Tensor rows, int negatives, double tau, bool normalised)
     {
-        using var loss = new ContrastiveLoss(1, negatives, tau, Reduction.Sum);
+        var loss = new Contrastive(tau, negatives: negatives, normalize: normalised);
+        var latents = zeros(rows.shape[0] / (negatives + 2), 2);
         var leaf = rows.detach().requires_grad_();
-        var value = loss.Sum(normalised ? FeatureNormalization.Apply(leaf) : leaf);
+        var value = loss.Compute((_, _) => leaf, latents, conditions: latents).sum();
         return (value.to(float64).item<double>(), autograd.grad([value], [leaf])[0]);
     }
 

@@ -1,0 +1,47 @@
+using DivCo.Losses;
+using DivCo.Training.Settings;
+using TorchSharp;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary>The <see cref="Contrastive"/> loss as a term of the built-in tasks.</summary>
+/// <param name="negatives">N: number of negatives for each query.</param>
+/// <param name="tau">The temperature.</param>
+/// <param name="every">n: the term is computed only for every n-th condition, and multiplied by n to make up for the conditions left out.</param>
+[Objective(
+    Name,
+    Weight = "lambda_contra",
+    WeightHelp = "Weight of the contrastive term, introduced by DivCo.",
+    Paired = 0.3,
+    Metric = Metric,
+    MetricHelp = "contrastive loss: ln(negatives + 1) if images don't depend on their latents, lower if they do",
+    Order = 1
+)]
+internal sealed class ContrastiveTerm(double weight, int negatives, double tau, Reduction reduction, int every = 1)
+    : IDisposable
+{
+    /// <summary>Name of the term in a trial's objective.</summary>
+    public const string Name = "divco";
+
+    /// <summary>Name of the term's metric in reports.</summary>
+    public const string Metric = "loss_contra";
+
+    // Each shard normalizes its own features, before they are exchanged.
+    private readonly Contrastive _loss = new(tau, negatives: negatives, normalize: false);
+    private readonly Scalar _every = every.ToScalar();
+
+    public double Weight => weight;
+
+    /// <summary>Returns the term for one slice of the batch, with its weight.</summary>
+    /// <param name="rows">Feature vectors of the slice, ordered as for <see cref="Contrastive.Compare"/>.</param>
+    /// <param name="queries">Number of queries in the whole batch, for <see cref="Reduction.Mean"/>.</param>
+    public LossTerm CreateTerm(Tensor rows, Tensor queries)
+    {
+        var compared = _loss.Compare(rows).sum();
+        var sum = every == 1 ? compared : compared.mul(_every);
+        return new LossTerm(Metric, weight, reduction == Reduction.Mean ? sum / queries : sum);
+    }
+
+    public void Dispose() => _every.Dispose();
+}

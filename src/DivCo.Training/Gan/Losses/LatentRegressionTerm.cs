@@ -1,0 +1,33 @@
+using DivCo.Losses;
+using DivCo.Training.Settings;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary><see cref="LatentRegression"/> as a term of the built-in tasks.</summary>
+[Objective(
+    "latent_regression",
+    Weight = "lambda_z",
+    WeightHelp = "Weight of the latent regression term, the error of the latent that is recovered from an image.",
+    Default = 0.5,
+    Unpaired = 10,
+    Metric = "loss_latent",
+    MetricHelp = "error of a latent that is recovered from its image",
+    EstimatesLatents = true,
+    Order = 3
+)]
+internal sealed class LatentRegressionTerm : DiversityTerm
+{
+    private const string Error = nameof(Error);
+
+    public override IReadOnlyList<string> SumNames => [Error];
+
+    public override IReadOnlyList<NamedSum> Sums(ShardSamples samples)
+    {
+        var (found, drawn) = samples.Latents();
+        var errors = LatentRegression.Compute(found.to(float64), drawn.to(float64));
+        return [new(Error, errors.sum(), errors.NumberOfElements)];
+    }
+
+    public override Tensor Loss(IReadOnlyDictionary<string, Tensor> means) => means[Error];
+}

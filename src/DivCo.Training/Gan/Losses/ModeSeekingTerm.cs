@@ -1,0 +1,35 @@
+using DivCo.Losses;
+using DivCo.Training.Settings;
+using static TorchSharp.torch;
+
+namespace DivCo.Training.Gan;
+
+/// <summary><see cref="ModeSeeking"/> as a term of the built-in tasks. Both distances are means over all shards.</summary>
+[Objective(
+    "mode_seeking",
+    Weight = "lambda_ms",
+    WeightHelp = "Weight of the mode-seeking term, the distance between images divided by the distance between their latents.",
+    Paired = 0.01,
+    Metric = "loss_ms",
+    MetricHelp = "mode-seeking loss: lower if images of different latents differ more",
+    ComparesCodes = true,
+    Order = 2
+)]
+internal sealed class ModeSeekingTerm : DiversityTerm
+{
+    private const string ImageDistance = nameof(ImageDistance);
+    private const string LatentDistance = nameof(LatentDistance);
+
+    public override IReadOnlyList<string> SumNames => [ImageDistance, LatentDistance];
+
+    public override IReadOnlyList<NamedSum> Sums(ShardSamples samples)
+    {
+        var (images, latents) = samples.Code!(0);
+        var (otherImages, otherLatents) = samples.Code(1);
+        return [Distance.Sum(ImageDistance, images, otherImages), Distance.Sum(LatentDistance, latents, otherLatents)];
+    }
+
+    // Latents are random numbers, so their difference needs no gradient.
+    public override Tensor Loss(IReadOnlyDictionary<string, Tensor> means) =>
+        ModeSeeking.FromDistances(means[ImageDistance], means[LatentDistance].detach());
+}
