@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Collectives.Shards;
 using DivCo.Protocol.V1;
 using DivCo.Training.Gan.Alternating;
@@ -82,28 +83,27 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     private static long[] CountWeights(TrainingConfig config)
     {
         var model = config.Model;
-        if (config.IsAlternating)
+        var layouts = BuiltInGan.Of(config).Scheme switch
         {
-            return
+            GanScheme.Alternating =>
             [
-                AlternatingNetworks.CreateGenerator(model, 1).Parameters.Parameters,
-                AlternatingNetworks.CreateDiscriminator(model, 1).Parameters.Parameters,
-            ];
-        }
-
-        var layouts = config.Unpaired is { } unpaired
-            ? Unpaired(unpaired.Reconstruction == Reconstruction.CrossCycle)
-            : Paired();
+                AlternatingNetworks.CreateGenerator(model, 1).Parameters,
+                AlternatingNetworks.CreateDiscriminator(model, 1).Parameters,
+            ],
+            GanScheme.BicycleGan =>
+            [
+                new UNet(model).Parameters,
+                Patches(),
+                Patches(),
+                new ResNetEncoder(model).Parameters,
+            ],
+            GanScheme.Pix2Pix => [new UNet(model).Parameters, Patches()],
+            GanScheme.Drit => Unpaired(config.Unpaired!.Reconstruction == Reconstruction.CrossCycle),
+            var other => throw new UnreachableException($"{other} has no networks"),
+        };
         return [.. layouts.Select(layout => layout.Parameters)];
 
-        TensorLayout[] Paired()
-        {
-            var generator = new UNet(model).Parameters;
-            var discriminator = new PatchDiscriminator(model, "", model.Channels).Parameters;
-            return config.Model.Architecture == NetworkArchitecture.Pix2Pix
-                ? [generator, discriminator]
-                : [generator, discriminator, discriminator, new ResNetEncoder(model).Parameters];
-        }
+        TensorLayout Patches() => new PatchDiscriminator(model, "", model.Channels).Parameters;
 
         TensorLayout[] Unpaired(bool encodes)
         {

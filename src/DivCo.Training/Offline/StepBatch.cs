@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -76,16 +77,14 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
         TrainingConfig config,
         Dataset dataset,
         int step
-    )
-    {
-        if (config.IsAlternating)
+    ) =>
+        BuiltInGan.Of(config).Scheme switch
         {
-            var batches = Enumerable.Range(step * config.DiscriminatorUpdates, config.DiscriminatorUpdates);
-            return batches.SelectMany(batch => source.DrawRows(config, batch));
-        }
-
-        return dataset is ImageDomains domains
-            ? new DomainBatches(config, domains).ListRows(step)
-            : ShardBatch.ListRows(config, (ImagePairs)dataset, step);
-    }
+            GanScheme.Alternating => Enumerable
+                .Range(step * config.DiscriminatorUpdates, config.DiscriminatorUpdates)
+                .SelectMany(batch => source.DrawRows(config, batch)),
+            GanScheme.BicycleGan or GanScheme.Pix2Pix => ShardBatch.ListRows(config, (ImagePairs)dataset, step),
+            GanScheme.Drit => new DomainBatches(config, (ImageDomains)dataset).ListRows(step),
+            var other => throw new UnreachableException($"{other} has no batches"),
+        };
 }

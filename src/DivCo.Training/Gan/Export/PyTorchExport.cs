@@ -139,7 +139,7 @@ public static partial class PyTorchExport
 
     private static string PythonOf(TrainingConfig config)
     {
-        var name = config.Model.Architecture == NetworkArchitecture.ModulatedUNet ? "modulated_unet" : config.Task;
+        var name = BuiltInGan.Of(config).Script;
         using var resource = typeof(PyTorchExport).Assembly.GetManifestResourceStream($"{name}.py")
             ?? throw new InvalidOperationException($"{name} has no Python module");
         using var reader = new StreamReader(resource);

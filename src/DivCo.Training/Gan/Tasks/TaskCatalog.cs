@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Training.Data;
 using DivCo.Training.Gan.Alternating;
 using DivCo.Training.Gan.Paired;
@@ -10,7 +11,7 @@ namespace DivCo.Training.Gan;
 internal static class TaskCatalog
 {
     /// <summary>Creates a task with its networks in their initial state. The caller must dispose it.</summary>
-    /// <exception cref="TrainingConfigException">The config names an unknown task, or doesn't fit the data set.</exception>
+    /// <exception cref="TrainingConfigException">The config is no <see cref="BuiltInGan"/>, or doesn't fit the data set.</exception>
     public static GanTask Create(TrainingConfig config, Dataset dataset, ComputeDevice device)
     {
         var task = CreateBlank(config, dataset, device);
@@ -23,20 +24,19 @@ internal static class TaskCatalog
     public static GanTask CreateBlank(TrainingConfig config, Dataset dataset, ComputeDevice device)
     {
         CheckImages(config.Model, dataset);
-        return config.Task switch
+        return BuiltInGan.Of(config).Scheme switch
         {
-            Tasks.ClassConditional => new AlternatingTask(config, dataset.As<LabelledImages>(config.Task), device),
-            Tasks.Paired when config.IsAlternating => new AlternatingTask(
-                config,
-                dataset.As<ImagePairs>(config.Task),
-                device
-            ),
-            Tasks.Paired => new PairedTask(config, dataset.As<ImagePairs>(config.Task), device),
-            Tasks.Unpaired => new UnpairedTask(config, dataset.As<ImageDomains>(config.Task), device),
-            _ => throw new TrainingConfigException(
-                $"trial.task: unknown task \"{config.Task}\"; use {Tasks.ClassConditional}, {Tasks.Paired} or {Tasks.Unpaired}."
-            ),
+            GanScheme.Alternating => new AlternatingTask(config, Cast<ConditionedImages>(), device),
+            GanScheme.BicycleGan or GanScheme.Pix2Pix => new PairedTask(config, Cast<ImagePairs>(), device),
+            GanScheme.Drit => new UnpairedTask(config, Cast<ImageDomains>(), device),
+            var other => throw new UnreachableException($"{other} has no task"),
         };
+
+        T Cast<T>()
+            where T : Dataset =>
+            dataset.Kind == DatasetKinds.NeededBy(config.Task)
+                ? dataset.As<T>(config.Task)
+                : throw DatasetKinds.Mismatch(dataset, config.Task);
     }
 
     private static void CheckImages(ModelConfig model, Dataset dataset)

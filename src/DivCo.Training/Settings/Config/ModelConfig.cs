@@ -107,7 +107,7 @@ public sealed record ModelConfig
         ImageSize.Pixels <= 256 * 256 ? rows : Math.Clamp(16 * 256 * 256 / ImageSize.Pixels, 1, rows);
 
     internal static FieldDefault ArchitectureDefault =>
-        new("dcgan; paired: bicycle_gan") { OfTrial = trial => trial.Task == Tasks.Paired ? "bicycle_gan" : "dcgan" };
+        new("dcgan; paired: bicycle_gan") { OfTrial = trial => BuiltInGan.FindDefault(trial.Task)?.Architecture };
 
     internal static FieldDefault ChannelsDefault =>
         new("3 for cifar-10 and image-folder, else 1") { OfSweep = KnownDataset.Channels };
@@ -119,8 +119,7 @@ public sealed record ModelConfig
                 trial switch
                 {
                     { Objective: "none" } when FieldConditions.IsPix2Pix(trial) => 0,
-                    { Task: Tasks.Paired or Tasks.Unpaired } => 8,
-                    _ => 100,
+                    _ => BuiltInGan.FindNearest(trial)?.Task.LatentDim ?? 100,
                 },
         };
 }

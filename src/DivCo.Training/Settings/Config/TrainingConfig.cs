@@ -326,11 +326,6 @@ public sealed record TrainingConfig
     /// <summary>Settings of the unpaired task. Null for other tasks.</summary>
     public UnpairedConfig? Unpaired { get; init; }
 
-    /// <summary>True if DivCo's step has one generator and one discriminator, and updates them in turns.</summary>
-    internal bool IsAlternating =>
-        Task == Tasks.ClassConditional
-        || (Task == Tasks.Paired && Model.Architecture == NetworkArchitecture.ModulatedUNet);
-
     /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
     internal TrialSpec Spec { get; init; } = new();
 
@@ -368,10 +363,9 @@ public sealed record TrainingConfig
             OfTrial = trial =>
                 trial switch
                 {
-                    { Task: Tasks.ClassConditional } => 1.0,
                     { Encoder: "vae" or "attribute" } => 0.1,
                     { Encoder: "generator" or "content" } => 0.01,
-                    _ => 0.03,
+                    _ => BuiltInGan.FindNearest(trial)?.Task.Tau ?? 0.03,
                 },
         };
 

@@ -109,7 +109,7 @@ internal static class FieldConditions
 
     public static readonly FieldCondition ChoiceOfNetworks = new(
         "with tasks class_conditional and paired",
-        trial => trial.Task is Tasks.ClassConditional or Tasks.Paired,
+        trial => BuiltInGan.FindDefault(trial.Task)?.Architecture is not null,
         "belongs to tasks class_conditional and paired; remove it"
     );
 
@@ -134,16 +134,14 @@ internal static class FieldConditions
             || Declarations.Objectives.All(objective => objective.Name != trial.Objective)
         );
 
-    public static bool IsPix2Pix(TrialSpec trial) =>
-        trial.Task == Tasks.Paired && trial.Model?.Architecture == "pix2pix";
+    public static bool IsPix2Pix(TrialSpec trial) => BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Pix2Pix;
 
     public static bool IsBicycleGan(TrialSpec trial) =>
-        trial.Task == Tasks.Paired && !IsTrainedInTurns(trial) && !IsPix2Pix(trial);
+        !trial.HasStep && BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.BicycleGan;
 
     public static bool IsCrossCycle(TrialSpec trial) => trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
     public static bool IsTrainedInTurns(TrialSpec trial) =>
-        trial.Task == Tasks.ClassConditional
-        || (trial.Task == Tasks.Paired && (trial.HasStep || trial.Model?.Architecture == "modulated_unet"));
+        BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Alternating || (trial.Task == Tasks.Paired && trial.HasStep);
 }

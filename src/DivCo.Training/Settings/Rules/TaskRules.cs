@@ -48,13 +48,12 @@ internal static class TaskRules
 
     private static string? FindMisfit(TrialSpec trial, ImageSize size)
     {
-        // The patch discriminators need 24 pixels. DRIT reduces images to a quarter of their height and width, and needs 4 x 4 pixels there.
-        var (least, multiple) = trial.Task switch
+        if (BuiltInGan.FindNearest(trial) is not { } gan)
         {
-            Tasks.Paired => (24, 1),
-            Tasks.Unpaired => (16, 4),
-            _ => (8, 1),
-        };
+            return null;
+        }
+
+        var (least, multiple) = gan.Task.Sides;
         ImageSize[] nearest = [Round(Math.Floor), Round(Math.Ceiling)];
         var sides = multiple > 1 ? $", and multiples of {multiple}" : "";
         return nearest[0] == size
@@ -65,6 +64,17 @@ internal static class TaskRules
         ImageSize Round(Func<double, double> round) => new(Side(size.Height, round), Side(size.Width, round));
 
         int Side(double side, Func<double, double> round) => Math.Max(least, multiple * (int)round(side / multiple));
+    }
+
+    /// <summary>Returns false if another rule reports the task or the architecture: a misspelled one, or tensors without a step.</summary>
+    private static bool HasKnownNames(TrialSpec trial)
+    {
+        return trial.Task != Tasks.Tensors
+            && IsKnown("task", trial.Task)
+            && IsKnown("model.architecture", trial.Model.Architecture);
+
+        static bool IsKnown(string path, string name) =>
+            name == "" || TrialRules.FindError(path, Value.ForString(name)) is null;
     }
 
     private static IEnumerable<(string Path, string Text)> Check(TrialSpec trial)
@@ -91,18 +101,9 @@ internal static class TaskRules
             }
         }
 
-        var fitting = (trial.Task, trial.Model.Architecture) switch
+        if (HasKnownNames(trial) && BuiltInGan.FindError(trial) is { } pairError)
         {
-            (Tasks.ClassConditional, "bicycle_gan" or "pix2pix" or "modulated_unet") => "dcgan or projection",
-            (Tasks.Paired, "dcgan" or "projection") => "bicycle_gan, pix2pix or modulated_unet",
-            _ => null,
-        };
-        if (fitting is not null)
-        {
-            yield return (
-                "model.architecture",
-                $"{trial.Model.Architecture} does not belong to task: {trial.Task}; use {fitting}"
-            );
+            yield return pairError;
         }
 
         var encoderError = (trial.Task, trial.Encoder) switch

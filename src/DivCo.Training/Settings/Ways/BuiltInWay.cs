@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
@@ -12,7 +13,7 @@ internal sealed class BuiltInWay : TrainingWay
 
     /// <remarks>BicycleGAN and DRIT show a second image to a discriminator.</remarks>
     public override int CountImagesPerCondition(TrialSpec trial) =>
-        FieldConditions.IsBicycleGan(trial) || trial.Task == Tasks.Unpaired ? 2 : 1;
+        BuiltInGan.FindNearest(trial)?.Scheme is GanScheme.BicycleGan or GanScheme.Drit ? 2 : 1;
 
     public override int CountUnpairedRows(IEnumerable<int> domains) => domains.Min();
 
@@ -42,16 +43,17 @@ internal sealed class BuiltInWay : TrainingWay
         + "which holds one more copy of the gradient for each doubling; for fewer weights, lower trial.model.width";
 
     internal override int CountUpdates(TrialSpec trial) =>
-        trial.Task switch
+        BuiltInGan.FindNearest(trial)?.Scheme switch
         {
             // A single update trains discriminators, encoder and generator.
-            Tasks.Paired when !FieldConditions.IsTrainedInTurns(trial) => 1,
-            Tasks.Unpaired when trial.Reconstruction == "cycle" => 2,
+            GanScheme.BicycleGan or GanScheme.Pix2Pix => 1,
+            GanScheme.Drit when trial.Reconstruction == "cycle" => 2,
             // The content discriminator's updates come first. Three more follow: for the image discriminators, for the translation, and for
             // its diversity.
-            Tasks.Unpaired => trial.ContentUpdates + 3,
+            GanScheme.Drit => trial.ContentUpdates + 3,
             // The discriminator's updates come first, then the generator's.
-            _ => (trial.HasDiscriminatorUpdates ? trial.DiscriminatorUpdates : 1) + 1,
+            GanScheme.Alternating or null => (trial.HasDiscriminatorUpdates ? trial.DiscriminatorUpdates : 1) + 1,
+            var other => throw new UnreachableException($"{other} has no number of updates"),
         };
 
     internal override bool Replaces(string path, TrialSpec trial) => false;

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
@@ -99,13 +100,19 @@ internal sealed class AlternatingNetworks
 
     /// <summary>Creates the generator. Networks for pairs ignore the number of classes.</summary>
     public static IGenerator CreateGenerator(ModelConfig model, int classes) =>
-        model.Architecture == NetworkArchitecture.ModulatedUNet
-            ? new ModulatedUNet(model)
-            : new DcganGenerator(model, classes);
+        model.Architecture switch
+        {
+            NetworkArchitecture.Dcgan or NetworkArchitecture.Projection => new DcganGenerator(model, classes),
+            NetworkArchitecture.ModulatedUNet => new ModulatedUNet(model),
+            var other => throw new UnreachableException($"{other} has no generator"),
+        };
 
     /// <summary>Creates the discriminator. Networks for pairs ignore the number of classes.</summary>
     public static IDiscriminator CreateDiscriminator(ModelConfig model, int classes) =>
-        model.Architecture == NetworkArchitecture.ModulatedUNet
-            ? new TargetDiscriminator(model)
-            : new DcganDiscriminator(model, classes);
+        model.Architecture switch
+        {
+            NetworkArchitecture.Dcgan or NetworkArchitecture.Projection => new DcganDiscriminator(model, classes),
+            NetworkArchitecture.ModulatedUNet => new TargetDiscriminator(model),
+            var other => throw new UnreachableException($"{other} has no discriminator"),
+        };
 }

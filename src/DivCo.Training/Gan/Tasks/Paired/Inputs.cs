@@ -81,7 +81,7 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
 
     private static ShardedSampler CreateSampler(TrainingConfig config, ImagePairs pairs)
     {
-        var step = config.Model.Architecture == NetworkArchitecture.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
+        var step = BuiltInGan.Of(config).Scheme == GanScheme.Pix2Pix ? config.BatchSize : 2 * config.BatchSize;
         return step <= pairs.Count
             ? new ShardedSampler(config.Seed, pairs.Count, step)
             : throw new TrainingConfigException(

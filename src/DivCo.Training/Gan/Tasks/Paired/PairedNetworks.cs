@@ -9,7 +9,7 @@ internal sealed class PairedNetworks
     public PairedNetworks(GanTask task)
     {
         var model = task.Config.Model;
-        var isPix2Pix = task.Config.Model.Architecture == NetworkArchitecture.Pix2Pix;
+        var isPix2Pix = BuiltInGan.Of(task.Config).Scheme == GanScheme.Pix2Pix;
         var judged = isPix2Pix ? model.InputChannels + model.Channels : model.Channels;
         Generator = new UNet(model);
         Encoder = isPix2Pix ? null : new ResNetEncoder(model);
