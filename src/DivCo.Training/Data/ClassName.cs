@@ -41,20 +41,31 @@ public static class ClassName
         }
 
         HashSet<string> seen = [];
-        return (
-            from name in names
-            let fault = name switch
+        foreach (var name in names.Select(name => name ?? ""))
+        {
+            if (name.Length is 0 or > MaxLength || name.Any(char.IsControl))
             {
-                _ when name is not { Length: > 0 and <= MaxLength } || name.Any(char.IsControl) =>
-                    $"use 1 to {MaxLength} characters, without control characters",
-                _ when name.Contains('\uFFFD') => "save the file as UTF-8",
-                _ when areAttributes && name.AsSpan().ContainsAny(',', '=') =>
-                    "an attribute can't have ',' or '=' in its name",
-                _ when !seen.Add(name) => "use each name once",
-                _ => null,
+                return Describe(name, $"use 1 to {MaxLength} characters, without control characters");
             }
-            where fault is not null
-            select $"has the name '{Violation.Shorten(name ?? "")}'; {fault}"
-        ).FirstOrDefault();
+
+            if (name.Contains('\uFFFD'))
+            {
+                return Describe(name, "save the file as UTF-8");
+            }
+
+            if (areAttributes && name.AsSpan().ContainsAny(',', '='))
+            {
+                return Describe(name, "an attribute can't have ',' or '=' in its name");
+            }
+
+            if (!seen.Add(name))
+            {
+                return Describe(name, "use each name once");
+            }
+        }
+
+        return null;
+
+        static string Describe(string name, string fix) => $"has the name '{Violation.Shorten(name)}'; {fix}";
     }
 }
