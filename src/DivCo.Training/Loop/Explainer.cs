@@ -136,7 +136,7 @@ internal sealed class Explainer
         var replica = run.Replica;
         var end = replica.Step;
         deadline.Check();
-        if (TrainingLoop.FindCheckpoints(run).LastOrDefault(one => one.Manifest.Step < end) is { } checkpoint)
+        if (RunCheckpoints.FindCheckpoints(run).LastOrDefault(one => one.Manifest.Step < end) is { } checkpoint)
         {
             replica.Load(run.Checkpoints, checkpoint.Path, run.TrialHash);
         }

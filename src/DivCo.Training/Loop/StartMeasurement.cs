@@ -24,7 +24,7 @@ internal sealed class StartMeasurement(
     private bool _isMissing = !run.HasStartMetrics;
 
     /// <summary>Measures the start unless it can wait. Call it before the run's first step.</summary>
-    public void Begin(Lazy<ShardedEvaluation?> evaluation)
+    public void Begin(Func<ShardedEvaluation?> openEvaluation)
     {
         if (!_isOpen || !run.Replica.IsBetweenSteps)
         {
@@ -42,12 +42,20 @@ internal sealed class StartMeasurement(
         if (!run.Replica.TryKeepStart())
         {
             _isOpen = false;
-            Measure(_step > 0 ? evaluation.Value : null);
+            Measure(_step > 0 ? openEvaluation() : null);
         }
     }
 
     /// <summary>Measures the kept start if the trial still lacks its metrics. Call it between two steps.</summary>
-    public void CatchUp()
+    public void CatchUp(DueWork due)
+    {
+        if (due.Reading)
+        {
+            CatchUp();
+        }
+    }
+
+    private void CatchUp()
     {
         if (_isOpen && AllAgree(_isMissing && run.Replica.TryKeepStart()))
         {

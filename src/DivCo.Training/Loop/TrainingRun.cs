@@ -126,6 +126,11 @@ public sealed record TrainingRun
     /// The run ends early after this step, as if a stop was requested. Must be the same on all ranks. Null to train to the trial's last step.
     /// </summary>
     public int? EndsAfter { get; init; }
+
+    /// <summary>The step after which the run ends, unless it's stopped before.</summary>
+    internal int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
+
+    internal bool IsFirstRank => Communicator.Rank == 0;
 }
 
 /// <summary>The result of a run.</summary>

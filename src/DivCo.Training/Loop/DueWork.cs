@@ -1,0 +1,20 @@
+using DivCo.Training.Diagnosis;
+using DivCo.Training.Settings;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>The work that follows a step. It's the same on all ranks.</summary>
+/// <param name="IsLast">True if the run ends after the step.</param>
+/// <param name="Checkpoint">True for a checkpoint with an audit and samples.</param>
+/// <param name="Reading">True if the ranks wait for their devices' numbers, and check them.</param>
+/// <param name="Recovery">True for a checkpoint of the <see cref="RecoveryClock"/>. It depends on the time, so nothing else may depend on it.</param>
+internal readonly record struct DueWork(bool IsLast, bool Checkpoint, bool Report, bool Reading, bool Recovery)
+{
+    public static DueWork After(int step, TrainingConfig config, bool isLast, bool wantsRecovery)
+    {
+        var checkpoint = isLast || step % config.CheckpointEvery == 0;
+        var report = isLast || step % config.ReportEvery == 0;
+        var reading = checkpoint || report || step % SkipLimit.CheckEvery == 0;
+        return new(isLast, checkpoint, report, reading, Recovery: wantsRecovery && !checkpoint);
+    }
+}

@@ -1,0 +1,225 @@
+using System.Diagnostics;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>The part of a run that decides which states are saved, and which results they get. All ranks must make the same calls.</summary>
+/// <param name="recorder">Null on all ranks but 0.</param>
+/// <param name="results">Null on all ranks but 0.</param>
+internal sealed class RunCheckpoints(
+    TrainingRun run,
+    CheckpointRecorder? recorder,
+    CheckpointResults? results,
+    ReportedMetrics metrics,
+    PauseExchange exchange,
+    CancellationToken abort
+) : IDisposable
+{
+    private readonly CheckpointSamples? _memberSamples = run.IsFirstRank ? null : new(run, abort);
+    private ShardedEvaluation? _evaluation;
+    private bool _isEvaluationOpen;
+
+    public CheckpointSamples Samples => _memberSamples ?? results!.Samples;
+
+    /// <summary>Total time that the steps have waited for checkpoints and their results.</summary>
+    public TimeSpan Waited => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
+
+    private Replica Replica => run.Replica;
+
+    /// <summary>Returns the checkpoints that earlier runs have saved up to the current step, oldest first. Reads only their manifests and metrics.</summary>
+    public static List<WrittenCheckpoint> FindCheckpoints(TrainingRun run)
+    {
+        List<WrittenCheckpoint> found = [];
+        foreach (var name in run.Checkpoints.ListNames())
+        {
+            try
+            {
+                var checkpoint = run.Checkpoints.Find(name, run.TrialHash);
+                if (checkpoint.Manifest.Step <= run.Replica.Step)
+                {
+                    found.Add(checkpoint);
+                }
+            }
+            catch (CheckpointException e)
+            {
+                run.CheckpointUnreadable(e);
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Loads the evaluation's networks before the first step, so that their errors cost no training.</summary>
+    public void PrepareEvaluation()
+    {
+        // Opening it calls sample, which may keep failing with the present weights.
+        if (run.UnmeasuredUntil == 0)
+        {
+            OpenEvaluation();
+        }
+    }
+
+    /// <summary>Returns the evaluation, which the first call opens. Null if the trial has none.</summary>
+    public ShardedEvaluation? OpenEvaluation()
+    {
+        if (!_isEvaluationOpen)
+        {
+            using var measuring = new MeasuringScope(Replica.Step);
+            _evaluation = ShardedEvaluation.Open(run, results, exchange, abort);
+            _isEvaluationOpen = true;
+        }
+
+        return _evaluation;
+    }
+
+    /// <summary>
+    /// Completes what earlier runs left undone. Each checkpoint up to the current step is reported again, and those of fixed steps get
+    /// the results that they lack. If the current state should have a checkpoint but has none, it's saved.
+    /// </summary>
+    public void CompleteEarlierRuns()
+    {
+        if (run.IsFirstRank)
+        {
+            CompleteAll(FindCheckpoints(run));
+        }
+
+        // Results that an earlier run left undone would block rank 0 in the middle of a step, where the others can't wait for long.
+        if (run.Communicator.Size > 1 && Replica.Updates > 0)
+        {
+            exchange.WaitForResults(unfinished: 0, abort);
+        }
+    }
+
+    /// <summary>Waits until a large state has no copy, if a checkpoint or an audit is about to make one.</summary>
+    public void MakeRoomForCopy(DueWork due)
+    {
+        if (Replica.KeepsOneCopy && (due.Checkpoint || Replica.IsAuditDue))
+        {
+            exchange.WaitForResults(unfinished: 0, abort); // the writer of a checkpoint has the previous copy
+        }
+    }
+
+    public void Save(DueWork due)
+    {
+        if (due.Checkpoint)
+        {
+            var saved = recorder?.Save(metrics.Latest, abort);
+            Replica.UnsavedTime = TimeSpan.Zero;
+            Measure(saved, due.IsLast);
+            exchange.WaitForResults(Replica.ResultsBacklog, abort);
+        }
+        else if (due.Recovery)
+        {
+            SaveForRecovery();
+        }
+    }
+
+    /// <summary>Waits until all checkpoints are on disk, with their results. Only rank 0 waits, so it may call this alone.</summary>
+    public void Flush()
+    {
+        recorder?.Flush(abort);
+        results?.Wait(unfinished: 0, abort);
+    }
+
+    /// <summary>Waits for the last checkpoint, and returns the run's outcome.</summary>
+    public TrainingOutcome Finish()
+    {
+        var waited = Waited;
+        var flushing = Stopwatch.GetTimestamp();
+        Flush();
+        var flushed = run.IsFirstRank ? Stopwatch.GetElapsedTime(flushing) : TimeSpan.Zero;
+        return new TrainingOutcome(Replica.Step, Stopped: Replica.Step < Replica.Config.Steps)
+        {
+            CheckpointWait = waited + flushed,
+            CheckpointFlush = flushed,
+        };
+    }
+
+    public void Dispose() => _memberSamples?.Dispose();
+
+    private void Measure(Task<WrittenCheckpoint?>? saved, bool isLast)
+    {
+        if (Replica.Step <= run.UnmeasuredUntil)
+        {
+            results?.ReportWithoutSamples(saved!);
+            return;
+        }
+
+        using var measuring = new MeasuringScope(Replica.Step);
+        var evaluation = FindDueEvaluation(Replica.Step, isLast);
+
+        // A single rank makes its samples in the background, from another copy of the weights.
+        var made = run.Communicator.Size > 1 || Replica.KeepsOneCopy ? Samples.MakeTogether(exchange) : null;
+        var sampled = results?.AddSamples(saved!, made);
+        evaluation?.Evaluate(sampled, abort);
+    }
+
+    // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
+    private void SaveForRecovery()
+    {
+        var hasDiverged = Divergence.Find(Replica, checksState: true) is not null;
+        RankComparison.Check(run, exchange, hasDiverged, comparesStates: true);
+        Replica.UnsavedTime = TimeSpan.Zero;
+        if (run.IsFirstRank && !hasDiverged)
+        {
+            results!.ReportWithoutSamples(recorder!.Save(metrics.Latest, abort));
+        }
+    }
+
+    private void CompleteAll(List<WrittenCheckpoint> found)
+    {
+        var saved = SaveIfMissing(found);
+        foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < Replica.Step))
+        {
+            var isEvaluated = checkpoint.Evaluation is not null;
+            Complete(Task.FromResult<WrittenCheckpoint?>(checkpoint), checkpoint.Manifest.Step, isEvaluated);
+        }
+
+        if (saved is not null)
+        {
+            Complete(saved, Replica.Step, isEvaluated: false);
+        }
+    }
+
+    /// <summary>Returns null if the current state needs no checkpoint, or has one.</summary>
+    private Task<WrittenCheckpoint?>? SaveIfMissing(List<WrittenCheckpoint> found)
+    {
+        var step = Replica.Step;
+        var isDue = Replica.IsBetweenSteps && Replica.History.HasUpdates && step % Replica.Config.CheckpointEvery == 0;
+
+        // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
+        var isMissing = step == run.LastStep || (isDue && found.TrueForAll(one => one.Manifest.Step < step));
+        if (!isMissing || Replica.IsLoaded)
+        {
+            return null;
+        }
+
+        if (Divergence.Find(Replica, checksState: true) is { } divergence)
+        {
+            throw Replica.Explainer.Explain(run, divergence, abort);
+        }
+
+        return recorder!.Save(Replica.History.ListMetrics(), abort);
+    }
+
+    private void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)
+    {
+        var due = DueWork.After(step, Replica.Config, isLast: step == run.LastStep, wantsRecovery: false);
+        if (!due.Checkpoint || step <= run.UnmeasuredUntil)
+        {
+            results!.ReportWithoutSamples(checkpoint);
+            return;
+        }
+
+        var evaluation = FindDueEvaluation(step, due.IsLast);
+        var sampled = results!.AddSamples(checkpoint);
+        if (!isEvaluated)
+        {
+            evaluation?.EvaluateAlone(sampled);
+        }
+    }
+
+    private ShardedEvaluation? FindDueEvaluation(int step, bool isLast) =>
+        OpenEvaluation() is { } evaluation && evaluation.IsDue(step, isLast) ? evaluation : null;
+}

@@ -1,0 +1,64 @@
+namespace DivCo.Training.Loop;
+
+/// <summary>The part of a run that finds and explains skips, a divergence and ranks that differ. All ranks must make the same calls.</summary>
+internal sealed class RunChecks(
+    TrainingRun run,
+    RunCheckpoints checkpoints,
+    PauseExchange exchange,
+    CancellationToken abort
+)
+{
+    private Replica Replica => run.Replica;
+
+    public void Begin()
+    {
+        if (run.IsFirstRank)
+        {
+            Replica.Explainer.Begin(Replica);
+        }
+    }
+
+    public void ReportSkips()
+    {
+        if (run.IsFirstRank)
+        {
+            Replica.Explainer.ReportSkips(run, abort);
+        }
+    }
+
+    /// <summary>Returns null if the training may go on, or if no check is due.</summary>
+    public Divergence? FindDivergence(DueWork due) =>
+        due.Reading ? Divergence.Find(Replica, checksState: due.Checkpoint) : null;
+
+    /// <inheritdoc cref="RankComparison.Check" path="/exception"/>
+    public void AuditAndCompare(DueWork due, Divergence? divergence)
+    {
+        if (due.Checkpoint && divergence is null)
+        {
+            Replica.Audit(abort);
+        }
+
+        if (due.Reading)
+        {
+            RankComparison.Check(run, exchange, hasDiverged: divergence is not null, comparesStates: due.Checkpoint);
+        }
+    }
+
+    /// <exception cref="DivergedException">There is a divergence. On rank 0, the message explains it.</exception>
+    public void ThrowIfDiverged(Divergence? divergence)
+    {
+        if (divergence is null)
+        {
+            return;
+        }
+
+        if (!run.IsFirstRank)
+        {
+            throw Explainer.Summarize(run, divergence);
+        }
+
+        // The explanation may replace the replica's state.
+        checkpoints.Flush();
+        throw Replica.Explainer.Explain(run, divergence, abort);
+    }
+}

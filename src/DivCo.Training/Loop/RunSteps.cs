@@ -1,0 +1,36 @@
+namespace DivCo.Training.Loop;
+
+/// <summary>The part of a run that trains its steps, and times them.</summary>
+internal sealed class RunSteps(
+    TrainingRun run,
+    IStepRunner runner,
+    ReportedMetrics metrics,
+    RecoveryClock clock,
+    CancellationToken abort
+)
+{
+    private bool _isStopped;
+
+    public bool HaveEnded => _isStopped || run.Replica.Step >= run.LastStep;
+
+    /// <summary>Trains a step, and returns the work that follows it.</summary>
+    public DueWork TrainNext()
+    {
+        // Don't train steps whose results couldn't be saved. The other ranks wait for rank 0.
+        if (run.IsFirstRank)
+        {
+            run.Output.WaitUntilOpen(abort);
+        }
+
+        metrics.BeginStep();
+        clock.BeginStep();
+        run.Timer.BeginStep();
+        _isStopped = runner.Run(run.StopRequested, abort);
+
+        var wantsRecovery = clock.EndStep();
+        var due = DueWork.After(run.Replica.Step, run.Replica.Config, isLast: HaveEnded, wantsRecovery);
+        var elapsed = metrics.EndStep(due.Reading || due.Recovery);
+        run.Timer.EndStep(elapsed, due.Reading);
+        return due;
+    }
+}
