@@ -142,7 +142,7 @@ internal static class MemoryBench
             }
             else if (report.Step == Steps)
             {
-                figures["weights"] = replica.State.Task.State.Sum(tensors => tensors.Layout.Parameters);
+                figures["weights"] = replica.EnsureState().Task.State.Sum(tensors => tensors.Layout.Parameters);
                 figures["step_seconds"] = Spread.Compute(ends.Skip(1).Zip(ends, (end, start) => end - start)).Median;
                 figures["peak_bytes"] = PeakBytes();
                 durable = WaitUntilDurable();

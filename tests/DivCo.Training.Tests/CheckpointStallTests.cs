@@ -120,7 +120,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         // The values are those of the averaged weights in memory, computed here without any file.
         using var replica = folder.Replica(config, expected[0].Name);
         var judge = new Judge(new(replica.Dataset), heldOut: null, TestContext.Current.CancellationToken);
-        var sampler = new BuiltInSampler(replica.State.Task, replica.State.Generating);
+        var sampler = new BuiltInSampler(replica.EnsureState().Task, replica.EnsureState().Generating);
         var (png, diversity) = judge.PreparePicture(sampler, config)();
         Assert.Equal(diversity.Metrics["diversity"], folder.Written[0].Metrics["diversity"]);
         Assert.Equal(png, pictures[0]);

@@ -29,7 +29,7 @@ internal sealed class ElasticTrial : IDisposable
     public BuiltInReplica[] Replicas { get; }
 
     /// <summary>Number of updates in the whole trial.</summary>
-    public int Updates => Replicas[0].State.Task.Updates.Count * _config.Steps;
+    public int Updates => Replicas[0].EnsureState().Task.Updates.Count * _config.Steps;
 
     /// <summary>State hashes of the undisturbed run, by number of updates.</summary>
     public IReadOnlyDictionary<long, string> Hashes { get; }
@@ -88,7 +88,7 @@ internal sealed class ElasticTrial : IDisposable
             using var stream = new MemoryStream();
             from.Write(stream);
             stream.Position = 0;
-            Replicas[receiver].Receive(stream, from.StateBytes, from.Updates, from.Sha256(), default);
+            Replicas[receiver].Receive(stream, from.CountStateBytes(), from.Updates, from.Sha256(), default);
             Assert.Equal(from.Sha256(), Replicas[receiver].Sha256());
         }
     }

@@ -220,7 +220,7 @@ public sealed class FieldLimitTests
             metrics.EndStep(isRead: false);
         }
 
-        Assert.Equal(batch, metrics.Latest[MetricNames.SamplesPerS], tolerance: 1e-6);
+        Assert.Equal(batch, metrics.ReadLatest()[MetricNames.SamplesPerS], tolerance: 1e-6);
     }
 
     private static double Largest(string path) =>

@@ -70,11 +70,11 @@ public sealed class ImageShapeTests
         using var replica = new BuiltInReplica(config.With(Terms.None), data, ComputeDevice.Cpu);
         Ranks.Run(workers: 1, communicator =>
         {
-            using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+            using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
             return steps.Run(() => false, default);
         });
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         var snapshot = copy.ToSnapshot();
         Assert.Equal(1, snapshot.Step);
         Assert.All(snapshot.Weights, tensor => Assert.True(tensor.Values.ToArray().All(float.IsFinite), tensor.Name));
@@ -107,8 +107,8 @@ public sealed class ImageShapeTests
         var settings = new EvaluationSettings { Samples = 100 };
         using var evaluator = new BuiltInEvaluator(settings, data, data, cache, ComputeDevice.Cpu, BatchRunner.Inline);
         using var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         using var model = new TrainedModel(config, data, copy.ToSnapshot(), "here", ComputeDevice.Cpu);
         var real = evaluator.EvaluateReal(model).Metrics;
         var generated = evaluator.Evaluate(model).Metrics;

@@ -101,7 +101,7 @@ public sealed class OverlappingUpdatesTests
             Assert.Equal(b.Value, state.Task.State[1].ValuesOf(0)[0], 1e-7);
             Assert.All(expectedAverages.Zip(averages), pair => Assert.Equal(pair.First, pair.Second, 1e-7));
             Assert.Equal(skips, state.KnownSkips.Recent.Select(skip => (skip.Step - 1, skip.Update)));
-            var gauges = state.History.Gauges;
+            var gauges = state.ReadHistory().Gauges;
             Assert.Equal((2, 3, 0.01), (gauges["grad_norm/G"], gauges["grad_norm/D"], gauges["lr/D"]));
             return 0;
 
@@ -115,7 +115,7 @@ public sealed class OverlappingUpdatesTests
                     target.Tensors.CopyFrom(source.Tensors);
                 }
 
-                to.SetProgress(from.Updates, from.History);
+                to.SetProgress(from.Updates, from.ReadHistory());
                 return to;
             }
 

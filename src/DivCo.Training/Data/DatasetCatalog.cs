@@ -180,7 +180,7 @@ public static class DatasetCatalog
     private static (string Fingerprint, Func<Dataset> Open) Find(DatasetRequest request) =>
         FindSource(request) switch
         {
-            { } source => (source.Fingerprint, () => source.Open().ToDataset()),
+            { } source => (source.ReadFingerprint(), () => source.Open().ToDataset()),
             _ when request.Name == Modes.DatasetName => ("", () =>
                 Modes.Create(request.ImageSize, request.Channels, request.Split)
             ),

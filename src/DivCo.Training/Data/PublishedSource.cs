@@ -17,7 +17,7 @@ internal sealed class PublishedSource(
 {
     public override PackDescription Description => description;
 
-    public override string Fingerprint =>
+    public override string ReadFingerprint() =>
         string.Join('\n', files.Select(file => $"{file} {FileVersion.Of(file.Path)}"));
 
     public override string Title =>

@@ -36,9 +36,6 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         MetricNames.CopiedShare,
     ];
 
-    /// <summary>The row with which to probe a Python step.</summary>
-    public DataRow Example => _rows.Get(0);
-
     /// <summary>The limit for the whole rows that metrics use, as in <c>validation_megapixels</c>.</summary>
     public double Megapixels { get; init; } = TrainingConfig.UsualMegapixels;
 
@@ -48,6 +45,9 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     private WholeJudge Whole => field ??= new(_rows, _distance, Megapixels, abort);
 
     private string RowName => _measures.RowName;
+
+    /// <summary>Returns the row with which to probe a Python step.</summary>
+    public DataRow ReadExample() => _rows.Get(0);
 
     /// <summary>Returns a line for the user on the size of the rows that the metrics use. Null if all rows have the training's size.</summary>
     public string? DescribeSizes(Sampler sampler, int measuredRows)

@@ -40,12 +40,12 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
 
     private (WholePlan? Plan, string? Obstacle) CreatePlan(Sampler sampler)
     {
-        if (megapixels == 0 || rows.Grid is null)
+        if (megapixels == 0 || rows.FindGrid() is null)
         {
             return default;
         }
 
-        var tiled = TiledSampler.Create(sampler.Alone, rows.Grid, rows.Get(0), TileOptions.Default);
+        var tiled = TiledSampler.Create(sampler.Alone, rows.FindGrid(), rows.Get(0), TileOptions.Default);
         if (tiled is not { Obstacle: null })
         {
             return (null, tiled?.Obstacle ?? "samples don't depend on a tensor that varies in size");
@@ -227,7 +227,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         List<Window> all =
         [
             .. from row in chosen
-            from start in Tiler.Combine(row.Size.Zip(rows.Grid!.Crop, Spread))
+            from start in Tiler.Combine(row.Size.Zip(rows.FindGrid()!.Crop, Spread))
             select new Window(row, start),
         ];
         return [.. RealImages.Choose(all.Count, most, seed: 0).Select(number => all[number])];

@@ -43,43 +43,22 @@ public sealed class BuiltInReplica : Replica
 
     public override long Updates => _state.Updates;
 
-    internal TrainingState State
-    {
-        get
-        {
-            if (!_isFilled)
-            {
-                Reset();
-            }
-
-            return _state;
-        }
-    }
-
-    internal override TrainingHistory History
-    {
-        get => _state.History;
-        set => _state.History = value;
-    }
-
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
     private protected override int UpdatesPerStep => _state.Task.Updates.Count;
 
-    private protected override long TensorBytes => _state.Canonical.Bytes;
-
-    public override string Sha256() => State.Canonical.Sha256(Updates);
+    public override string Sha256() => EnsureState().Canonical.Sha256(Updates);
 
     /// <summary>
     /// Returns to the last complete step, for a GPU that has run short of memory and can't finish the current one. Returns true if the replica then
     /// has trained steps that it hasn't loaded from a checkpoint.
     /// </summary>
-    public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.History.HasUpdates;
+    public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.ReadHistory().HasUpdates;
 
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
         TorchRuntime.EnterThread();
-        var steps = new StepRunner(State, run.Communicator, run.ActivationMemory);
+        var steps = new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory);
         if (run.UsesGraphs)
         {
             steps.UseGraphs(Config.Steps, run.GraphTested);
@@ -88,7 +67,20 @@ public sealed class BuiltInReplica : Replica
         return steps;
     }
 
-    internal override IReadOnlyList<string> ListNonFinite() => State.ListNonFinite();
+    /// <summary>Returns the state. If it has no weights yet, draws the initial ones first.</summary>
+    internal TrainingState EnsureState()
+    {
+        if (!_isFilled)
+        {
+            Reset();
+        }
+
+        return _state;
+    }
+
+    internal override TrainingHistory ReadHistory() => _state.ReadHistory();
+
+    internal override IReadOnlyList<string> ListNonFinite() => EnsureState().ListNonFinite();
 
     /// <remarks>If a step reads several rows for one position, their names are joined with a plus sign.</remarks>
     internal override IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
@@ -99,13 +91,13 @@ public sealed class BuiltInReplica : Replica
         ];
 
     internal override Finding Examine(SkippedUpdate skip, Deadline deadline) =>
-        BuiltInExperiments.Examine(State, skip, deadline);
+        BuiltInExperiments.Examine(EnsureState(), skip, deadline);
 
     internal override ICheckpointContent Copy()
     {
         TorchRuntime.EnterThread();
-        var copy = new StateCopy(State);
-        copy.CopyFrom(State);
+        var copy = new StateCopy(EnsureState());
+        copy.CopyFrom(EnsureState());
         return copy;
     }
 
@@ -120,7 +112,7 @@ public sealed class BuiltInReplica : Replica
         var task = _state.Task;
         if (checkpoint is null)
         {
-            return ComputeResult(() => use(new BuiltInSampler(task, State.Generating) { Printed = Printed }));
+            return ComputeResult(() => use(new BuiltInSampler(task, EnsureState().Generating) { Printed = Printed }));
         }
 
         List<FlatTensors> weights = [];
@@ -145,6 +137,10 @@ public sealed class BuiltInReplica : Replica
 
     internal override void ThrowIfUnreliable() => Device.ThrowIfRunShort();
 
+    private protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
+
+    private protected override long CountTensorBytes() => _state.Canonical.Bytes;
+
     private protected override void ResetTensors()
     {
         TorchRuntime.EnterThread();
@@ -167,16 +163,16 @@ public sealed class BuiltInReplica : Replica
         new BuiltInSource(folder, origin, Config, Dataset).CopyTo(_state);
 
     private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>
-        State.Canonical.Weights.Encode().Concat(State.Canonical.Moments.Encode());
+        EnsureState().Canonical.Weights.Encode().Concat(EnsureState().Canonical.Moments.Encode());
 
     private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {
-        transfer.CheckLength(TensorBytes);
+        transfer.CheckLength(CountTensorBytes());
         StateTrailer trailer = null!;
         Overwrite(state =>
         {
             state.Read(transfer.Source, transfer.Updates, transfer.Sha256);
-            trailer = transfer.ReadTrailer(TensorBytes);
+            trailer = transfer.ReadTrailer(CountTensorBytes());
         });
         _state.SetProgress(transfer.Updates, trailer.History);
         return trailer;

@@ -78,17 +78,6 @@ internal sealed class TrainingState : IDisposable
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
 
-    /// <inheritdoc cref="Replica.History"/>
-    public TrainingHistory History
-    {
-        get
-        {
-            var history = _journal.Read();
-            return history with { Timeline = _timeline with { AdamCounts = ListCounts(history.Skips) } };
-        }
-        set => _journal.Replace(value);
-    }
-
     /// <inheritdoc cref="Replica.KnownSkips"/>
     public SkipHistory KnownSkips => _journal.KnownSkips;
 
@@ -215,6 +204,15 @@ internal sealed class TrainingState : IDisposable
 
         SetProgress(0, TrainingHistory.Empty);
     }
+
+    /// <inheritdoc cref="Replica.ReadHistory"/>
+    public TrainingHistory ReadHistory()
+    {
+        var history = _journal.Read();
+        return history with { Timeline = _timeline with { AdamCounts = ListCounts(history.Skips) } };
+    }
+
+    public void ReplaceHistory(TrainingHistory history) => _journal.Replace(history);
 
     /// <summary>Sets the number of updates and their history, after all tensors were overwritten.</summary>
     public void SetProgress(long updates, TrainingHistory history)

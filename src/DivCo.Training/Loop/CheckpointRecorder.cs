@@ -68,7 +68,7 @@ internal sealed class CheckpointRecorder : IDisposable
         var start = Stopwatch.GetTimestamp();
         Flush(abort);
         var copy = _run.Replica.Copy();
-        var history = _run.Replica.History;
+        var history = _run.Replica.ReadHistory();
         var waited = Stopwatch.GetElapsedTime(start);
         Waited += waited;
         TrainingTelemetry.CheckpointWaits.Record(waited.TotalSeconds, _device);

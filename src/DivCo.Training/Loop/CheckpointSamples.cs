@@ -14,15 +14,19 @@ internal delegate (byte[] Png, IReadOnlyList<MetricSet> Sets) FinishSamples();
 internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cancel) : IDisposable
 {
     private OwnMetrics? _ownMetrics;
+    private Judge? _judge;
 
     private bool IsFirst => run.Communicator.Rank == 0;
-
-    private Judge Judge => field ??= OpenJudge();
 
     /// <summary>Makes the samples of a saved checkpoint without the other ranks, on any thread.</summary>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
     public FinishSamples MakeAlone(WrittenCheckpoint checkpoint) =>
-        run.Replica.UseSampler(checkpoint, Judge.Example, sampler => Make(sampler, checkpoint.Manifest.Step), cancel);
+        run.Replica.UseSampler(
+            checkpoint,
+            EnsureJudge().ReadExample(),
+            sampler => Make(sampler, checkpoint.Manifest.Step),
+            cancel
+        );
 
     /// <summary>Makes the samples of the current state, after all earlier results. All ranks must call it between the same two steps.</summary>
     /// <returns>A function that only rank 0 may use.</returns>
@@ -30,7 +34,7 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
     public FinishSamples? MakeTogether(PauseExchange exchange)
     {
         exchange.WaitForResults(unfinished: 0, cancel);
-        return run.Replica.UseSampler(checkpoint: null, Judge.Example, Use, cancel);
+        return run.Replica.UseSampler(checkpoint: null, EnsureJudge().ReadExample(), Use, cancel);
 
         FinishSamples? Use(Sampler own) => Share(own, exchange) is { } sampler ? Make(sampler, run.Replica.Step) : null;
     }
@@ -39,7 +43,7 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
     public FinishSamples? MakeStartTogether(PauseExchange exchange, int step)
     {
         exchange.WaitForResults(unfinished: 0, cancel);
-        return run.Replica.UseStartSampler(Judge.Example, Use, cancel);
+        return run.Replica.UseStartSampler(EnsureJudge().ReadExample(), Use, cancel);
 
         FinishSamples? Use(Sampler own) =>
             Share(own, exchange) is { Probe.HasSample: true } sampler ? Make(sampler, step) : null;
@@ -64,12 +68,14 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
         var inputs = new
         {
             probe,
-            Judge.RowCount,
+            EnsureJudge().RowCount,
             run.GetHeldOut(cancel)?.Sha256,
         };
         var own = SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(inputs));
         return exchange.Gather(own).All(other => other.SequenceEqual(own));
     }
+
+    private Judge EnsureJudge() => _judge ??= OpenJudge();
 
     private Judge OpenJudge()
     {
@@ -80,13 +86,13 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
     private FinishSamples Make(Sampler sampler, int step)
     {
         var config = run.Replica.Config;
-        var draw = Judge.PreparePicture(sampler, config);
-        var judge = Judge.PrepareMetrics(sampler, seed: 0, RowLimit.For(config, step));
+        var draw = EnsureJudge().PreparePicture(sampler, config);
+        var judge = EnsureJudge().PrepareMetrics(sampler, seed: 0, RowLimit.For(config, step));
         List<MetricSet> own = [];
         if (config.Metrics.Count > 0 && sampler.Probe.HasImage)
         {
             _ownMetrics ??= IsFirst ? new(config.Metrics, sampler.Features.Host) : null;
-            own.Add(Judge.MeasureOwn(sampler, _ownMetrics));
+            own.Add(EnsureJudge().MeasureOwn(sampler, _ownMetrics));
         }
 
         return () =>

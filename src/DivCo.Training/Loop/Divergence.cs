@@ -15,7 +15,7 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
     public static Divergence? Find(Replica replica, bool checksState)
     {
         var isLast = replica.Step >= replica.Config.Steps;
-        var excess = SkipLimit.FindExcess(replica.History.Skips, isLast ? replica.Config.Steps : null);
+        var excess = SkipLimit.FindExcess(replica.ReadHistory().Skips, isLast ? replica.Config.Steps : null);
 
         // Weights that aren't finite cause skips, so they are the better reason.
         if ((checksState || excess is not null || MayBeSpoiled(replica)) && replica.ListNonFinite() is [_, ..] names)
@@ -56,7 +56,7 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
             return false;
         }
 
-        var history = replica.History;
+        var history = replica.ReadHistory();
         var hasSkipped = history.Skips.Recent.Any(skip => skip.Step > replica.Step - SkipLimit.CheckEvery);
         return hasSkipped || !history.Losses.Values.All(double.IsFinite);
     }

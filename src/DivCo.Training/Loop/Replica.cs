@@ -44,9 +44,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Number of completed steps.</summary>
     public int Step => (int)(Updates / UpdatesPerStep);
 
-    /// <summary>Number of bytes that <see cref="Encode"/> would return now.</summary>
-    public long StateBytes => TensorBytes + Trailer.Encode().Length;
-
     /// <summary>
     /// The trial's last reports before the current state, oldest first. Every rank keeps them and sends them with the state, so the next
     /// rank 0 can deliver them again. Loading a checkpoint clears them.
@@ -77,10 +74,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
     internal TimeSpan UnsavedTime { get; set; }
 
-    /// <summary>The numbers of all updates so far. Reading them waits for a GPU that has new ones.</summary>
-    internal abstract TrainingHistory History { get; set; }
-
-    /// <summary>The skips that are known without waiting. Those of a GPU arrive when <see cref="History"/> is read.</summary>
+    /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
     internal abstract SkipHistory KnownSkips { get; }
 
     /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
@@ -105,11 +99,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private protected virtual bool HasFailedAudit => false;
 
     private protected abstract int UpdatesPerStep { get; }
-
-    /// <summary>Number of bytes that <see cref="EncodeTensors"/> would return now.</summary>
-    private protected abstract long TensorBytes { get; }
-
-    private StateTrailer Trailer => new(History, RecentReports, IsInexact);
 
     /// <summary>
     /// Returns a SHA-256 over all tensors of the state and the number of updates, in lower-case hexadecimal digits. Workers of a trial with the same
@@ -183,15 +172,18 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         return TakeTensors(folder, origin);
     }
 
+    /// <summary>Returns the number of bytes that <see cref="Encode"/> would return now. That may copy the state from a child.</summary>
+    public long CountStateBytes() => CountTensorBytes() + EncodeTrailer().Length;
+
     /// <summary>
-    /// Returns <see cref="StateBytes"/> bytes in pieces: the two files of a checkpoint's tensors, then the newest losses and reports. Each piece is
+    /// Returns <see cref="CountStateBytes"/> bytes in pieces: the two files of a checkpoint's tensors, then the newest losses and reports. Each piece is
     /// copied when it's taken, and is valid until the next one is. The replica must not change meanwhile.
     /// </summary>
-    public IEnumerable<ReadOnlyMemory<byte>> Encode() => EncodeTensors().Append(Trailer.Encode());
+    public IEnumerable<ReadOnlyMemory<byte>> Encode() => EncodeTensors().Append(EncodeTrailer());
 
     /// <summary>Reads the state of another replica of the trial from a stream, and replaces this replica's state with it.</summary>
     /// <param name="source">The stream, which ends with the state.</param>
-    /// <param name="bytes">The other replica's <see cref="StateBytes"/>.</param>
+    /// <param name="bytes">The other replica's <see cref="CountStateBytes"/>.</param>
     /// <param name="updates">The other replica's <see cref="Updates"/>.</param>
     /// <param name="sha256">The other replica's <see cref="Sha256"/>.</param>
     /// <param name="abort">Checked after the last byte. A stream that blocks must check the token itself.</param>
@@ -220,10 +212,13 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         GC.SuppressFinalize(this);
     }
 
+    /// <summary>Returns the numbers of all updates so far. Waits for a GPU that has new ones.</summary>
+    internal abstract TrainingHistory ReadHistory();
+
     internal void AddReport(StepReport report)
     {
         RecentReports = [.. RecentReports.TakeLast(StateTrailer.CountFitting(report, MaxReports) - 1), report];
-        History = History.AfterReport();
+        ReplaceHistory(ReadHistory().AfterReport());
     }
 
     /// <summary>Returns the names of the state's tensors that have a NaN or an infinity. Call it between two steps.</summary>
@@ -338,6 +333,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
             + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
     }
 
+    private protected abstract void ReplaceHistory(TrainingHistory history);
+
+    /// <summary>Returns the number of bytes that <see cref="EncodeTensors"/> would return now.</summary>
+    private protected abstract long CountTensorBytes();
+
     private protected abstract void ResetTensors();
 
     /// <inheritdoc cref="Load" path="/exception"/>
@@ -358,4 +358,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private protected abstract StateTrailer ReceiveTensors(StateTransfer transfer);
 
     private protected abstract void FreeDevice();
+
+    private byte[] EncodeTrailer() => new StateTrailer(ReadHistory(), RecentReports, IsInexact).Encode();
 }

@@ -21,8 +21,8 @@ internal sealed class ReportedMetrics(
     private long _elapsed;
     private int _steps;
 
-    /// <summary>The current metrics. Waits until the newest losses are computed.</summary>
-    public IReadOnlyDictionary<string, double> Latest =>
+    /// <summary>Returns the current metrics. Waits until the newest losses are computed.</summary>
+    public IReadOnlyDictionary<string, double> ReadLatest() =>
         new SortedDictionary<string, double>(
             losses().Concat(_pace is { } pace ? [new(MetricNames.SamplesPerS, pace)] : []).ToDictionary(),
             StringComparer.Ordinal

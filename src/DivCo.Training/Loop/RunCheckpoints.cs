@@ -104,7 +104,7 @@ internal sealed class RunCheckpoints(
     {
         if (due.Checkpoint)
         {
-            var saved = recorder?.Save(metrics.Latest, abort);
+            var saved = recorder?.Save(metrics.ReadLatest(), abort);
             Replica.UnsavedTime = TimeSpan.Zero;
             Measure(saved, due.IsLast);
             exchange.WaitForResults(Replica.ResultsBacklog, abort);
@@ -163,7 +163,7 @@ internal sealed class RunCheckpoints(
         Replica.UnsavedTime = TimeSpan.Zero;
         if (run.IsFirstRank && !hasDiverged)
         {
-            results!.ReportWithoutSamples(recorder!.Save(metrics.Latest, abort));
+            results!.ReportWithoutSamples(recorder!.Save(metrics.ReadLatest(), abort));
         }
     }
 
@@ -186,7 +186,8 @@ internal sealed class RunCheckpoints(
     private Task<WrittenCheckpoint?>? SaveIfMissing(List<WrittenCheckpoint> found)
     {
         var step = Replica.Step;
-        var isDue = Replica.IsBetweenSteps && Replica.History.HasUpdates && step % Replica.Config.CheckpointEvery == 0;
+        var isDue =
+            Replica.IsBetweenSteps && Replica.ReadHistory().HasUpdates && step % Replica.Config.CheckpointEvery == 0;
 
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
         var isMissing = step == run.LastStep || (isDue && found.TrueForAll(one => one.Manifest.Step < step));
@@ -200,7 +201,7 @@ internal sealed class RunCheckpoints(
             throw Replica.Explainer.Explain(run, divergence, abort);
         }
 
-        return recorder!.Save(Replica.History.ListMetrics(), abort);
+        return recorder!.Save(Replica.ReadHistory().ListMetrics(), abort);
     }
 
     private void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)

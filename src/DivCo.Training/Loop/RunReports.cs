@@ -12,7 +12,7 @@ internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics, StepT
         }
 
         var replica = run.Replica;
-        var all = metrics.Latest.Concat(replica.History.ListDiagnostics()).ToDictionary();
+        var all = metrics.ReadLatest().Concat(replica.ReadHistory().ListDiagnostics()).ToDictionary();
         var report = new StepReport(replica.Step, new SortedDictionary<string, double>(all, StringComparer.Ordinal));
         replica.AddReport(report);
         metrics.RestartPace();

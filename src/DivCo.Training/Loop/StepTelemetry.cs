@@ -41,7 +41,7 @@ internal sealed class StepTelemetry : IDisposable
         _hiddenExchange = hiddenExchange;
         _checkpointWait = checkpointWait;
         _first = run.Replica.Step;
-        _skips = run.Replica.History.Skips.Total;
+        _skips = run.Replica.ReadHistory().Skips.Total;
         var communicator = run.Communicator;
         _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
         _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");

@@ -81,7 +81,7 @@ public static class TrainingLoop
         Task<WrittenCheckpoint?> saved;
         using (var recorder = new CheckpointRecorder(run))
         {
-            saved = recorder.Save(replica.History.ListMetrics(), CancellationToken.None);
+            saved = recorder.Save(replica.ReadHistory().ListMetrics(), CancellationToken.None);
         }
 
         return saved.GetAwaiter().GetResult()!;
@@ -96,7 +96,7 @@ public static class TrainingLoop
     {
         using var runner = run.Replica.OpenSteps(run);
         var exchange = new PauseExchange(run, results);
-        var metrics = new ReportedMetrics(run.Replica.Config.BatchSize, () => run.Replica.History.ListMetrics());
+        var metrics = new ReportedMetrics(run.Replica.Config.BatchSize, () => run.Replica.ReadHistory().ListMetrics());
         using var checkpoints = new RunCheckpoints(run, recorder, results, metrics, exchange, abort);
         checkpoints.PrepareEvaluation();
         using var telemetry = new StepTelemetry(

@@ -90,7 +90,12 @@ public sealed class Recomputation(
 
                 // A proof rehearses the next step, which may be the one that fails.
                 copy = replica.CopyWithoutProof();
-                facts = CheckpointRecorder.Describe(run, copy, replica.History.ListMetrics(), replica.History);
+                facts = CheckpointRecorder.Describe(
+                    run,
+                    copy,
+                    replica.ReadHistory().ListMetrics(),
+                    replica.ReadHistory()
+                );
             });
             replica.ThrowIfUnreliable();
             var (folder, approximation) = choose();
@@ -109,7 +114,7 @@ public sealed class Recomputation(
     {
         try
         {
-            Run(replica.Step + 1, _ => recording.End(((PythonReplica)replica).Files));
+            Run(replica.Step + 1, _ => recording.End(((PythonReplica)replica).FetchFiles()));
         }
         catch (ChildException e) when (e.IsCodeError && recording.IsInStep)
         {
@@ -193,7 +198,7 @@ public sealed class Recomputation(
 
     private void CompareLosses(StepReport report)
     {
-        foreach (var (name, loss) in replica.History.Losses)
+        foreach (var (name, loss) in replica.ReadHistory().Losses)
         {
             if (report.Metrics.TryGetValue(name, out var trained) && !trained.Equals(loss))
             {

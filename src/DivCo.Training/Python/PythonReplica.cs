@@ -69,15 +69,6 @@ public sealed class PythonReplica : Replica
     /// <summary>The checksums of the rehearsal from the initial weights.</summary>
     internal StateProof FirstProof => _state.Probe.Proof;
 
-    /// <inheritdoc cref="PythonState.Files"/>
-    internal StateFiles Files => _state.Files;
-
-    internal override TrainingHistory History
-    {
-        get => _state.History;
-        set => _state.History = value;
-    }
-
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
     /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before a method that could change those.</summary>
@@ -95,8 +86,6 @@ public sealed class PythonReplica : Replica
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
     private protected override int UpdatesPerStep => PythonStepFields.MaxUpdates;
-
-    private protected override long TensorBytes => _state.Files.Bytes;
 
     /// <summary>
     /// Repeats the first rehearsal in a new child if a library has read a clock in it, because no audit sees a choice that lasts as long as its
@@ -132,8 +121,8 @@ public sealed class PythonReplica : Replica
         {
             // The files leave out large frozen tensors, so nothing may change those in the meantime.
             var frozen = _state.ListFrozen();
-            var isComplete = !frozen.Keys.Except(Files.Weights.Entries.Select(entry => entry.Name)).Any();
-            _start = isComplete || ResultsBacklog > 0 ? new(frozen, Files.Share(), Sha256()) : null;
+            var isComplete = !frozen.Keys.Except(FetchFiles().Weights.Entries.Select(entry => entry.Name)).Any();
+            _start = isComplete || ResultsBacklog > 0 ? new(frozen, FetchFiles().Share(), Sha256()) : null;
         }
 
         return _start is not null;
@@ -166,6 +155,11 @@ public sealed class PythonReplica : Replica
         new PythonStepRunner(_state, run.Communicator, run.Route);
 
     internal override void Audit(CancellationToken abort) => _state.Audit(mayTrain: false, abort);
+
+    /// <inheritdoc cref="PythonState.FetchFiles"/>
+    internal StateFiles FetchFiles() => _state.FetchFiles();
+
+    internal override TrainingHistory ReadHistory() => _state.ReadHistory();
 
     internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
 
@@ -252,7 +246,7 @@ public sealed class PythonReplica : Replica
     )
     {
         using var files = checkpoint is null
-            ? PythonStepCheckpoint.Share(Step, _state.ListFrozen(), Files)
+            ? PythonStepCheckpoint.Share(Step, _state.ListFrozen(), FetchFiles())
             : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
         return checkpoint is null ? _state.LendFiles(Use, abort) : Use();
 
@@ -284,6 +278,10 @@ public sealed class PythonReplica : Replica
         _start?.Files.Dispose();
         _start = null;
     }
+
+    private protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
+
+    private protected override long CountTensorBytes() => _state.FetchFiles().Bytes;
 
     private protected override void ResetTensors()
     {
@@ -354,7 +352,7 @@ public sealed class PythonReplica : Replica
     private protected override string TakeTensors(string folder, string origin) =>
         new PythonSource(folder, origin, Config, Dataset).CopyTo(_state);
 
-    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Files.Encode();
+    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.FetchFiles().Encode();
 
     private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {

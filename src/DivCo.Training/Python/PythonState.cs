@@ -24,7 +24,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>False for an inexact step, and for a replay: an audit would raise the step's error before its update is recorded.</summary>
     private readonly bool _isAudited;
 
-    /// <summary>True on a GPU: the child makes no copy of its state, and <see cref="Files"/> may be those of another worker.</summary>
+    /// <summary>True on a GPU: the child makes no copy of its state, and its files may be those of another worker.</summary>
     private readonly bool _sharesCopies;
     private TrainingHistory _history = TrainingHistory.Empty;
 
@@ -135,51 +135,49 @@ internal sealed class PythonState : IDisposable
     /// <summary>Positions of the updates that the current step still has to run.</summary>
     public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
 
-    /// <summary>The numbers of all updates so far. Reading them may wait for the child.</summary>
-    public TrainingHistory History
-    {
-        get
-        {
-            if (_pending.Count > 0)
-            {
-                using var loan = Python.Borrow(CancellationToken.None);
-                ReadPendingRecords();
-            }
-
-            return _history with
-            {
-                Timeline = Schedule.Describe(Config.Steps),
-            };
-        }
-        set => _history = value;
-    }
-
     /// <inheritdoc cref="Replica.KnownSkips"/>
     public SkipHistory KnownSkips => _history.Skips;
 
     /// <summary>The latest norms and rates that are known without waiting for the child, by metric name.</summary>
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
-    /// <summary>The current state as files. They are valid until the state changes. Other threads may read them once this thread has.</summary>
-    public StateFiles Files => _files ?? Save();
-
     /// <summary>True if the schedule has an audit before the next update.</summary>
     public bool IsAuditDue => _isAudited && Next == 0 && Schedule.IsAudited(Step, Batches.StepsPerEpoch);
 
     private bool IsLast => Step >= Config.Steps;
 
-    /// <summary>Returns the checksums of the tensors that the training hasn't changed. <see cref="Files"/> may lack them.</summary>
-    public IReadOnlyDictionary<string, string> ListFrozen()
+    /// <summary>Returns the numbers of all updates so far. May wait for the child.</summary>
+    public TrainingHistory ReadHistory()
     {
-        _ = _listed is null ? Save() : Files;
-        return _listed!.Frozen;
+        if (_pending.Count > 0)
+        {
+            using var loan = Python.Borrow(CancellationToken.None);
+            ReadPendingRecords();
+        }
+
+        return _history with
+        {
+            Timeline = Schedule.Describe(Config.Steps),
+        };
     }
+
+    public void ReplaceHistory(TrainingHistory history) => _history = history;
+
+    /// <summary>Returns the current state as files, which are valid until it changes. The first call after an update copies all of it from the child.</summary>
+    /// <remarks>Other threads may call it once this thread has.</remarks>
+    public StateFiles FetchFiles() => _files ?? EnsureSaved().Files;
+
+    /// <summary>Returns the checksums of the tensors that the training hasn't changed. The files may lack them.</summary>
+    public IReadOnlyDictionary<string, string> ListFrozen() => EnsureSaved().Listed.Frozen;
 
     /// <summary>Returns those of a loaded checkpoint's frozen tensors that have replaced other values from the step's code.</summary>
     public List<string> ListOverwritten(PythonStepOutline loaded)
     {
-        var unchanged = ListFrozen();
-        return [.. _listed!.Weights.Select(tensor => tensor.Name).Intersect(loaded.Frozen.Keys).Except(unchanged.Keys)];
+        var listed = EnsureSaved().Listed;
+        return
+        [
+            .. listed.Weights.Select(tensor => tensor.Name).Intersect(loaded.Frozen.Keys).Except(listed.Frozen.Keys),
+        ];
     }
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
@@ -193,12 +191,13 @@ internal sealed class PythonState : IDisposable
     /// <remarks>Workers that load or receive this state find its files by the hash.</remarks>
     public string Sha256()
     {
-        var sha256 = Files.Sha256(Updates);
-        Copies.Add(sha256, Files);
+        var files = FetchFiles();
+        var sha256 = files.Sha256(Updates);
+        Copies.Add(sha256, files);
         return sha256;
     }
 
-    /// <summary>Runs a rehearsal or a measurement, which a GPU's child undoes with <see cref="Files"/>. Call it on the device's thread.</summary>
+    /// <summary>Runs a rehearsal or a measurement, which a GPU's child undoes with the state's files. Call it on the device's thread.</summary>
     public T LendFiles<T>(Func<T> use, CancellationToken abort)
     {
         using var loan = Python.Borrow(abort);
@@ -207,7 +206,7 @@ internal sealed class PythonState : IDisposable
             return use();
         }
 
-        var files = _listed is null ? Save() : Files;
+        var files = EnsureSaved().Files;
         Python.Child.Call(
             new StateRole.LendCopy(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries)
         );
@@ -305,10 +304,10 @@ internal sealed class PythonState : IDisposable
     public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
     {
         var proof = proves && Config.Step!.IsExact && !HasFailedAudit ? _proof ?? Prove(IsLast) : _proof;
-        var files = _listed is null ? Save() : Files;
+        var (files, listed) = EnsureSaved();
         var outline = new PythonStepOutline(
-            _listed!.Frozen,
-            _listed.Keys,
+            listed.Frozen,
+            listed.Keys,
             Definition.Versions,
             Definition.Rows?.Fingerprint,
             proof is null ? null : PythonStepOutline.ListParts(proof)
@@ -319,9 +318,9 @@ internal sealed class PythonState : IDisposable
             Carried = Python.Carried,
             Row = Probe.Row,
             Inputs = Inputs,
-            Attributes = _listed.Attributes,
+            Attributes = listed.Attributes,
             Numbers = Definition.ListNumbers(),
-            HasDeclaredState = _listed.HasDeclaredState,
+            HasDeclaredState = listed.HasDeclaredState,
             Starts = Definition.ListStarts(),
             Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
         };
@@ -499,8 +498,14 @@ internal sealed class PythonState : IDisposable
         return _inspected;
     }
 
-    private StateFiles Save()
+    /// <summary>Returns the files that the child would write now, and its list of them. Copies them from the child, unless that's done.</summary>
+    private (StateFiles Files, ListedState Listed) EnsureSaved()
     {
+        if (_listed is not null)
+        {
+            return (_files!, _listed);
+        }
+
         using var loan = Python.Borrow(CancellationToken.None);
         ReadPendingRecords();
         var key = _sharesCopies ? $"{Updates} {Inspect().Checksum}" : null;
@@ -517,7 +522,7 @@ internal sealed class PythonState : IDisposable
         }
 
         _listed = listed;
-        return _files;
+        return (_files, listed);
 
         StateFiles Download()
         {

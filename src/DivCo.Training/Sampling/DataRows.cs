@@ -51,14 +51,11 @@ public sealed class DataRows
 
     public int Count { get; }
 
-    /// <summary>The axes along which whole rows differ from the training's. Null if they don't.</summary>
-    public RowGrid? Grid => _grid.Value;
-
     /// <summary>Null for the rows of a Python step's Dataset.</summary>
     internal Dataset? Dataset { get; }
 
-    /// <summary>True if the source doesn't crop its rows to the training's size itself.</summary>
-    private bool NeedsCut => Dataset is null && Grid is not null;
+    /// <summary>Returns the axes along which whole rows differ from the training's. Null if they don't. The first call reads many rows.</summary>
+    public RowGrid? FindGrid() => _grid.Value;
 
     public DataRow Get(int index)
     {
@@ -67,7 +64,7 @@ public sealed class DataRows
             Read = () => Read([index], names: null)[0],
             FindFile = () => FindFile(index),
             Place = Dataset is null ? (index, _isHeldOut) : null,
-            IsCut = NeedsCut,
+            IsCut = FindCutGrid() is not null,
         };
         if (Dataset is not LabelledImages { Conditions: > 1 } images)
         {
@@ -104,7 +101,8 @@ public sealed class DataRows
     /// <exception cref="ChildException">A row of a Dataset can't be read.</exception>
     internal List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names)
     {
-        if (!NeedsCut || names?.All(name => Grid!.Find(name) is null) == true)
+        var grid = FindCutGrid();
+        if (grid is null || names?.All(name => grid.Find(name) is null) == true)
         {
             return _read(indexes, names);
         }
@@ -113,7 +111,7 @@ public sealed class DataRows
 
         IReadOnlyList<RowTensor> Cut(int index)
         {
-            var middle = Grid!.CutMiddle(ReadWhole(index), Grid.Tensors[0].Field.Name, Grid.Crop);
+            var middle = grid.CutMiddle(ReadWhole(index), grid.Tensors[0].Field.Name, grid.Crop);
             return [.. middle.Where(tensor => names?.Contains(tensor.Field.Name) ?? true)];
         }
     }
@@ -211,4 +209,7 @@ public sealed class DataRows
             ImageDomains => null,
             _ => Dataset.FindFile(0, index),
         };
+
+    /// <summary>Returns null if the source crops its rows to the training's size itself, or if they have that size.</summary>
+    private RowGrid? FindCutGrid() => Dataset is null ? FindGrid() : null;
 }

@@ -187,8 +187,8 @@ public sealed class EvaluatorTests : IDisposable
 
     private static TrainingSnapshot Snapshot(BuiltInReplica replica)
     {
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         return copy.ToSnapshot();
     }
 

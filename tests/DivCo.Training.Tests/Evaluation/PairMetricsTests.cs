@@ -161,8 +161,8 @@ public sealed class PairMetricsTests : IDisposable
     {
         var modes = (Training: Modes.Create(32, 1), Test: Modes.Create(32, 1, Split.Test));
         using var replica = new BuiltInReplica(TestTrials.Config(), modes.Training, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         using var model = new TrainedModel(
             TestTrials.Config(),
             modes.Test,

@@ -145,8 +145,8 @@ public sealed class RealRowTests : IDisposable
             new BatchRunner(1, TestContext.Current.CancellationToken)
         );
         using var replica = new BuiltInReplica(config, training, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         using var model = new TrainedModel(
             config,
             test,

@@ -33,7 +33,7 @@ public sealed class TrialMemoryTests
         foreach (var (config, data) in trials)
         {
             using var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
-            Assert.InRange((double)TrialMemory.Estimate(config).StateBytes / replica.StateBytes, 0.8, 1);
+            Assert.InRange((double)TrialMemory.Estimate(config).StateBytes / replica.CountStateBytes(), 0.8, 1);
         }
     }
 

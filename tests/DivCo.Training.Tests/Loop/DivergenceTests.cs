@@ -100,7 +100,7 @@ public sealed class DivergenceTests
             if (communicator.Rank == 1)
             {
                 using var scope = torch.NewDisposeScope();
-                replica.State.Moments.Last().Tensors.Buffer.narrow(0, 0, 1).fill_(Layers.One);
+                replica.EnsureState().Moments.Last().Tensors.Buffer.narrow(0, 0, 1).fill_(Layers.One);
             }
 
             run = run with { EndsAfter = null };
@@ -115,7 +115,7 @@ public sealed class DivergenceTests
     /// <summary>Makes the last element of a tensor infinite.</summary>
     private static void Spoil(BuiltInReplica replica, string name, string suffix)
     {
-        var groups = replica.State.Weights.Concat(replica.State.Moments);
+        var groups = replica.EnsureState().Weights.Concat(replica.EnsureState().Moments);
         var (tensors, _) = groups.Single(group => group.Suffix == suffix && group.Tensors.Constants.ContainsKey(name));
         TensorMemory.Floats(tensors.Constants[name])[^1] = float.PositiveInfinity;
     }

@@ -42,7 +42,7 @@ public sealed class ReplicaTests
         using var replica = folder.Replica(_config);
         Advance(folder, replica, updates: 1);
         var before = replica.Sha256();
-        foreach (var tensors in Groups(replica.State))
+        foreach (var tensors in Groups(replica.EnsureState()))
         {
             var values = tensors.ValuesOf(tensors.Layout.Tensors.Count - 1);
             var value = values[^1];
@@ -60,7 +60,7 @@ public sealed class ReplicaTests
         using var folder = new TrainingFolder();
         using var replica = folder.Replica(_config);
         Advance(folder, replica, updates: 2);
-        var snapshot = TrainingStateTests.Snapshot(replica.State);
+        var snapshot = TrainingStateTests.Snapshot(replica.EnsureState());
         var lines = $"weights={Hash(snapshot.Weights)}\noptimizer={Hash(snapshot.Moments)}\nstep=2\n";
         Assert.Equal(Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(lines))), replica.Sha256());
 
@@ -84,8 +84,8 @@ public sealed class ReplicaTests
             loaded.Load(folder.Checkpoints, folder.Written[^1].Path, TrainingFolder.TrialHash)
         );
         Assert.Equal((trained.Updates, trained.Sha256()), (loaded.Updates, loaded.Sha256()));
-        Assert.Equal(["loss_adv", "loss_contra", "loss_d", "loss_g"], loaded.History.Losses.Keys);
-        Assert.Equal(trained.History.Losses, loaded.History.Losses);
+        Assert.Equal(["loss_adv", "loss_contra", "loss_d", "loss_g"], loaded.ReadHistory().Losses.Keys);
+        Assert.Equal(trained.ReadHistory().Losses, loaded.ReadHistory().Losses);
     }
 
     [Fact]
@@ -98,10 +98,10 @@ public sealed class ReplicaTests
         Advance(folder, joiner, updates: 1);
 
         var sent = Sent(source);
-        Assert.Equal(source.StateBytes, sent.Length);
+        Assert.Equal(source.CountStateBytes(), sent.Length);
         joiner.Receive(new MemoryStream(sent), sent.Length, 3, source.Sha256(), Cancellation);
         Assert.Equal((3L, source.Sha256()), (joiner.Updates, joiner.Sha256()));
-        Assert.Equal(source.History.Losses, joiner.History.Losses);
+        Assert.Equal(source.ReadHistory().Losses, joiner.ReadHistory().Losses);
         Assert.Equal(sent, Sent(joiner));
     }
 
@@ -217,7 +217,7 @@ public sealed class ReplicaTests
         using var abort = new CancellationTokenSource();
         using var stream = new AbortingStream(Sent(source), abort);
         Assert.Throws<OperationCanceledException>(() =>
-            receiver.Receive(stream, source.StateBytes, 1, source.Sha256(), abort.Token)
+            receiver.Receive(stream, source.CountStateBytes(), 1, source.Sha256(), abort.Token)
         );
         Assert.Equal((0L, before), (receiver.Updates, receiver.Sha256()));
     }
@@ -246,7 +246,7 @@ public sealed class ReplicaTests
         var moments = File.ReadAllBytes(Path.Combine(checkpoint, "optimizer.safetensors"));
         moments[^1] ^= 1;
         File.WriteAllBytes(Path.Combine(checkpoint, "optimizer.safetensors"), moments);
-        sent[source.State.Canonical.Bytes - 1] ^= 1;
+        sent[source.EnsureState().Canonical.Bytes - 1] ^= 1;
 
         var error = Assert.Throws<CheckpointException>(() =>
             receiver.Load(folder.Checkpoints, checkpoint, TrainingFolder.TrialHash)

@@ -13,10 +13,10 @@ public sealed class ReportedMetricsTests
         var metrics = new ReportedMetrics(batchSize: 32, () => new Dictionary<string, double>(), Now);
         Step(metrics, from: 10, to: 12);
         Step(metrics, from: 40, to: 42); // a checkpoint took the 28 s between these steps
-        Assert.Equal(16, metrics.Latest["samples_per_s"], 1e-9);
+        Assert.Equal(16, metrics.ReadLatest()["samples_per_s"], 1e-9);
         metrics.RestartPace();
         Step(metrics, from: 100, to: 101);
-        Assert.Equal(32, metrics.Latest["samples_per_s"], 1e-9);
+        Assert.Equal(32, metrics.ReadLatest()["samples_per_s"], 1e-9);
     }
 
     /// <summary>The host takes 0.1 s to queue a step, and the GPU takes 2 s to compute it.</summary>
@@ -45,7 +45,7 @@ public sealed class ReportedMetricsTests
             metrics.EndStep(isRead: step == steps);
         }
 
-        Assert.InRange(metrics.Latest["samples_per_s"], 32 / (Asking + Computing) - 1e-9, 32 / Computing);
+        Assert.InRange(metrics.ReadLatest()["samples_per_s"], 32 / (Asking + Computing) - 1e-9, 32 / Computing);
     }
 
     private long Now() => (long)(_seconds * Stopwatch.Frequency);

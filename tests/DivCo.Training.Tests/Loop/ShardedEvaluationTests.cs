@@ -137,8 +137,8 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         using var folder = new TrainingFolder();
         Run(folder, 1);
         using var replica = folder.Replica(_config with { Steps = 8 }, folder.Written[1].Path);
-        Assert.DoesNotContain(replica.History.Losses.Keys, MetricNames.Evaluated.Contains);
-        Assert.Contains("loss_g", replica.History.Losses.Keys);
+        Assert.DoesNotContain(replica.ReadHistory().Losses.Keys, MetricNames.Evaluated.Contains);
+        Assert.Contains("loss_g", replica.ReadHistory().Losses.Keys);
     }
 
     [Fact]

@@ -45,7 +45,7 @@ public sealed class SharedSamplerTests
         {
             using var replica = folder.Replica(TestTrials.Config(4));
             var run = folder.Rank(replica, communicator);
-            var own = new BuiltInSampler(replica.State.Task, replica.State.Generating);
+            var own = new BuiltInSampler(replica.EnsureState().Task, replica.EnsureState().Generating);
             var shared = new SharedSampler(own, run, new(run, results: null));
             var results = shared.Share(Enumerable.Range(0, 5), job => [CreateSample(job, communicator.Rank)]);
             return results.SelectMany(result => result.Tensors[0].ToFloats()).ToList();

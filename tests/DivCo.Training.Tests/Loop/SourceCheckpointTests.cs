@@ -257,8 +257,8 @@ public sealed class SourceCheckpointTests : IDisposable
 
     private static Dictionary<string, TensorRecord> Read(BuiltInReplica replica)
     {
-        using var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        using var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         return Index(copy.ToSnapshot());
     }
 

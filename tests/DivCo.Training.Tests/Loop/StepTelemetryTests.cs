@@ -107,7 +107,7 @@ public sealed class StepTelemetryTests
                     using var replica = folder.Replica(config);
                     using var telemetry = new StepTelemetry(
                         folder.Rank(replica, communicator),
-                        () => replica.State.Task.Inputs.Waited,
+                        () => replica.EnsureState().Task.Inputs.Waited,
                         () => TimeSpan.Zero,
                         () => TimeSpan.Zero
                     );

@@ -52,15 +52,18 @@ public sealed class GpuSkipTests : NullGpuTest
             const int first = 6;
             var config = OutlierImages.Config with { Steps = first + 99, DataShards = 1 };
             using var replica = new BuiltInReplica(config.With(Terms.None), _images, Gpu(0));
-            using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+            using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
             RunTo(first);
-            Assert.Equal(OutlierImages.BadSteps, replica.History.Skips.Recent.Select(skip => skip.Step).Distinct());
+            Assert.Equal(
+                OutlierImages.BadSteps,
+                replica.ReadHistory().Skips.Recent.Select(skip => skip.Step).Distinct()
+            );
 
             var before = Counters(0);
             Assert.Equal(0, (RunTo(config.Steps) - before).Waits);
             Assert.Equal(4, replica.KnownSkips.Total);
-            Assert.Equal(2 * config.Steps / 3, replica.History.Skips.Total);
-            Assert.Equal(2 * config.Steps / 3, replica.History.Summaries["loss_d"].Count);
+            Assert.Equal(2 * config.Steps / 3, replica.ReadHistory().Skips.Total);
+            Assert.Equal(2 * config.Steps / 3, replica.ReadHistory().Summaries["loss_d"].Count);
             return 0;
 
             NullGpuCounters RunTo(int end)

@@ -18,8 +18,8 @@ public sealed class GpuStateTests : NullGpuTest
 
         // A copy of a network's weights would need a new block from the driver. Pieces fit into those that drawing has left.
         var before = Counters(0);
-        using var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        using var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         replica.Receive(sent, sent.Length, 0, source.Sha256(), TestContext.Current.CancellationToken);
 
         Assert.Equal(0, (Counters(0) - before).Allocations);

@@ -103,12 +103,12 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
         var ranks = await GpuTrial.RunRanks(processes, communicator =>
         {
             using var replica = new BuiltInReplica(trial.Config, trial.Data, Gpu(communicator.Rank));
-            using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+            using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
             steps.UseGraphs(Warmup + Counted, Assert.Null);
             var before = Run(Warmup);
-            var bytes = replica.State.Task.Updates.Sum(update =>
-                (long)sizeof(float) * new GradientLayout(update).Length
-            );
+            var bytes = replica
+                .EnsureState()
+                .Task.Updates.Sum(update => (long)sizeof(float) * new GradientLayout(update).Length);
             return (Run(Counted) - before, bytes);
 
             NullGpuCounters Run(int count)

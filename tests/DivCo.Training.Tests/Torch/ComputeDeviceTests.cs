@@ -68,7 +68,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
         string Run(ComputeDevice device) => Ranks.Run(1, communicator =>
             {
                 using var replica = new BuiltInReplica(config, dataset, device);
-                using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+                using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
                 while (replica.Step < 3)
                 {
                     steps.Run(() => false, TestContext.Current.CancellationToken);

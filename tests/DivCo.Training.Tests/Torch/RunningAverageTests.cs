@@ -63,7 +63,7 @@ public sealed class RunningAverageTests
     {
         using (replica)
         {
-            var tensors = replica.State.Task.State.Single(group => group.Constants.ContainsKey(name));
+            var tensors = replica.EnsureState().Task.State.Single(group => group.Constants.ContainsKey(name));
             return [.. tensors.Constants[name].data<float>().ToArray().Select(value => (double)value)];
         }
     }

@@ -219,7 +219,7 @@ internal sealed class PythonStepGeneration(
 
     private List<DataRow> GetRows(DataRows data, List<int> indexes)
     {
-        ChooseTiles(data.Grid, data.Get(0));
+        ChooseTiles(data.FindGrid(), data.Get(0));
         var rows = indexes.Select(index => _tiled is null ? data.Get(index) : data.GetWhole(index));
         return [.. rows.Zip(data.NameResults(indexes), (row, name) => row with { Name = name })];
     }

@@ -105,7 +105,11 @@ internal abstract class DeviceTrial<TReplica>(
     public override IDisposable ShareState(string deviceId, uint epoch)
     {
         var replica = Replica!;
-        return Hub.OfferState(Ticket.TrialId, epoch, new StateOffer(deviceId, replica.StateBytes, replica.Encode()));
+        return Hub.OfferState(
+            Ticket.TrialId,
+            epoch,
+            new StateOffer(deviceId, replica.CountStateBytes(), replica.Encode())
+        );
     }
 
     public override void Save()

@@ -64,9 +64,9 @@ internal sealed class FolderSource : CachedSource
 
     public override PackDescription Description { get; }
 
-    public override string Fingerprint =>
+    public override string ReadFingerprint() =>
         _fingerprint ??=
-            Hash(Stamps)
+            Hash(ReadStamps())
             + (_training == _layout ? "" : Hash(Stamp(_training)))
             + $"{_layout.Labels?.Sha256}{_training.Labels?.Sha256}";
 
@@ -91,7 +91,7 @@ internal sealed class FolderSource : CachedSource
                 )
                 .Sum(own => Description.BytesOf(SizeOfPart(own).Divide(_form.ScaleOf(0))));
 
-    private UInt128[] Stamps => _stamps ??= Stamp(_layout);
+    private UInt128[] ReadStamps() => _stamps ??= Stamp(_layout);
 
     /// <summary>Adds the test images and the unused files to the report on training images.</summary>
     public FolderReport AddOtherFiles(FolderReport report)
@@ -158,7 +158,7 @@ internal sealed class FolderSource : CachedSource
     protected override SourceFacts WriteTo(PackWriter writer)
     {
         using var journal = new ScanJournal(writer);
-        var stamps = Stamps;
+        var stamps = ReadStamps();
         var form = _form with { Crop = Request.Crop ?? DifferInSize(journal) };
         var labels = Description.Names.Index().ToDictionary(name => name.Item, name => name.Index);
         var labelOfFile = _layout.Labels?.OfFiles
@@ -266,7 +266,7 @@ internal sealed class FolderSource : CachedSource
         return false;
 
         (ImageSize, ImageSize) Measure(int number) =>
-            _training == _layout && journal.Find(Stamps[number]) is { } known
+            _training == _layout && journal.Find(ReadStamps()[number]) is { } known
                 ? (known.Size, known.TargetSize)
                 : (ImageScan.ReadSize(files[number].Path), ImageScan.ReadSize(files[number].Target));
     }

@@ -15,7 +15,7 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
 
     public abstract PackDescription Description { get; }
 
-    public abstract string Fingerprint { get; }
+    public abstract string ReadFingerprint();
 
     /// <summary>The place of the files and how they are prepared, for people. Sources with the same title share their files in the cache.</summary>
     public abstract string Title { get; }
@@ -55,7 +55,7 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
     protected abstract SourceFacts WriteTo(PackWriter writer);
 
     /// <summary>Returns true if reading the files now would give the same pack as then.</summary>
-    protected virtual bool IsCurrent(CacheEntry entry) => entry.Fingerprint == Fingerprint;
+    protected virtual bool IsCurrent(CacheEntry entry) => entry.Fingerprint == ReadFingerprint();
 
     /// <exception cref="IOException">The cache can't be written, or the process that has the lock makes no progress.</exception>
     private static FileStream WaitForLock(CacheFiles files)
@@ -115,7 +115,7 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
         var index = writer.Finish(Description);
 
         // 3. Publish the pack. In this order, a crash never leaves a pack without an entry, which would count as data.
-        var entry = new CacheEntry(Title, Fingerprint, $"{index.Sha256}", facts);
+        var entry = new CacheEntry(Title, ReadFingerprint(), $"{index.Sha256}", facts);
         Pack? pack = null;
         writer.Try(() =>
         {

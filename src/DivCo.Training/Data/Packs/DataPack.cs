@@ -59,7 +59,7 @@ internal sealed class DataPack : IImageSource
 
     public PackDescription Description => _pack.Index.Description;
 
-    public string Fingerprint => $"{_pack.Index.Sha256} {FileVersion.Of(_pack.Path)}";
+    public string ReadFingerprint() => $"{_pack.Index.Sha256} {FileVersion.Of(_pack.Path)}";
 
     public static bool IsAt(string root) => File.Exists(root) || File.Exists(Path.Combine(root, Train));
 

@@ -5,8 +5,8 @@ internal interface IImageSource
 {
     PackDescription Description { get; }
 
-    /// <summary>Text that changes whenever a file is added, removed or changed.</summary>
-    string Fingerprint { get; }
+    /// <summary>Returns text that changes whenever a file is added, removed or changed.</summary>
+    string ReadFingerprint();
 
     /// <exception cref="DatasetException">The images can't be used. The message says why and what to do.</exception>
     PackedImages Open();

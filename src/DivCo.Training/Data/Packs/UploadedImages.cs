@@ -207,7 +207,7 @@ public static class UploadedImages
         public PackDescription Description => images.Index.Description;
 
         /// <summary>Changes when an upload replaces a damaged pack.</summary>
-        public string Fingerprint => $"{FileVersion.Of(images.PackPath!).Inode}";
+        public string ReadFingerprint() => $"{FileVersion.Of(images.PackPath!).Inode}";
 
         public PackedImages Open() => images;
     }

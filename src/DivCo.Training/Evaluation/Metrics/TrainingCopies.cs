@@ -46,7 +46,7 @@ internal sealed class TrainingCopies
         }
 
         // A few middle patches say little about the others, and any patch of sky equals one of them.
-        if (training.Rows.Grid is not null)
+        if (training.Rows.FindGrid() is not null)
         {
             return null;
         }

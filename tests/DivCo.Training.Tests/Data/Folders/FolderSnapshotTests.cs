@@ -33,6 +33,6 @@ public sealed class FolderSnapshotTests : IDisposable
 
         Assert.Empty(before.Intersect(ListFingerprints()));
 
-        string[] ListFingerprints() => Array.ConvertAll(requests, one => ImageFolder.Find(one).Fingerprint);
+        string[] ListFingerprints() => Array.ConvertAll(requests, one => ImageFolder.Find(one).ReadFingerprint());
     }
 }

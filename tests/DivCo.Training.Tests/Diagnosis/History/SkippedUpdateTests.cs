@@ -48,7 +48,7 @@ public sealed class SkippedUpdateTests
         {
             using var folder = new TrainingFolder { Data = new OutlierImages(isInAttribute: false) };
             using var replica = folder.Replica(OutlierImages.Config);
-            using var steps = new StepRunner(replica.State, communicator, ActivationMemory.AllShards);
+            using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
             while (replica.Step < OutlierImages.BadSteps[0])
             {
                 Assert.Empty(replica.KnownSkips.Recent);

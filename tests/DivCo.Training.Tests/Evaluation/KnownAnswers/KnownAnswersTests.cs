@@ -158,8 +158,8 @@ public sealed class KnownAnswersTests : IDisposable
     private static TrainedModel CreateModel(TrainingConfig config, Dataset training, Dataset test)
     {
         using var replica = new BuiltInReplica(config, training, ComputeDevice.Cpu);
-        var state = new StateCopy(replica.State);
-        state.CopyFrom(replica.State);
+        var state = new StateCopy(replica.EnsureState());
+        state.CopyFrom(replica.EnsureState());
         return new TrainedModel(config, test, state.ToSnapshot(), "/results/step-000000-e1", ComputeDevice.Cpu);
     }
 
@@ -183,7 +183,7 @@ public sealed class KnownAnswersTests : IDisposable
         // The inputs that pictures show would all have their shape in the same position.
         var conditions = training is ImageDomains { CountA: var countA }
             ? [.. Enumerable.Range(0, 5), .. Enumerable.Range(countA, 5)]
-            : replica.State.Task.PictureConditions;
+            : replica.EnsureState().Task.PictureConditions;
         var judge = new ImitationJudge(training, test, TestContext.Current.CancellationToken);
         var figures = Groups(orders.Values.First()).SelectMany(group => group).ToDictionary(one => one, Judge);
         Assert.Equal(

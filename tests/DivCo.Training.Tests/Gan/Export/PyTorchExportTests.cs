@@ -57,8 +57,8 @@ public sealed class PyTorchExportTests
     {
         TestPython.Require("torch");
         using var replica = new BuiltInReplica(PairedTrials.Config(), PairedTrials.Waves, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         using var export = new TemporaryFolder();
         PyTorchExport.Write(replica.Config, copy.ToSnapshot(), export);
         using var model = new TrainedModel(
@@ -113,8 +113,8 @@ public sealed class PyTorchExportTests
             _ => (UnpairedTrials.Config(), UnpairedTrials.Waves),
         };
         using var replica = new BuiltInReplica(config, dataset, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         using var export = new TemporaryFolder();
         PyTorchExport.Write(config, copy.ToSnapshot(), export, (dataset as LabelledImages)?.ClassNames);
         var card = File.ReadAllText(export.File("README.md"));
@@ -132,8 +132,8 @@ public sealed class PyTorchExportTests
         var photos = Photos(tree);
         var config = TestTrials.Config() with { Model = TestTrials.Config().Model with { Channels = 3 } };
         using var replica = new BuiltInReplica(config, photos, ComputeDevice.Cpu);
-        var copy = new StateCopy(replica.State);
-        copy.CopyFrom(replica.State);
+        var copy = new StateCopy(replica.EnsureState());
+        copy.CopyFrom(replica.EnsureState());
         using var export = new TemporaryFolder();
         PyTorchExport.Write(config, copy.ToSnapshot(), export, photos.ClassNames);
         var model = JsonDocument.Parse(File.ReadAllText(export.File("model.json"))).RootElement;

@@ -121,7 +121,7 @@ public sealed class OverlapTests
         var hidden = Ranks.Run(2, communicator =>
         {
             using var replica = folder.Replica(config);
-            var task = replica.State.Task;
+            var task = replica.EnsureState().Task;
             task.Begin(0);
             using var runner = new UpdateRunner(task, communicator, memory);
             _ = runner.Run(task.Updates[0], 0);

@@ -33,7 +33,7 @@ internal sealed class DiscriminatorUpdate(
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var images = tensors.Images.detach();
+        var images = tensors.Generate().detach();
         var ofFakes = tensors.DrawAugmentation(real: false);
         var ofReals = tensors.DrawAugmentation(real: true);
         var fakes = ofFakes.Apply(tensors.Rows.DiscriminatorRows(images));

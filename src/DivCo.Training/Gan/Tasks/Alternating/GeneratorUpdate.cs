@@ -58,7 +58,7 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         return networks.Discriminator.Forward(
             networks.DiscriminatorParameters.Constants,
             tensors.NewCall(),
-            augmentation.Apply(tensors.Images, tensors.Rows),
+            augmentation.Apply(tensors.Generate(), tensors.Rows),
             tensors.Rows.Expand(augmentation.ApplyToConditions(tensors.Conditions))
         );
     }
@@ -66,17 +66,18 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
     private List<NamedSum> Sums(ShardTensors tensors, DiscriminatorOutput output)
     {
         var rows = tensors.Rows;
+        var images = tensors.Generate();
         var judged = output.ForRows(rows.DiscriminatorRows);
         var adversarial = MultiScaleLoss.Sum(judged.Logits, Task.Adversarial.Generator);
         var codes = rows.DiscriminatorRows(tensors.Latents);
         var samples = new ShardSamples(
-            code => (rows.Code(tensors.Images, code), rows.Code(tensors.Latents, code)),
+            code => (rows.Code(images, code), rows.Code(tensors.Latents, code)),
             () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk), codes)
         );
         List<NamedSum> sums = [new(Adversarial, adversarial, judged.Logits.shape[0]), .. Task.Terms.Sums(samples)];
         if (Config.Paired is not null)
         {
-            sums.Add(Distance.Sum(TargetDistance, rows.Queries(tensors.Images), tensors.Reals));
+            sums.Add(Distance.Sum(TargetDistance, rows.Queries(images), tensors.Reals));
         }
 
         return sums;

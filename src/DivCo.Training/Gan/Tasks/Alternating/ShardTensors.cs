@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -16,7 +15,6 @@ internal sealed class ShardTensors : IDisposable
     private readonly int _batch;
     private readonly List<FlatTensors> _batchStatistics = [];
     private Tensor? _images;
-    private FlatTensors? _generatorStatistics;
 
     /// <param name="batch">Number of the batch within the step.</param>
     /// <param name="inputs">Latents, conditions and real images.</param>
@@ -45,25 +43,8 @@ internal sealed class ShardTensors : IDisposable
     /// <summary>The real images, [samples, C, H, W].</summary>
     public Tensor Reals { get; }
 
-    /// <summary>Mean and variance of the generator's batch norm layers in the call that generated <see cref="Images"/>.</summary>
-    public FlatTensors? GeneratorStatistics
-    {
-        get
-        {
-            Generate();
-            return _generatorStatistics;
-        }
-    }
-
-    /// <summary>The generated images, [rows, C, H, W], with a graph to the generator's parameters.</summary>
-    public Tensor Images
-    {
-        get
-        {
-            Generate();
-            return _images;
-        }
-    }
+    /// <summary>Mean and variance of the generator's batch norm layers in <see cref="Generate"/>. Null before that, and without such layers.</summary>
+    public FlatTensors? GeneratorStatistics { get; private set; }
 
     /// <inheritdoc cref="GanTask.DrawAugmentation" path="/summary"/>
     public ShardAugmentation DrawAugmentation(bool real) => _task.DrawAugmentation(_shard, real, _batch);
@@ -86,26 +67,26 @@ internal sealed class ShardTensors : IDisposable
         return _batchStatistics[^1];
     }
 
-    /// <summary>Generates <see cref="Images"/> if that hasn't been done yet.</summary>
-    [MemberNotNull(nameof(_images))]
-    public void Generate()
+    /// <summary>Returns the generated images, [rows, C, H, W], with a graph to the generator's parameters. Only the first call computes them.</summary>
+    public Tensor Generate()
     {
         if (_images is not null)
         {
-            return;
+            return _images;
         }
 
         using var scope = NewDisposeScope();
         var generator = _networks.Generator;
-        _generatorStatistics = NewBatchStatistics(generator.Statistics);
+        GeneratorStatistics = NewBatchStatistics(generator.Statistics);
         _images = generator
             .Forward(
                 _networks.GeneratorParameters.Leaves,
-                new CallBuffers(_networks.GeneratorStatistics, _generatorStatistics),
+                new CallBuffers(_networks.GeneratorStatistics, GeneratorStatistics),
                 Latents,
                 Rows.Expand(Conditions)
             )
             .DetachFromDisposeScope();
+        return _images;
     }
 
     public void Dispose()
