@@ -1,7 +1,7 @@
-"""A judge for docs/scripts/judge: the first blocks of the MobileNetV2 in the npm package nsfwjs.
+"""A judge for docs/scripts/judge.py: the first blocks of the MobileNetV2 in the npm package nsfwjs.
 
     npm pack nsfwjs@4.3.0 && tar xzf nsfwjs-4.3.0.tgz
-    docs/scripts/judge results/cifar-* --network docs/scripts/mobilenet.py:load --real cifar/test
+    docs/scripts/judge.py results/cifar-* --network docs/scripts/mobilenet.py:load --real cifar/test
 
 Needs torch and Node.js.
 """

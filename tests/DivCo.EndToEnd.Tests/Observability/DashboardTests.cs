@@ -83,7 +83,7 @@ public sealed partial class DashboardTests
         const string Python = "/usr/bin/python3";
         SkipWhere(File.Exists(Python) ? null : $"{Python} is not installed (Debian: python3)");
         await using var scenario = new Scenario();
-        var check = scenario.Start("dashboards", Python, [Path.Combine(_folder, "dashboards"), "--check"]);
+        var check = scenario.Start("dashboards", Python, [Path.Combine(_folder, "dashboards.py"), "--check"]);
         Assert.True(await check.WaitForExit() == 0, $"{check}");
     }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Judges every kept checkpoint of some sweeps with a network of your choice, and compares that with image_distance.
 
-    docs/scripts/judge results/cifar-* --network docs/scripts/mobilenet.py:load --real cifar/test --picture cifar.png
+    docs/scripts/judge.py results/cifar-* --network docs/scripts/mobilenet.py:load --real cifar/test --picture cifar.png
 
 The trials need built-in networks for classes or pairs, and one image size.
 Apart from `divco export`, none of divco's code takes part. Needs torch and torchvision.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Trains one trial on one worker, on two, and on two of which one is killed. Draws their progress and their hashes.
 
-docs/scripts/kill docs/images/kill.svg
+docs/scripts/kill.py docs/images/kill.svg
 """
 
 import argparse

@@ -2,7 +2,7 @@
 """Draws dashboards as PNG files, without Grafana: runs the queries of every panel on Prometheus, and draws the results
 with headless Chromium.
 
-deploy/observability/picture --prometheus http://127.0.0.1:9090 --minutes 5 --to pictures [sweeps training ...]
+deploy/observability/picture.py --prometheus http://127.0.0.1:9090 --minutes 5 --to pictures [sweeps training ...]
 """
 
 import argparse

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Writes the Grafana dashboards from the table below.
 
-    deploy/observability/dashboards            writes grafana/dashboards/*.json
-    deploy/observability/dashboards --check    fails if a file differs from what this would write
+    deploy/observability/dashboards.py            writes grafana/dashboards/*.json
+    deploy/observability/dashboards.py --check    fails if a file differs from what this would write
 
 A panel is (title, unit, legend, queries, description). A query can also be (expression, legend).
 """
@@ -452,7 +452,7 @@ def main():
             path.write_text(text)
         elif not path.exists() or path.read_text() != text:
             wrong.append(path.name)
-    return f"{', '.join(wrong)}: outdated; run deploy/observability/dashboards" if wrong else 0
+    return f"{', '.join(wrong)}: outdated; run deploy/observability/dashboards.py" if wrong else 0
 
 
 if __name__ == "__main__":

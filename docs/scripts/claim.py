@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Tests which objectives keep a generator from ignoring its latent.
 
-    docs/scripts/claim results-of-claim                          # all data sets; run it again to continue
-    docs/scripts/claim results-of-claim --task fills             # only one data set
-    docs/scripts/claim results-of-claim --row none --row divco   # only some rows of the tables
-    docs/scripts/claim results-of-claim --steps 4000             # twice as long
-    docs/scripts/claim results-of-try --steps 200 --search-steps 100 --seeds 2   # too short for useful results
+    docs/scripts/claim.py results-of-claim                          # all data sets; run it again to continue
+    docs/scripts/claim.py results-of-claim --task fills             # only one data set
+    docs/scripts/claim.py results-of-claim --row none --row divco   # only some rows of the tables
+    docs/scripts/claim.py results-of-claim --steps 4000             # twice as long
+    docs/scripts/claim.py results-of-try --steps 200 --search-steps 100 --seeds 2   # too short for useful results
 
 For each data set and objective, the script tries up to six settings with one seed, and keeps the one that is best in
 the first metric of its table in claim.md (see also --tolerance). Then it trains this setting with other seeds.
