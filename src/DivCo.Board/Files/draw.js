@@ -6,8 +6,27 @@ export function element(name, properties = {}, ...children) {
   return made;
 }
 
-const NAMES = ['paper', 'card', 'ink', 'soft', 'line', 'accent', 'best', 'bad', 'scale0', 'scale1', 'scale2', 'scale3', 'scale4',
-  'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'];
+const NAMES = [
+  'paper',
+  'card',
+  'ink',
+  'soft',
+  'line',
+  'accent',
+  'best',
+  'bad',
+  'scale0',
+  'scale1',
+  'scale2',
+  'scale3',
+  'scale4',
+  'hue2',
+  'hue3',
+  'hue4',
+  'hue5',
+  'hue6',
+  'hue7',
+];
 let worn;
 
 /** Returns the current theme's colours, and `scale` with 64 colours from worst to best. */
@@ -15,25 +34,35 @@ export function colours() {
   if (worn) return worn;
   const style = getComputedStyle(document.documentElement);
   worn = Object.fromEntries(NAMES.map(name => [name, style.getPropertyValue(`--${name}`)]));
-  const stops = [0, 1, 2, 3, 4].map(i => worn[`scale${i}`].match(/[\d.]+/g).slice(0, 3).map(Number));
+  const stops = [0, 1, 2, 3, 4].map(i =>
+    worn[`scale${i}`]
+      .match(/[\d.]+/g)
+      .slice(0, 3)
+      .map(Number),
+  );
   worn.scale = Array.from({ length: 64 }, (_, i) => {
-    const place = i / 63 * 4, from = Math.min(3, Math.floor(place));
+    const place = (i / 63) * 4,
+      from = Math.min(3, Math.floor(place));
     return `rgb(${stops[from].map((part, j) => Math.round(part + (stops[from + 1][j] - part) * (place - from))).join(' ')})`;
   });
   return worn;
 }
-addEventListener('theme', () => { worn = undefined; });
+addEventListener('theme', () => {
+  worn = undefined;
+});
 
 /** Colours for up to four lines in one chart. */
 export const hues = colour => [colour.accent, colour.best, colour.scale2, colour.soft];
 
 /** Adds a canvas that fills its container and is redrawn when the size or theme changes. Call the returned function when the data changes. */
 export function surface(place, draw) {
-  const canvas = place.appendChild(element('canvas', { ariaHidden: 'true' })), pen = canvas.getContext('2d');
+  const canvas = place.appendChild(element('canvas', { ariaHidden: 'true' })),
+    pen = canvas.getContext('2d');
   let due = 0;
   const now = () => {
     due = 0;
-    const { clientWidth: width, clientHeight: height } = place, density = devicePixelRatio;
+    const { clientWidth: width, clientHeight: height } = place,
+      density = devicePixelRatio;
     if (!width || !height) return;
     const [wide, high] = [Math.round(width * density), Math.round(height * density)];
     if (canvas.width !== wide || canvas.height !== high) Object.assign(canvas, { width: wide, height: high });
@@ -42,7 +71,9 @@ export function surface(place, draw) {
     pen.font = '11px Inter, system-ui, sans-serif';
     draw(pen, width, height, colours());
   };
-  const soon = () => { due ||= requestAnimationFrame(now); };
+  const soon = () => {
+    due ||= requestAnimationFrame(now);
+  };
   new ResizeObserver(soon).observe(place);
   addEventListener('theme', soon);
   return soon;
@@ -51,10 +82,11 @@ export function surface(place, draw) {
 /** Returns a function from values to pixels, with its inverse `value` and with round numbers as `ticks`. */
 export function scale(min, max, from, to, log = false) {
   if (!(max > min)) [min, max, log] = [min - (Math.abs(min) / 2 || 0.5), min + (Math.abs(min) / 2 || 0.5), false];
-  const bend = log ? Math.log : x => x, [low, high] = [bend(min), bend(max)];
-  const at = value => from + (bend(value) - low) / (high - low) * (to - from);
+  const bend = log ? Math.log : x => x,
+    [low, high] = [bend(min), bend(max)];
+  const at = value => from + ((bend(value) - low) / (high - low)) * (to - from);
   at.value = place => {
-    const bent = low + (place - from) / (to - from) * (high - low);
+    const bent = low + ((place - from) / (to - from)) * (high - low);
     return log ? Math.exp(bent) : bent;
   };
   // The ticks of a logarithmic axis are powers of ten. A short range such as 1.1 to 1.3 contains no power of ten, so its ticks are evenly spaced.
@@ -67,14 +99,18 @@ export function scale(min, max, from, to, log = false) {
 }
 
 function rounds(min, max, count) {
-  const raw = (max - min) / count, power = 10 ** Math.floor(Math.log10(raw)), ticks = [];
+  const raw = (max - min) / count,
+    power = 10 ** Math.floor(Math.log10(raw)),
+    ticks = [];
   const step = [1, 2, 5, 10].find(digit => digit * power >= raw * 0.75) * power;
-  for (let k = Math.ceil(min / step - 1e-9); k * step <= max + step * 1e-6; k++) ticks.push(+(k * step).toPrecision(12));
+  for (let k = Math.ceil(min / step - 1e-9); k * step <= max + step * 1e-6; k++)
+    ticks.push(+(k * step).toPrecision(12));
   return ticks;
 }
 
 function powers(min, max) {
-  const digits = max / min > 40 ? [1] : [1, 2, 5], ticks = [];
+  const digits = max / min > 40 ? [1] : [1, 2, 5],
+    ticks = [];
   for (let power = Math.floor(Math.log10(min)); power <= Math.log10(max) + 1e-9; power++) {
     for (const digit of digits) {
       const value = +(digit * 10 ** power).toPrecision(3);
@@ -88,22 +124,33 @@ function powers(min, max) {
 export function short(value, digits = 3) {
   if (value == null) return '–';
   const size = Math.abs(value);
-  const text = size !== 0 && (size >= 1e5 || size < 1e-3) ? value.toExponential(1).replace('.0', '').replace('+', '') : String(+value.toPrecision(digits));
+  const text =
+    size !== 0 && (size >= 1e5 || size < 1e-3)
+      ? value.toExponential(1).replace('.0', '').replace('+', '')
+      : String(+value.toPrecision(digits));
   return text.replaceAll('-', '−');
 }
 
 /** Returns ticks with labels that have enough digits to differ. */
 function labelled(ticks) {
-  const digits = [3, 4, 5, 6].find(digits => new Set(ticks.map(tick => short(tick, digits))).size === ticks.length) ?? 3;
+  const digits =
+    [3, 4, 5, 6].find(digits => new Set(ticks.map(tick => short(tick, digits))).size === ticks.length) ?? 3;
   return ticks.map(tick => [tick, short(tick, digits)]);
 }
 
 /** Returns the width of the labels to the left of a chart. */
-export const gutter = (pen, y, rows = 4) => Math.max(...labelled(y.ticks(rows)).map(([, text]) => pen.measureText(text).width)) + 10;
+export const gutter = (pen, y, rows = 4) =>
+  Math.max(...labelled(y.ticks(rows)).map(([, text]) => pen.measureText(text).width)) + 10;
 
 /** Draws the grid lines and labels of a chart: `x` below, `y` on the left. */
 export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4, whole = false, label = short }) {
-  Object.assign(pen, { strokeStyle: colour.line, fillStyle: colour.soft, lineWidth: 1, textBaseline: 'middle', textAlign: 'right' });
+  Object.assign(pen, {
+    strokeStyle: colour.line,
+    fillStyle: colour.soft,
+    lineWidth: 1,
+    textBaseline: 'middle',
+    textAlign: 'right',
+  });
   for (const [tick, text] of labelled(y.ticks(rows))) {
     const at = Math.round(y(tick)) + 0.5;
     pen.beginPath();
@@ -116,7 +163,9 @@ export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4
   Object.assign(pen, { textBaseline: 'top', textAlign: 'center' });
   let free = -Infinity;
   for (const tick of x.ticks(width < 340 ? 3 : 6).filter(value => !whole || Number.isInteger(value))) {
-    const text = label(tick), half = pen.measureText(text).width / 2, at = Math.min(width - half, Math.max(half, x(tick)));
+    const text = label(tick),
+      half = pen.measureText(text).width / 2,
+      at = Math.min(width - half, Math.max(half, x(tick)));
     if (at - half < free) continue;
     pen.fillText(text, at, height - bottom + 7);
     free = at + half + 6;
@@ -127,13 +176,13 @@ export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4
 export function trace(pen, points, strength = 1) {
   pen.globalAlpha = strength;
   pen.beginPath();
-  points.forEach(([x, y], i) => i ? pen.lineTo(x, y) : pen.moveTo(x, y));
+  points.forEach(([x, y], i) => (i ? pen.lineTo(x, y) : pen.moveTo(x, y)));
   pen.stroke();
   pen.globalAlpha = 1;
 }
 
 /** Returns the lower end of a chart's value axis. For the training speed it's 0. Otherwise, small variations would look like problems. */
-export const floor = (name, values) => name === 'samples_per_s' ? 0 : Math.min(...values);
+export const floor = (name, values) => (name === 'samples_per_s' ? 0 : Math.min(...values));
 
 const NOISY = 60;
 
@@ -142,12 +191,16 @@ export function course(pen, name, points) {
   const isNoisy = points.length >= NOISY && name.startsWith('loss');
   trace(pen, points, isNoisy ? 0.28 : 1);
   if (!isNoisy) return;
-  const reach = Math.round(points.length / 25), sums = [0];
+  const reach = Math.round(points.length / 25),
+    sums = [0];
   for (const [, y] of points) sums.push(sums.at(-1) + y);
-  trace(pen, points.map(([x], i) => {
-    const near = Math.min(reach, i, points.length - 1 - i);
-    return [x, (sums[i + near + 1] - sums[i - near]) / (2 * near + 1)];
-  }));
+  trace(
+    pen,
+    points.map(([x], i) => {
+      const near = Math.min(reach, i, points.length - 1 - i);
+      return [x, (sums[i + near + 1] - sums[i - near]) / (2 * near + 1)];
+    }),
+  );
 }
 
 /** Adds a tooltip next to the pointer. It shows pairs of name and value, and null hides it. */
@@ -156,8 +209,14 @@ export function tip(place) {
   return (x, y, pairs) => {
     box.hidden = !pairs;
     if (!pairs) return;
-    box.replaceChildren(...pairs.flatMap(([name, value]) => [element('span', { textContent: name }), element('b', { textContent: value })]));
-    const width = box.offsetWidth, room = place.clientWidth;
+    box.replaceChildren(
+      ...pairs.flatMap(([name, value]) => [
+        element('span', { textContent: name }),
+        element('b', { textContent: value }),
+      ]),
+    );
+    const width = box.offsetWidth,
+      room = place.clientWidth;
     box.style.left = `${x + 16 + width > room ? Math.max(0, x - width - 16) : x + 16}px`;
     box.style.top = `${Math.max(0, Math.min(place.clientHeight - box.offsetHeight, y - box.offsetHeight / 2))}px`;
   };

@@ -14,29 +14,39 @@ export function morph(node, next) {
     if (node.data !== next.data) node.data = next.data;
     return;
   }
-  for (const { name, value } of [...next.attributes]) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  for (const { name, value } of [...next.attributes])
+    if (node.getAttribute(name) !== value) node.setAttribute(name, value);
   for (const { name } of [...node.attributes]) if (!next.hasAttribute(name)) node.removeAttribute(name);
   if ('keep' in node.dataset) return;
   const [old, now] = [[...node.childNodes], [...next.childNodes]];
-  now.forEach((child, i) => old[i] ? morph(old[i], child) : node.append(child));
+  now.forEach((child, i) => (old[i] ? morph(old[i], child) : node.append(child)));
   old.slice(now.length).forEach(child => child.remove());
 }
 
 const hearers = {
   html({ place, html }) {
-    const old = document.getElementById(place), next = old.cloneNode(false);
+    const old = document.getElementById(place),
+      next = old.cloneNode(false);
     next.innerHTML = html;
     morph(old, next);
     dispatchEvent(new Event('news'));
   },
-  trouble(reason) { say(`no updates: ${reason}`, true); },
-  left() { location.reload(); },
-  ended() { lack = 'the server has stopped; its terminal shows how to start it again'; },
+  trouble(reason) {
+    say(`no updates: ${reason}`, true);
+  },
+  left() {
+    location.reload();
+  },
+  ended() {
+    lack = 'the server has stopped; its terminal shows how to start it again';
+  },
   alive() {},
 };
 
 /** Registers the handler for an event's data. */
-export function on(event, hear) { hearers[event] = hear; }
+export function on(event, hear) {
+  hearers[event] = hear;
+}
 
 function say(text, lost = false) {
   connection.textContent = text;
@@ -44,8 +54,12 @@ function say(text, lost = false) {
 }
 
 // A proxy can keep a stream open although the server behind it is gone. After 30 s without an event, the page opens a new stream.
-const SILENCE = 30_000, PAUSE = 2_000, SOON = 500, LACK = 'no connection';
-let failures = 0, lack = LACK;
+const SILENCE = 30_000,
+  PAUSE = 2_000,
+  SOON = 500,
+  LACK = 'no connection';
+let failures = 0,
+  lack = LACK;
 
 const pause = time => new Promise(over => setTimeout(over, time));
 
@@ -79,7 +93,14 @@ const HELD = 3;
 async function connect(use) {
   if (location.protocol === 'https:' || !navigator.locks) return use(false);
   for (let place = 0; place < HELD; place++) {
-    if (await navigator.locks.request(`news ${place}`, { ifAvailable: true }, async lock => lock && (await use(false), true))) return;
+    if (
+      await navigator.locks.request(
+        `news ${place}`,
+        { ifAvailable: true },
+        async lock => lock && (await use(false), true),
+      )
+    )
+      return;
   }
   await navigator.locks.request('news in turn', () => use(true));
 }
@@ -89,10 +110,16 @@ async function hear(address, isTurn) {
   const source = new EventSource(address);
   let watch;
   await new Promise(leave => {
-    const wait = () => { clearTimeout(watch); watch = setTimeout(leave, SILENCE); };
+    const wait = () => {
+      clearTimeout(watch);
+      watch = setTimeout(leave, SILENCE);
+    };
     wait();
     document.addEventListener('visibilitychange', leave, { once: true });
-    source.onerror = () => { failures++; leave(); };
+    source.onerror = () => {
+      failures++;
+      leave();
+    };
     for (const [event, hearer] of Object.entries(hearers)) {
       source.addEventListener(event, news => {
         wait();

@@ -1,7 +1,8 @@
 // The card that enlarges one row of the data, beside its samples from several trials or steps. It cuts them out of the trials' pictures.
 import { element } from './draw.js';
 
-const ZOOM = 4, KEPT_PICTURES = 16;
+const ZOOM = 4,
+  KEPT_PICTURES = 16;
 const pictures = new Map();
 
 /** Returns a picture with its rows. It has no rows if it can't be loaded; the next call then tries again. */
@@ -9,8 +10,14 @@ function loadPicture(address) {
   if (!pictures.has(address)) {
     const image = Object.assign(new Image(), { src: address });
     const rows = fetch(`${address}/rows`).then(answer => answer.json());
-    const failed = () => { pictures.delete(address); return { rows: [] }; };
-    pictures.set(address, Promise.all([rows, image.decode()]).then(([rows]) => ({ address, image, rows }), failed));
+    const failed = () => {
+      pictures.delete(address);
+      return { rows: [] };
+    };
+    pictures.set(
+      address,
+      Promise.all([rows, image.decode()]).then(([rows]) => ({ address, image, rows }), failed),
+    );
     if (pictures.size > KEPT_PICTURES) pictures.delete(pictures.keys().next().value);
   }
   return pictures.get(address);
@@ -23,9 +30,13 @@ function cutOut({ address, image }, cell, words) {
     canvas.getContext('2d').drawImage(image, -cell.x, -cell.y);
     return canvas;
   }
-  const share = pixels => `${100 * pixels / cell.width}%`;
+  const share = pixels => `${(100 * pixels) / cell.width}%`;
   const whole = element('img', { src: address, alt: words });
-  Object.assign(whole.style, { width: share(image.naturalWidth), marginLeft: share(-cell.x), marginTop: share(-cell.y) });
+  Object.assign(whole.style, {
+    width: share(image.naturalWidth),
+    marginLeft: share(-cell.x),
+    marginTop: share(-cell.y),
+  });
   const screen = element('div', { className: 'screen' }, whole);
   screen.style.aspectRatio = cell.width / cell.height;
   return screen;
@@ -33,17 +44,37 @@ function cutOut({ address, image }, cell, words) {
 
 /** Returns the figure of one tensor or string, with a player if it's a sound. */
 function createFigure(picture, cell, hasDraws) {
-  const words = [cell.name, cell.kind === 'detail' ? ', detail' : '', hasDraws ? `, draw ${cell.draw + 1}` : ''].join('');
-  const content = cell.kind === 'text' ? element('blockquote', { textContent: cell.text, dir: 'auto' }) : element('div', { className: 'frame' }, cutOut(picture, cell, words));
-  const figure = element('figure', { className: hasDraws ? `${cell.kind} draw` : cell.kind }, content, element('figcaption', { textContent: words }));
-  if (cell.sound !== null) figure.append(element('audio', { controls: true, preload: 'metadata', src: `${picture.address}/sounds/${cell.sound}`, ariaLabel: words }));
+  const words = [cell.name, cell.kind === 'detail' ? ', detail' : '', hasDraws ? `, draw ${cell.draw + 1}` : ''].join(
+    '',
+  );
+  const content =
+    cell.kind === 'text'
+      ? element('blockquote', { textContent: cell.text, dir: 'auto' })
+      : element('div', { className: 'frame' }, cutOut(picture, cell, words));
+  const figure = element(
+    'figure',
+    { className: hasDraws ? `${cell.kind} draw` : cell.kind },
+    content,
+    element('figcaption', { textContent: words }),
+  );
+  if (cell.sound !== null)
+    figure.append(
+      element('audio', {
+        controls: true,
+        preload: 'metadata',
+        src: `${picture.address}/sounds/${cell.sound}`,
+        ariaLabel: words,
+      }),
+    );
   return figure;
 }
 
 /** Returns the figures of a row's data or of its samples. A real tensor gets the same height in its panel as the sample with its name. */
 function createFigures(picture, row, isData) {
-  const cells = row.cells.filter(cell => (cell.draw === null) === isData), hasDraws = cells.some(cell => cell.draw > 0);
-  const hasSample = cell => row.cells.some(other => other.draw !== null && other.name === cell.name), isDetail = cell => cell.kind === 'detail';
+  const cells = row.cells.filter(cell => (cell.draw === null) === isData),
+    hasDraws = cells.some(cell => cell.draw > 0);
+  const hasSample = cell => row.cells.some(other => other.draw !== null && other.name === cell.name),
+    isDetail = cell => cell.kind === 'detail';
   const sorted = cells.toSorted((a, b) => hasSample(b) - hasSample(a) || isDetail(b) - isDetail(a));
   const figures = sorted.map(cell => createFigure(picture, cell, hasDraws));
   return figures.length > 0 ? figures : [element('p', { className: 'none', textContent: 'nothing to show' })];
@@ -70,13 +101,17 @@ function addZoom(place) {
  * After you change a panel, call `draw`. `open` shows the row at a height of the first panel's picture.
  */
 export function rowCard(panels) {
-  const card = document.getElementById('row-card'), place = document.getElementById('panels'), choice = document.getElementById('row');
+  const card = document.getElementById('row-card'),
+    place = document.getElementById('panels'),
+    choice = document.getElementById('row');
   const boxes = new Map();
-  let rows = [], latest = 0;
+  let rows = [],
+    latest = 0;
 
   /** Returns a box with a heading. Its figures are only replaced if `content` has changed, so that its sounds play on. */
   function fillBox(key, title, content, create) {
-    if (!boxes.has(key)) boxes.set(key, element('div', { className: 'panel' }, element('h3', { textContent: title }), element('div')));
+    if (!boxes.has(key))
+      boxes.set(key, element('div', { className: 'panel' }, element('h3', { textContent: title }), element('div')));
     const box = boxes.get(key);
     if (box.dataset.content !== content) box.lastChild.replaceChildren(...create());
     box.dataset.content = content;
@@ -84,45 +119,74 @@ export function rowCard(panels) {
   }
 
   function offerSteps(heading, panel) {
-    const steps = heading.lastElementChild ?? heading.appendChild(element('select', { ariaLabel: `${panel.title} step` }));
-    if (steps.length !== panel.steps.length) steps.replaceChildren(...panel.steps.map(step => new Option(`step ${step}`, step)));
+    const steps =
+      heading.lastElementChild ?? heading.appendChild(element('select', { ariaLabel: `${panel.title} step` }));
+    if (steps.length !== panel.steps.length)
+      steps.replaceChildren(...panel.steps.map(step => new Option(`step ${step}`, step)));
     steps.value = panel.step;
-    steps.onchange = () => { panel.step = +steps.value; draw(); };
+    steps.onchange = () => {
+      panel.step = +steps.value;
+      draw();
+    };
   }
 
   async function draw() {
-    const call = ++latest, shown = panels.filter(panel => panel.steps.length > 0);
+    const call = ++latest,
+      shown = panels.filter(panel => panel.steps.length > 0);
     const loaded = await Promise.all(shown.map(panel => loadPicture(`sweeps/${panel.trial}/samples/${panel.step}`)));
     if (call !== latest) return;
     rows = loaded.find(picture => picture.rows.length > 0)?.rows ?? [];
     card.hidden = rows.length === 0;
     if (card.hidden) return;
-    const position = Math.max(0, Math.min(rows.length - 1, choice.selectedIndex)), { name } = rows[position];
-    if (rows.some((row, i) => row.name !== choice.options[i]?.value)) choice.replaceChildren(...rows.map(row => new Option(row.name, row.name)));
+    const position = Math.max(0, Math.min(rows.length - 1, choice.selectedIndex)),
+      { name } = rows[position];
+    if (rows.some((row, i) => row.name !== choice.options[i]?.value))
+      choice.replaceChildren(...rows.map(row => new Option(row.name, row.name)));
     choice.selectedIndex = position;
 
-    const wanted = new Set(), isOneSweep = new Set(shown.map(panel => panel.trial.split('/')[0])).size === 1;
+    const wanted = new Set(),
+      isOneSweep = new Set(shown.map(panel => panel.trial.split('/')[0])).size === 1;
     shown.forEach((panel, i) => {
       if (shown.slice(0, i).some(other => other.trial === panel.trial) && panel.steps.length === 1) return;
       // Sweeps with other data have other rows. Rows of one class may have the same name.
-      const picture = loaded[i], row = [picture.rows[position], ...picture.rows].find(one => one?.name === name), sweep = panel.trial.split('/')[0];
+      const picture = loaded[i],
+        row = [picture.rows[position], ...picture.rows].find(one => one?.name === name),
+        sweep = panel.trial.split('/')[0];
       const hasData = row?.cells.some(cell => cell.draw === null);
-      if (hasData) wanted.add(fillBox(sweep, isOneSweep ? 'data' : `data of ${sweep}`, `${position}`, () => createFigures(picture, row, true)));
-      const box = fillBox(panel, panel.title, `${picture.address} ${position}`, () => createFigures(picture, row ?? { cells: [] }, false));
+      if (hasData)
+        wanted.add(
+          fillBox(sweep, isOneSweep ? 'data' : `data of ${sweep}`, `${position}`, () =>
+            createFigures(picture, row, true),
+          ),
+        );
+      const box = fillBox(panel, panel.title, `${picture.address} ${position}`, () =>
+        createFigures(picture, row ?? { cells: [] }, false),
+      );
       offerSteps(box.firstChild, panel);
       wanted.add(box);
     });
-    if (wanted.size !== place.children.length || [...wanted].some((box, i) => box !== place.children[i])) place.replaceChildren(...wanted);
+    if (wanted.size !== place.children.length || [...wanted].some((box, i) => box !== place.children[i]))
+      place.replaceChildren(...wanted);
   }
 
   async function open(height) {
-    choice.selectedIndex = Math.max(0, rows.findLastIndex(row => row.cells[0]?.y <= height));
+    choice.selectedIndex = Math.max(
+      0,
+      rows.findLastIndex(row => row.cells[0]?.y <= height),
+    );
     await draw();
     card.scrollIntoView({ block: 'nearest' });
   }
 
   const listPlayers = () => [...place.querySelectorAll('audio')];
-  place.addEventListener('play', event => listPlayers().filter(player => player !== event.target).forEach(player => player.pause()), true);
+  place.addEventListener(
+    'play',
+    event =>
+      listPlayers()
+        .filter(player => player !== event.target)
+        .forEach(player => player.pause()),
+    true,
+  );
   choice.onchange = draw;
   addZoom(place);
   return { draw, open, isPlaying: () => listPlayers().some(player => !player.paused) };

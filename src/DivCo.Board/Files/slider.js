@@ -6,7 +6,9 @@
  */
 export function stepSlider(notify = () => {}) {
   const slider = document.getElementById('step');
-  let cards = [], stops = [], chosen = Infinity;
+  let cards = [],
+    stops = [],
+    chosen = Infinity;
 
   // A running trial may already have a picture whose value hasn't arrived.
   const listSteps = ({ image, steps }) => steps.filter(step => step <= +(image.dataset.step ?? Infinity));
@@ -14,9 +16,13 @@ export function stepSlider(notify = () => {}) {
   function show() {
     const isLatest = chosen === Infinity;
     for (const card of cards) {
-      const { image } = card, steps = listSteps(card);
+      const { image } = card,
+        steps = listSteps(card);
       card.step = steps.findLast(step => step <= chosen) ?? steps[0];
-      const source = card.step === steps.at(-1) ? image.dataset.last : `sweeps/${image.dataset.trial}/samples/${card.step}/thumbnail`;
+      const source =
+        card.step === steps.at(-1)
+          ? image.dataset.last
+          : `sweeps/${image.dataset.trial}/samples/${card.step}/thumbnail`;
       if (image.getAttribute('src') !== source) image.src = source;
     }
     const remark = cards.every(card => card.step === chosen) ? '' : ', if available';

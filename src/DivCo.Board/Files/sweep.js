@@ -8,14 +8,21 @@ import { history, learning } from './curves.js';
 import { stepSlider } from './slider.js';
 import { table } from './table.js';
 
-const find = id => document.getElementById(id), here = location.pathname.replace(/\/$/, '');
+const find = id => document.getElementById(id),
+  here = location.pathname.replace(/\/$/, '');
 const trials = new Trials(await load(`${here}/trials`));
-const address = trial => `${here}/${trial}`, open = row => { location.href = address(trials.at(TRIAL, row)); };
+const address = trial => `${here}/${trial}`,
+  open = row => {
+    location.href = address(trials.at(TRIAL, row));
+  };
 
 // Write the filter into the page's address, so that users can share it as a link.
-const query = find('query'), shown = find('shown'), count = number => number.toLocaleString('en').replaceAll(',', '\u202f');
+const query = find('query'),
+  shown = find('shown'),
+  count = number => number.toLocaleString('en').replaceAll(',', '\u202f');
 function choose() {
-  const unknown = trials.choose(query.value), address = new URL(location.href);
+  const unknown = trials.choose(query.value),
+    address = new URL(location.href);
   if (query.value.trim()) address.searchParams.set('q', query.value.trim());
   else address.searchParams.delete('q');
   window.history.replaceState(null, '', address);
@@ -23,8 +30,11 @@ function choose() {
   say(unknown);
 }
 function say(unknown = []) {
-  shown.value = unknown.length ? `unknown filter: ${unknown[0]}`
-    : trials.shown.length === trials.count ? `${count(trials.count)} trial${trials.count === 1 ? '' : 's'}` : `${count(trials.shown.length)} of ${count(trials.count)}`;
+  shown.value = unknown.length
+    ? `unknown filter: ${unknown[0]}`
+    : trials.shown.length === trials.count
+      ? `${count(trials.count)} trial${trials.count === 1 ? '' : 's'}`
+      : `${count(trials.shown.length)} of ${count(trials.count)}`;
 }
 query.value = new URLSearchParams(location.search).get('q') ?? '';
 query.oninput = choose;
@@ -32,10 +42,13 @@ find('filter').onsubmit = event => event.preventDefault();
 
 /** Writes an axis range into the filter. */
 function keep({ name, words }, from, to) {
-  const plain = value => value === null ? '' : short(value).replaceAll('−', '-');
+  const plain = value => (value === null ? '' : short(value).replaceAll('−', '-'));
   const others = query.value.split(/\s+/).filter(word => word && !word.startsWith(`${name}:`));
   const only = words?.filter((_, i) => (from === null || i >= from) && (to === null || i <= to));
-  const range = from === null && to === null ? [] : [only?.length === 1 ? `${name}:${only[0]}` : `${name}:${plain(from)}..${plain(to)}`];
+  const range =
+    from === null && to === null
+      ? []
+      : [only?.length === 1 ? `${name}:${only[0]}` : `${name}:${plain(from)}..${plain(to)}`];
   query.value = [...others, ...range].join(' ');
   choose();
 }
@@ -52,7 +65,8 @@ parallel(find('parallel'), trials, { keep, open });
 slices(find('slices'), find('slices-card'), trials, { open });
 history(find('history'), trials, { open });
 const learn = learning(find('curves'), trials, { open, load: chosen => load(`${here}/curves?trials=${chosen}`) });
-const compare = find('compare'), sweep = here.split('/').at(-1);
+const compare = find('compare'),
+  sweep = here.split('/').at(-1);
 table(find('table'), trials, {
   address,
   chosen(ticked) {
@@ -64,7 +78,8 @@ table(find('table'), trials, {
 choose();
 
 // Show the pictures of all trials at the same step. They can be compared, because all of them use the same latent codes.
-const showCards = stepSlider(), stepsByPicture = new Map();
+const showCards = stepSlider(),
+  stepsByPicture = new Map();
 async function loadSteps({ dataset: { trial, last } }) {
   // Unlike `load`, this doesn't retry, so a trial whose pictures can't be listed doesn't block the others.
   const answer = await fetch(`sweeps/${trial}/samples`);

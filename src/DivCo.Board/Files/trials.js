@@ -1,5 +1,8 @@
 // The trials of a sweep, for the charts and the table. The data has an array for each column. A "row" is the index of a trial in all these arrays.
-export const TRIAL = 0, STATE = 1, VALUE = 2, FIRST = 3;
+export const TRIAL = 0,
+  STATE = 1,
+  VALUE = 2,
+  FIRST = 3;
 
 export class Trials extends EventTarget {
   constructor(data) {
@@ -8,8 +11,10 @@ export class Trials extends EventTarget {
     this.axes = data.parameters.map((axis, i) => ({ ...axis, column: FIRST + i }));
     this.outcome = { name: data.names[VALUE], column: VALUE, min: 0, max: 1 };
     // If a setting's values are words, replace each word with its position on the axis.
-    for (const { column, words } of this.axes.filter(axis => axis.words)) this.columns[column] = this.columns[column].map(word => place(words, word));
-    for (const axis of this.axes.filter(axis => axis.words)) Object.assign(axis, { min: 0, max: axis.words.length - 1, log: false });
+    for (const { column, words } of this.axes.filter(axis => axis.words))
+      this.columns[column] = this.columns[column].map(word => place(words, word));
+    for (const axis of this.axes.filter(axis => axis.words))
+      Object.assign(axis, { min: 0, max: axis.words.length - 1, log: false });
     this.stretch();
     this.conditions = [];
     this.lit = -1;
@@ -19,11 +24,17 @@ export class Trials extends EventTarget {
     this.choose('');
   }
 
-  get count() { return this.columns[TRIAL].length; }
+  get count() {
+    return this.columns[TRIAL].length;
+  }
 
-  at(column, row) { return this.columns[column][row]; }
+  at(column, row) {
+    return this.columns[column][row];
+  }
 
-  state(row) { return this.states[this.at(STATE, row)]; }
+  state(row) {
+    return this.states[this.at(STATE, row)];
+  }
 
   /** Formats a value of a column. */
   text(column, value, write) {
@@ -69,7 +80,10 @@ export class Trials extends EventTarget {
 
   /** Moves changed rows to their rank. The other rows keep their relative order. */
   rank(changed) {
-    const ranks = this.columns.at(-1), isNew = new Set(changed), kept = this.ranking.filter(row => !isNew.has(row)), ranking = [];
+    const ranks = this.columns.at(-1),
+      isNew = new Set(changed),
+      kept = this.ranking.filter(row => !isNew.has(row)),
+      ranking = [];
     let next = 0;
     for (const row of changed.filter(row => ranks[row] != null).sort((a, b) => ranks[a] - ranks[b])) {
       while (next < kept.length && ranking.length < ranks[row] - 1) ranking.push(kept[next++]);
@@ -78,22 +92,30 @@ export class Trials extends EventTarget {
     this.ranking = [...ranking, ...kept.slice(next)];
     /** Each row's place in the ranking. Null if it has none. */
     this.place = new Array(this.count).fill(null);
-    this.ranking.forEach((row, i) => { this.place[row] = i; });
+    this.ranking.forEach((row, i) => {
+      this.place[row] = i;
+    });
     this.findComparable();
   }
 
   /** Finds the trials whose values can be compared. Until a trial has finished, running trials give a first impression. */
   findComparable() {
-    const finished = this.ranking.filter(row => this.state(row) === 'succeeded'), values = this.columns[VALUE];
+    const finished = this.ranking.filter(row => this.state(row) === 'succeeded'),
+      values = this.columns[VALUE];
     this.hasFinished = finished.length > 0;
     /** Rows whose values can be compared. That isn't possible if they were measured at different steps. */
     this.comparable = new Set(this.hasFinished ? finished : this.ranking);
     const order = this.hasFinished ? this.ranking.filter(row => this.state(row) !== 'running') : this.ranking;
     /** Share of the other trials that are worse than this one, from 0 to 1. Null for running trials as soon as another trial has finished. */
     this.percentile = new Array(this.count).fill(null);
-    order.forEach((row, i) => { this.percentile[row] = order.length > 1 ? 1 - i / (order.length - 1) : 1; });
+    order.forEach((row, i) => {
+      this.percentile[row] = order.length > 1 ? 1 - i / (order.length - 1) : 1;
+    });
     const reached = [...this.comparable].map(row => values[row]);
-    Object.assign(this.outcome, { min: reached.reduce((a, b) => Math.min(a, b), reached[0] ?? 0), max: reached.reduce((a, b) => Math.max(a, b), reached[0] ?? 1) });
+    Object.assign(this.outcome, {
+      min: reached.reduce((a, b) => Math.min(a, b), reached[0] ?? 0),
+      max: reached.reduce((a, b) => Math.max(a, b), reached[0] ?? 1),
+    });
   }
 
   /** Returns a trial's colour, from 0 (worst) to 63 (best). With few trials, avoids the palest colours. */
@@ -105,12 +127,15 @@ export class Trials extends EventTarget {
   /** Filters by words such as tau:0.3..0.5, objective:divco, failed or 17. Returns the words that it doesn't understand. */
   choose(query) {
     this.query = query;
-    const words = query.trim().split(/\s+/).filter(Boolean), conditions = words.map(word => this.condition(word));
+    const words = query.trim().split(/\s+/).filter(Boolean),
+      conditions = words.map(word => this.condition(word));
     const holds = conditions.filter(Boolean);
     /** Rows that match the filter. */
     this.shown = [...this.columns[TRIAL].keys()].filter(row => holds.every(holds => holds(row)));
     /** Rows that match the filter and have a percentile, worst first, so that the best are drawn last and on top. */
-    this.drawn = this.shown.filter(row => this.percentile[row] != null).sort((a, b) => this.percentile[a] - this.percentile[b]);
+    this.drawn = this.shown
+      .filter(row => this.percentile[row] != null)
+      .sort((a, b) => this.percentile[a] - this.percentile[b]);
     /** The rows of `drawn` whose values can be compared. */
     this.compared = this.drawn.filter(row => this.comparable.has(row));
     this.dispatchEvent(new Event('shown'));
@@ -119,7 +144,8 @@ export class Trials extends EventTarget {
 
   /** Returns the range selected on an axis as [from, to]. Null if there is none. */
   range(name) {
-    const word = this.query.split(/\s+/).find(word => word.startsWith(`${name}:`)), [, from, to] = RANGE.exec(word?.slice(name.length + 1) ?? '') ?? [];
+    const word = this.query.split(/\s+/).find(word => word.startsWith(`${name}:`)),
+      [, from, to] = RANGE.exec(word?.slice(name.length + 1) ?? '') ?? [];
     return word && from !== undefined ? [from === '' ? -Infinity : +from, to === '' ? Infinity : +to] : null;
   }
 
@@ -134,7 +160,8 @@ export class Trials extends EventTarget {
     const state = this.states.findIndex(name => name.split(' ').includes(word));
     if (state >= 0) return row => this.at(STATE, row) === state;
     if (/^\d+$/.test(word)) return row => this.at(TRIAL, row) === +word;
-    const [name, text] = word.split(/:(.*)/s), column = this.names.indexOf(name);
+    const [name, text] = word.split(/:(.*)/s),
+      column = this.names.indexOf(name);
     if (column < 0 || !text) return null;
     const words = this.axes.find(axis => axis.column === column)?.words;
     const [, from, to] = RANGE.exec(text) ?? [, text, text];
