@@ -1,21 +1,14 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Cli.Output;
-using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
-using Google.Protobuf;
 using Grpc.Core;
 
-namespace DivCo.Cli.Connection;
+namespace DivCo.Client;
 
 /// <summary>Uploads and downloads that show their progress, and continue after the connection was lost.</summary>
-internal sealed class Transfer(ClusterConnection connection, Terminal terminal, CancellationToken cancel)
+public class ClusterFiles(ClusterApi connection, CancellationToken cancel)
 {
     private const int MaxRetries = 1000;
 
@@ -28,66 +21,13 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     /// <summary>Number of bytes that were sent or received so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Sends the weights that a spec names, and its code if the <see cref="BundleStore"/> has it.</summary>
-    /// <returns>A copy of the spec with the <see cref="UploadName"/> of each file of weights instead of its path.</returns>
-    /// <exception cref="CommandException">A file can't be read, or the server refuses it.</exception>
-    public async Task<SweepSpec> UploadModulesAsync(SweepSpec spec)
-    {
-        Dictionary<string, string> sent = [];
-        var named = UploadFields.ValuesIn(spec).DistinctBy(one => one.Value).ToList();
-        var paths = named.Select(one => one.Value).Where(value => !UploadFields.IsUpload(value)).ToList();
-        foreach (var (field, value) in named)
-        {
-            try
-            {
-                if (BundleStore.Find(value) is { } bundle)
-                {
-                    await using var file = File.OpenRead(bundle);
-                    var name = UploadName.Split(value).Name + UploadFields.BundleEnding;
-                    await UploadAsync(file, name, UploadFields.HashOf(value));
-                }
-                else if (!UploadFields.IsUpload(value))
-                {
-                    await using var file = File.OpenRead(value);
-                    var sha256 = await UploadAsync(file, Path.GetFileName(value));
-                    sent[value] = UploadName.Join(UploadFields.ChooseName(value, paths), sha256);
-                }
-            }
-            catch (Exception e)
-                when (e
-                        is IOException
-                            or UnauthorizedAccessException
-                            or RpcException { StatusCode: StatusCode.FailedPrecondition }
-                )
-            {
-                throw new CommandException(
-                    ExitCode.Usage,
-                    $"{field}: {(e as RpcException)?.Status.Detail ?? e.Message}"
-                );
-            }
-        }
+    /// <summary>Called with a message when the connection is lost.</summary>
+    public Action<string>? Report { get; init; }
 
-        return UploadFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
-    }
+    protected CancellationToken Cancellation => cancel;
 
-    /// <summary>Sends the tensors of a recomputed step, and returns the value of <see cref="SubmitRequest.SourceManifest"/>.</summary>
-    /// <param name="source">Null if the sweep needs none.</param>
-    public async Task<ByteString> UploadSourceAsync(WrittenCheckpoint? source)
-    {
-        if (source is null)
-        {
-            return ByteString.Empty;
-        }
-
-        foreach (var name in CheckpointFolder.TensorFiles)
-        {
-            await using var file = File.OpenRead(Path.Combine(source.Path, name));
-            await UploadAsync(file, name, source.Manifest.Files[name].Sha256);
-        }
-
-        var manifest = Path.Combine(source.Path, CheckpointFolder.ManifestFile);
-        return ByteString.CopyFrom(await File.ReadAllBytesAsync(manifest, cancel));
-    }
+    /// <summary>True if <see cref="ComputeHash"/> knows packs of images, whose hash isn't that of their bytes. Otherwise, downloads leave them out.</summary>
+    protected virtual bool ChecksPacks => false;
 
     /// <summary>Sends a file, unless the cluster has it.</summary>
     /// <param name="name">A name with the ending for the file's kind.</param>
@@ -99,7 +39,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         {
             File = name,
             Size = (ulong)file.Length,
-            Sha256 = sha256 ?? StoredFile.ComputeHash(file, name),
+            Sha256 = sha256 ?? ComputeHash(file, name),
         };
         await RetryAsync(async () =>
         {
@@ -146,35 +86,23 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             throw Refuse($"{checkpoint.TrialId} {checkpoint.Name}", "a trial");
         }
 
-        return DownloadAsync(trial.Sweep, new SweepFolder("").GetTrial(trial.Index).GetCheckpoint(checkpoint.Name), to);
-    }
-
-    /// <summary>Downloads the configs that the Python step of a checkpoint has read, if it has any.</summary>
-    /// <param name="checkpoint">The checkpoint's folder on this machine.</param>
-    /// <returns>The folder <paramref name="to"/>, which stands in for that of the sweep.</returns>
-    public async Task<SweepFolder> DownloadReadsAsync(string id, string checkpoint, string to)
-    {
-        var sweep = new SweepFolder(to);
-        try
-        {
-            if (PythonCheckpoint.Exists(checkpoint) && !File.Exists(sweep.Reads))
-            {
-                await DownloadAsync(id, Path.GetFileName(sweep.Reads), to);
-            }
-        }
-        catch (CommandException e) when (e.Code == ExitCode.NotFound)
-        {
-            // The step has read nothing, or this user may only view the sweep.
-        }
-
-        return sweep;
+        var folder = new SweepFolder("").GetTrial(trial.Index).GetCheckpoint(checkpoint.Name);
+        return DownloadAsync(trial.Sweep, WithSlashes(folder), to);
     }
 
     /// <summary>Downloads results into a new folder below <paramref name="to"/>, which appears when all files are complete.</summary>
     /// <param name="folder">A path in the sweep's folder. Empty for the whole sweep, with its uploads. A checkpoint brings its step along.</param>
     public async Task<Download> DownloadAsync(string id, string folder, string to)
     {
-        var source = Path.Combine(id, folder);
+        if (!SweepId.IsValid(id))
+        {
+            throw new ClientException(
+                StatusCode.InvalidArgument,
+                $"'{id}' is not a sweep id; expected {SweepId.Allowed}"
+            );
+        }
+
+        var source = WithSlashes(Path.Combine(id, folder));
         var target = ChooseTarget(to, source);
         var parts = Directory.CreateDirectory(Path.Combine(to, $".download-{HashName(source)}")).FullName;
         using var locked = File.Open(
@@ -183,16 +111,16 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
             FileAccess.Write,
             FileShare.None
         );
-        var received = new Received([], []);
+        var received = new Received([], [], []);
         await RetryAsync(async () => received = await ReceiveAsync(new() { SweepId = id, Folder = folder }, to, parts));
-        var (paths, leftOut) = received;
+        var (paths, uploads, leftOut) = received;
         if (paths.All(IsUpload))
         {
             locked.Close();
             Deletion.Delete(new WorkingFolder(parts));
             throw leftOut.Find(one => one.Lost) is { } lost
-                ? new CommandException(ExitCode.Failed, $"{lost}")
-                : new CommandException(ExitCode.NotFound, $"{source} was deleted meanwhile; run the command again");
+                ? new ClientException(StatusCode.FailedPrecondition, $"{lost}")
+                : new ClientException(StatusCode.NotFound, $"{source} was deleted meanwhile; download it again");
         }
 
         // The parts may include checkpoints that the sweep has dropped since an earlier attempt, so take only the current files.
@@ -206,7 +134,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
 
         if (folder == "")
         {
-            new UploadFolder(to, TimeProvider.System).LinkInto(new SweepFolder(Path.Combine(complete, source)));
+            AddUploads(new SweepFolder(Path.Combine(complete, source)), to, uploads);
         }
 
         Directory.Move(Path.Combine(complete, source), target);
@@ -215,32 +143,59 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         return new Download(target, paths.Count(path => !IsUpload(path)), leftOut);
     }
 
+    /// <summary>Returns the hash by which the cluster knows a file.</summary>
+    /// <param name="name">A name with the file's ending.</param>
+    /// <exception cref="InvalidDataException">The file is damaged.</exception>
+    protected virtual string ComputeHash(Stream file, string name)
+    {
+        file.Position = 0;
+        return Convert.ToHexStringLower(SHA256.HashData(file));
+    }
+
+    /// <summary>Gives a downloaded sweep its own copies of its uploads, so that its folder can be moved alone.</summary>
+    /// <param name="uploads">Paths in the folder <paramref name="results"/>.</param>
+    protected virtual void AddUploads(SweepFolder sweep, string results, IEnumerable<string> uploads)
+    {
+        foreach (var path in uploads.Where(path => File.Exists(Path.Combine(results, path))))
+        {
+            var own = sweep.Resolve(path);
+            Directory.CreateDirectory(Path.GetDirectoryName(own)!);
+            File.Copy(Path.Combine(results, path), own, overwrite: true);
+        }
+    }
+
+    /// <summary>Converts a path of this machine to one of the API.</summary>
+    private static string WithSlashes(string path) => path.Replace(Path.DirectorySeparatorChar, '/');
+
     /// <summary>Creates the folder <paramref name="to"/>, and returns the path in it that has the source's name.</summary>
     private static string ChooseTarget(string to, string source)
     {
         Directory.CreateDirectory(to);
         var target = Path.Combine(to, Path.GetFileName(source));
         return Path.Exists(target)
-            ? throw new CommandException(
-                ExitCode.Failed,
-                $"{Display.FormatPath(target)} already exists; remove it, or choose another folder with --to"
+            ? throw new ClientException(
+                StatusCode.FailedPrecondition,
+                $"{target} already exists; remove it, or choose another folder"
             )
             : target;
     }
 
     private static bool IsUpload(string path) =>
-        path.Split('/') is [ResultsLayout.UploadsName, var name] && UploadFolder.IsName(name);
+        path.Split('/') is [ResultsLayout.UploadsName, var name] && UploadName.IsFileName(name);
 
-    private static CommandException Refuse(string path, string source) =>
-        new(ExitCode.Failed, $"the server sent '{Violation.Shorten(path)}', which is not a file of {source}");
+    private static ClientException Refuse(string path, string source) =>
+        new(
+            StatusCode.FailedPrecondition,
+            $"the server sent '{Violation.Shorten(path)}', which is not a file of {source}"
+        );
 
     private static string HashName(string text) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
     private async Task<Received> ReceiveAsync(FileRequest first, string results, string parts)
     {
-        var source = Path.Combine(first.SweepId, first.Folder);
-        var received = new Received([], []);
+        var source = WithSlashes(Path.Combine(first.SweepId, first.Folder));
+        var received = new Received([], [], []);
         using var call = connection.Transfers.Download(cancellationToken: cancel);
         await FileTransfer.Write(call.RequestStream, first, call.ResponseStream, cancel);
         while (await call.ResponseStream.MoveNext(cancel).WaitAsync(TimeSpan.FromHours(1), cancel))
@@ -252,7 +207,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
                 continue;
             }
 
-            var isReads = header.File == new SweepFolder(first.SweepId).Reads;
+            var isReads = header.File == WithSlashes(new SweepFolder(first.SweepId).Reads);
             var isResult =
                 ((isReads && header.File == source) || header.File.StartsWith($"{source}/", StringComparison.Ordinal))
                 && SweepFolder.IsResult(header.File.Split('/', 2)[1]);
@@ -262,7 +217,18 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
                 throw Refuse(header.File, source);
             }
 
-            if (isResult || !StoredFile.IsIntact(Path.Combine(results, header.File)))
+            if (isUpload)
+            {
+                received.Uploads.Add(header.File);
+            }
+
+            if (Path.GetExtension(header.File) == ".pack" && !ChecksPacks)
+            {
+                received.LeftOut.Add(
+                    new(header.File, "has training images, which only 'divco download' fetches", Lost: false)
+                );
+            }
+            else if (isResult || !IsIntact(Path.Combine(results, header.File), header.Sha256))
             {
                 await using var part = FileTransfer.OpenPart(
                     Path.Combine(parts, HashName(header.File)),
@@ -271,12 +237,23 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
                 try
                 {
                     var count = Count("receiving", header, part);
-                    await FileTransfer.Receive(header, part, call.ResponseStream, call.RequestStream, count, cancel);
+                    await FileTransfer.Receive(
+                        header,
+                        part,
+                        call.ResponseStream,
+                        call.RequestStream,
+                        ComputeHash,
+                        count,
+                        cancel
+                    );
                     received.Paths.Add(header.File);
                 }
                 catch (InvalidDataException e)
                 {
-                    throw new CommandException(ExitCode.Failed, $"{header.File} {e.Message}; run the command again");
+                    throw new ClientException(
+                        StatusCode.FailedPrecondition,
+                        $"{header.File} {e.Message}; download it again"
+                    );
                 }
             }
 
@@ -284,6 +261,19 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         }
 
         return received;
+    }
+
+    private bool IsIntact(string path, string sha256)
+    {
+        try
+        {
+            using var file = File.OpenRead(path);
+            return ComputeHash(file, path) == sha256;
+        }
+        catch (Exception e) when (e is InvalidDataException or FileNotFoundException or DirectoryNotFoundException)
+        {
+            return false;
+        }
     }
 
     private Action<int> Count(string verb, FileChunk header, Stream file) =>
@@ -305,10 +295,8 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
         ReadingScope.Report(_progress = progress);
     }
 
-    /// <summary>Returns true if a connection that has worked broke. Depending on the moment, gRPC reports that with different codes.</summary>
-    private bool IsLoss(RpcException failure) =>
-        _progress is not null
-        && (RpcFailure.IsUnreachable(failure) || failure.StatusCode is StatusCode.Cancelled or StatusCode.Internal);
+    /// <summary>Returns true if a connection that has worked broke.</summary>
+    private bool IsLoss(RpcException failure) => _progress is not null && RpcFailure.IsInterrupted(failure);
 
     private async Task RetryAsync(Func<Task> attempt)
     {
@@ -329,7 +317,7 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
                 ReadingScope.Report("");
                 if (losses++ == 0)
                 {
-                    terminal.WriteRemark(
+                    Report?.Invoke(
                         "the connection was lost; retrying for a minute; after that, the same command continues the transfer"
                     );
                 }
@@ -338,5 +326,6 @@ internal sealed class Transfer(ClusterConnection connection, Terminal terminal, 
     }
 
     /// <param name="Paths">The paths of the files that have arrived completely.</param>
-    private sealed record Received(HashSet<string> Paths, List<LeftOutFile> LeftOut);
+    /// <param name="Uploads">The paths of the uploads that the server has offered, even if they were here already.</param>
+    private sealed record Received(HashSet<string> Paths, HashSet<string> Uploads, List<LeftOutFile> LeftOut);
 }

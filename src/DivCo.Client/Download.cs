@@ -1,16 +1,16 @@
 using DivCo.Protocol;
 
-namespace DivCo.Cli.Connection;
+namespace DivCo.Client;
 
 /// <summary>The result of a download.</summary>
 /// <param name="Path">The new folder or file.</param>
 /// <param name="Files">Number of files in it.</param>
-internal sealed record Download(string Path, int Files, IReadOnlyList<LeftOutFile> LeftOut);
+public sealed record Download(string Path, int Files, IReadOnlyList<LeftOutFile> LeftOut);
 
 /// <summary>A file or folder that a download lacks.</summary>
 /// <param name="Path">Its path in the cluster's results.</param>
 /// <param name="Lost">True if the sweep should have it. False if the sweep has dropped it, for example.</param>
-internal sealed record LeftOutFile(string Path, string Reason, bool Lost)
+public sealed record LeftOutFile(string Path, string Reason, bool Lost)
 {
     public override string ToString() => HiddenCharacters.Reveal($"{Path} {Reason}");
 }

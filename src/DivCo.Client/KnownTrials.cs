@@ -1,7 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
-namespace DivCo.Cli.Connection;
+namespace DivCo.Client;
 
 /// <summary>The trials that one call of Watch has sent. After its first answer, it sends only those that have changed.</summary>
 internal sealed class KnownTrials

@@ -1,44 +1,18 @@
 using System.Net.Sockets;
-using DivCo.Cli.Output;
+using DivCo.Protocol;
 using Google.Rpc;
 using Grpc.Core;
 
-namespace DivCo.Cli.Connection;
+namespace DivCo.Client;
 
-/// <summary>Turns failed calls into error messages and exit codes.</summary>
-internal static class RpcFailure
+/// <summary>The causes of failed calls.</summary>
+public static class RpcFailure
 {
-    public static ExitCode Explain(RpcException failure, Uri? server, Terminal terminal)
+    /// <summary>Returns all errors of a refused spec or request, each with its field. Empty for other failures.</summary>
+    public static IReadOnlyList<Violation> ListViolations(this RpcException failure)
     {
-        var violations = failure.GetRpcStatus()?.GetDetail<BadRequest>()?.FieldViolations;
-        foreach (var violation in violations ?? [])
-        {
-            terminal.Write(new Message(MessageKind.Error, violation.Description) { Field = violation.Field });
-        }
-
-        if (violations is null or [])
-        {
-            terminal.WriteError(
-                failure switch
-                {
-                    { StatusCode: StatusCode.DeadlineExceeded } =>
-                        $"{server} did not answer in time: it's busy, or waits for another server that is down; try again",
-
-                    _ when HasNotConnected(failure) =>
-                        $"cannot connect to {server} within {ClusterConnection.ConnectTimeout.TotalSeconds:0} s: it is overloaded or frozen, or its network is down; try again, or name another server with --server",
-
-                    // A server can also answer with the status Unavailable. But if the status contains an exception of this process, no server
-                    // answered.
-                    { StatusCode: StatusCode.Unavailable, Status.DebugException: not null } =>
-                        $"no server answers at {server}: {Reason(failure)}; start one with 'divco serve', or name one with --server; for the sweeps of a 'divco run', name their folder with --results",
-                    { Status.Detail: "" } =>
-                        $"the call to {server} failed without a reason ({failure.StatusCode}); try again",
-                    _ => failure.Status.Detail,
-                }
-            );
-        }
-
-        return GetExitCode(failure);
+        var violations = failure.GetRpcStatus()?.GetDetail<BadRequest>()?.FieldViolations ?? [];
+        return [.. violations.Select(one => new Violation(one.Field, one.Description))];
     }
 
     /// <summary>Returns why a call failed: a message of the server, or of the operating system, such as "Connection refused".</summary>
@@ -51,15 +25,11 @@ internal static class RpcFailure
         failure.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded || HasNotConnected(failure);
 
     /// <summary>Returns whether a call failed because connecting took too long. gRPC then reports the status Cancelled, without a message.</summary>
-    private static bool HasNotConnected(RpcException failure) =>
+    public static bool HasNotConnected(RpcException failure) =>
         failure is { StatusCode: StatusCode.Cancelled, Status.DebugException: OperationCanceledException };
 
-    private static ExitCode GetExitCode(RpcException failure) =>
-        failure.StatusCode switch
-        {
-            StatusCode.NotFound => ExitCode.NotFound,
-            StatusCode.InvalidArgument or StatusCode.AlreadyExists or StatusCode.OutOfRange => ExitCode.Usage,
-            _ when IsUnreachable(failure) => ExitCode.Unreachable,
-            _ => ExitCode.Failed,
-        };
+    /// <summary>Returns whether the connection or the server may be the cause. Depending on the moment, gRPC reports that with different codes.</summary>
+    internal static bool IsInterrupted(RpcException failure) =>
+        failure is not ClientException
+        && (IsUnreachable(failure) || failure.StatusCode is StatusCode.Cancelled or StatusCode.Internal);
 }

@@ -1,10 +1,9 @@
 using System.Runtime.CompilerServices;
-using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 
-namespace DivCo.Cli.Connection;
+namespace DivCo.Client;
 
 /// <summary>
 /// Follows a sweep until it ends. If a server dies, connects to another one. After each connection, the server first sends the current state, even if
@@ -12,7 +11,7 @@ namespace DivCo.Cli.Connection;
 /// </summary>
 /// <param name="addresses">Returns the addresses of the servers that are running at the moment.</param>
 /// <param name="timeout">Gives up if no server has answered for this long.</param>
-internal sealed class SweepFollower(
+public sealed class SweepFollower(
     string sweepId,
     Func<IReadOnlyList<Uri>> addresses,
     Credentials credentials,
@@ -36,7 +35,7 @@ internal sealed class SweepFollower(
     private Sweep? _first;
 
     /// <summary>Returns the current state, then every change, until the sweep has ended.</summary>
-    /// <exception cref="CommandException">No server answered for too long, or the sweep's folder was removed or replaced.</exception>
+    /// <exception cref="ClientException">No server answered for too long, or the sweep's folder was removed or replaced.</exception>
     /// <exception cref="RpcException">The server returned an error, such as an unknown sweep. Retrying wouldn't help.</exception>
     public async IAsyncEnumerable<Sweep> FollowAsync([EnumeratorCancellation] CancellationToken cancel)
     {
@@ -44,7 +43,7 @@ internal sealed class SweepFollower(
         {
             if (addresses() is { Count: > 0 } live)
             {
-                using var connection = ClusterConnection.ToServer(live[attempt % live.Count], credentials, cancel);
+                using var connection = ClusterClient.Connect(live[attempt % live.Count], credentials, cancel);
                 using var call = connection.Sweeps.Watch(
                     new WatchSweepRequest { Id = sweepId, ChangesOnly = true },
                     cancellationToken: cancel
@@ -80,8 +79,8 @@ internal sealed class SweepFollower(
 
             if (time.GetElapsedTime(_silentSince.Value) > timeout)
             {
-                throw new CommandException(
-                    ExitCode.Unreachable,
+                throw new ClientException(
+                    StatusCode.Unavailable,
                     $"no server answered for {timeout.TotalSeconds} s while watching {sweepId}: {Reason}"
                 );
             }
@@ -113,9 +112,9 @@ internal sealed class SweepFollower(
         }
     }
 
-    private CommandException CreateGone(string what) =>
+    private ClientException CreateGone(string what) =>
         new(
-            ExitCode.Failed,
+            StatusCode.FailedPrecondition,
             $"{sweepId} has stopped, because its folder {_first!.Status.Results} {what}; if you have moved it, use its new name as the id to continue from its checkpoints"
         );
 

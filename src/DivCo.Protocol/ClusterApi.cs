@@ -26,12 +26,20 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
     /// <summary>Options for a call that adds trials. The server checks their images before it answers.</summary>
     public CallOptions CheckDeadline => Within(TimeSpan.FromMinutes(2));
 
+    protected CancellationToken Cancellation => cancel;
+
     /// <summary>Returns all sweeps, without their trials.</summary>
     /// <param name="warnings">Receives the warnings about sweeps that can't be listed.</param>
-    public async Task<IReadOnlyList<Sweep>> ListSweeps(List<string>? warnings = null)
+    /// <param name="owner">The name of the user who submitted them. Null for all users.</param>
+    /// <param name="states">Null for all states.</param>
+    public async Task<IReadOnlyList<Sweep>> ListSweeps(
+        List<string>? warnings = null,
+        string? owner = null,
+        IEnumerable<State>? states = null
+    )
     {
         List<Sweep> sweeps = [];
-        var request = new ListSweepsRequest();
+        var request = new ListSweepsRequest { SubmittedBy = owner ?? "", States = { states ?? [] } };
         var pages = 0;
         do
         {
@@ -44,8 +52,22 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
         return sweeps;
     }
 
-    public async Task<Sweep> GetSweep(string id, bool withTrials = false) =>
-        await Sweeps.GetAsync(new() { Id = id, WithoutTrials = !withTrials }, Deadline);
+    public async Task<Sweep> GetSweep(string id, bool withTrials = false)
+    {
+        if (!withTrials)
+        {
+            return await Sweeps.GetAsync(new() { Id = id }, Deadline);
+        }
+
+        var sweep = new Sweep();
+        using var call = Sweeps.GetWhole(new() { Id = id }, Deadline);
+        while (await call.ResponseStream.MoveNext(cancel))
+        {
+            sweep.MergeFrom(call.ResponseStream.Current);
+        }
+
+        return sweep;
+    }
 
     public async Task<Trial> GetTrial(string id) => await Sweeps.GetTrialAsync(new() { Id = id }, Deadline);
 
@@ -55,6 +77,7 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
 
     public async Task<ListDevicesResponse> ListDevices() => await Cluster.ListDevicesAsync(new(), Deadline);
 
+    /// <summary>Stops a sweep or a trial with a checkpoint. Returns before it has stopped.</summary>
     /// <param name="id">Id of a sweep or a trial.</param>
     public async Task<Sweep> Stop(string id) => await Sweeps.StopAsync(new() { Id = id }, Deadline);
 

@@ -1,11 +1,16 @@
+using System.Text.RegularExpressions;
+
 namespace DivCo.Protocol;
 
 /// <summary>
 /// The value of a setting whose file or folder a client has sent: <c>train.py:Step@sha256:...</c>. The hash identifies the content. The name is only
 /// for people, and servers never open it.
 /// </summary>
-public static class UploadName
+public static partial class UploadName
 {
+    /// <summary>The regular expression for the name of a stored upload: its hash, and an ending for its kind.</summary>
+    public const string FilePattern = @"[0-9a-f]{64}\.(bundle|safetensors|pack|images)";
+
     private const string Separator = "@sha256:";
 
     public static string Join(string name, string sha256) => name + Separator + sha256;
@@ -20,4 +25,9 @@ public static class UploadName
 
     /// <summary>Returns true if a text is a SHA-256 in lower-case hexadecimal digits.</summary>
     public static bool IsHash(string text) => text.Length == 64 && text.All(char.IsAsciiHexDigitLower);
+
+    public static bool IsFileName(string name) => FileName().IsMatch(name);
+
+    [GeneratedRegex($@"\A{FilePattern}\z")]
+    private static partial Regex FileName();
 }

@@ -13,6 +13,7 @@ internal static class ProductAssemblies
             Assembly.Load("DivCo.Training"),
             Assembly.Load("DivCo.Board"),
             Assembly.Load("DivCo.Cluster"),
+            Assembly.Load("DivCo.Client"),
             Assembly.Load("divco")
         )
         .Build();

@@ -9,6 +9,7 @@ namespace DivCo.Architecture.Tests;
 public sealed class ProjectChainTests
 {
     [Theory]
+    [InlineData("DivCo.Client", "DivCo.Protocol")]
     [InlineData("DivCo.Protocol")]
     [InlineData("DivCo.Collectives", "DivCo.Protocol")]
     [InlineData("DivCo.Training", "DivCo.Collectives", "DivCo.Protocol")]

@@ -27,6 +27,8 @@ public sealed class VocabularyTests
     [InlineData("DivCo.Board", Servers)]
     [InlineData("DivCo.Board", Grains)]
     [InlineData("DivCo.Board", Torch)]
+    [InlineData("DivCo.Client", Torch)]
+    [InlineData("DivCo.Client", Web)]
     [InlineData("divco", Grains)]
     [InlineData("divco", Torch)]
     [InlineData("divco", Web)]

@@ -1,7 +1,7 @@
 using System.Security.Cryptography.X509Certificates;
-using DivCo.Cli.Connection;
-using DivCo.Cli.Output;
+using DivCo.Client;
 using DivCo.Protocol;
+using Grpc.Core;
 
 namespace DivCo.Cli.Tests;
 
@@ -73,13 +73,16 @@ public sealed class CertsTests : IDisposable
     [Fact]
     public void A_token_is_not_sent_in_plain_over_a_network()
     {
-        var refused = Assert.Throws<CommandException>(() =>
-            Credentials.Create(new Uri("http://192.0.2.1:7400"), null, "divco_secret")
+        var refused = Assert.Throws<ClientException>(() =>
+            new Credentials(null, "divco_secret").For(new Uri("http://192.0.2.1:7400"))
         );
-        Assert.Equal(ExitCode.Usage, refused.Code);
+        Assert.Equal(StatusCode.InvalidArgument, refused.StatusCode);
         Assert.DoesNotContain("divco_secret", refused.Message, StringComparison.Ordinal);
-        Assert.Equal("divco_secret", Credentials.Create(new Uri("http://127.0.0.1:7400"), null, "divco_secret").Token);
-        Assert.Equal("divco_secret", Credentials.Create(new Uri("https://192.0.2.1:7400"), null, "divco_secret").Token);
+        Assert.Equal("divco_secret", new Credentials(null, "divco_secret").For(new Uri("http://127.0.0.1:7400")).Token);
+        Assert.Equal(
+            "divco_secret",
+            new Credentials(null, "divco_secret").For(new Uri("https://192.0.2.1:7400")).Token
+        );
     }
 
     private static IEnumerable<string> Purposes(X509Certificate2 certificate) =>

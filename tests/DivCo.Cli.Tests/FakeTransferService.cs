@@ -1,5 +1,5 @@
 using System.Security.Cryptography;
-using DivCo.Cluster.Results;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 

@@ -13,14 +13,22 @@ internal sealed class SweepDriver(Scenario scenario, string id)
     /// <summary>Returns the current state. Null if no server answers, such as right after a kill.</summary>
     public Task<Sweep?> TryGet() =>
         CallAnyServer(
-            (calls, deadline) =>
-                new SweepService.SweepServiceClient(calls)
-                    .GetAsync(
-                        new GetSweepRequest { Id = id },
-                        deadline: deadline,
-                        cancellationToken: TestContext.Current.CancellationToken
-                    )
-                    .ResponseAsync
+            async (calls, deadline) =>
+            {
+                var cancel = TestContext.Current.CancellationToken;
+                using var call = new SweepService.SweepServiceClient(calls).GetWhole(
+                    new() { Id = id },
+                    deadline: deadline,
+                    cancellationToken: cancel
+                );
+                var sweep = new Sweep();
+                await foreach (var part in call.ResponseStream.ReadAllAsync(cancel))
+                {
+                    sweep.MergeFrom(part);
+                }
+
+                return sweep;
+            }
         );
 
     /// <summary>Returns the checkpoints of a trial, oldest first.</summary>

@@ -63,7 +63,7 @@ internal sealed class Invocation(Terminal terminal)
         }
         catch (RpcException failure)
         {
-            return RpcFailure.Explain(failure, arguments.GetValue(Arguments.Server), terminal);
+            return FailedCall.Explain(failure, arguments.GetValue(Arguments.Server), terminal);
         }
         catch (Exception failure) when (IsExpected(failure))
         {

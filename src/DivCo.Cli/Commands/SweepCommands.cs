@@ -43,7 +43,7 @@ internal static class SweepCommands
         }
         catch (RpcException failure) when (RpcFailure.IsUnreachable(failure) && !cancel.IsCancellationRequested)
         {
-            RpcFailure.Explain(failure, connection.Address, terminal);
+            FailedCall.Explain(failure, connection.Address, terminal);
             throw new CommandException(
                 ExitCode.Unreachable,
                 $"the sweep may have arrived anyway; submit it again with --id {id}, which can't create a duplicate"

@@ -21,7 +21,7 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
     {
         var server = arguments.GetValue(Arguments.Server)!;
         var token = Environment.GetEnvironmentVariable("DIVCO_TOKEN");
-        var credentials = Credentials.Create(server, arguments.GetValue(Arguments.Authority), token);
+        var credentials = new Credentials(arguments.GetValue(Arguments.Authority), token);
         var nearest = new NearestServer(server, credentials, cancel);
         if (arguments.GetResult(Arguments.Results) is { Implicit: false })
         {
@@ -108,7 +108,7 @@ internal sealed class NearestServer(Uri server, Credentials credentials, Cancell
         try
         {
             using var probe = new FolderProbe(folder);
-            var deadline = TimeProvider.System.GetUtcNow().UtcDateTime + (2 * ClusterConnection.ConnectTimeout);
+            var deadline = TimeProvider.System.GetUtcNow().UtcDateTime + (2 * ClusterClient.ConnectTimeout);
             return connection.Cluster.FindProbe(new FindProbeRequest { Id = $"{probe.Id}" }, deadline: deadline).Found;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

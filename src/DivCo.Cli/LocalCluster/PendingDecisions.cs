@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using DivCo.Cli.Connection;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 

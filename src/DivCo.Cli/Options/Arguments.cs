@@ -11,15 +11,13 @@ namespace DivCo.Cli.Options;
 /// <summary>Arguments and options that several commands have.</summary>
 internal static class Arguments
 {
-    private const string UsualServer = "http://127.0.0.1:7400";
-
     public static readonly Option<Uri> Server = new("--server")
     {
         Description = "Address of any server in the cluster; DIVCO_SERVER sets the default",
         HelpName = "address",
         Recursive = true,
         CustomParser = result => Address(result, result.Tokens.Single().Value),
-        DefaultValueFactory = result => Address(result, ServerVariable ?? UsualServer),
+        DefaultValueFactory = result => Address(result, ServerVariable ?? ClusterClient.UsualServer),
     };
 
     public static readonly Option<string?> Authority = new("--ca")
@@ -366,6 +364,6 @@ internal static class Arguments
         }
 
         result.AddError($"'{text}' is not a server address; expected http://host:port");
-        return new Uri(UsualServer);
+        return new Uri(ClusterClient.UsualServer);
     }
 }

@@ -63,6 +63,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         var cancel = options.CancellationToken;
         IAsyncEnumerable<object> answers = request switch
         {
+            GetWholeRequest whole => ShowWhole(whole.Id),
             HistoryRequest history => GetFiles(history.TrialId).ReadReports(history.AfterStep, cancel),
             LogsRequest logs => GetFiles(logs.TrialId).ReadLog(),
             _ => throw NeedsServer(),
@@ -159,6 +160,17 @@ public sealed class ResultsReader(string folder) : CallInvoker
         return isTraining || sweep.HasEnded() ? sweep : InterruptedSweep.Of(sweep);
     }
 
+    private async IAsyncEnumerable<Sweep> ShowWhole(string id)
+    {
+        yield return Show(await Observe(id), withTrials: true);
+    }
+
+    private async Task<ListSweepsResponse> List(ListSweepsRequest request)
+    {
+        var sweeps = await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain));
+        return new() { Sweeps = { sweeps.Where(request.Matches) }, Warnings = { _layout.DescribeMisnamedSweeps() } };
+    }
+
     private async Task<Trial> ShowTrial(string id)
     {
         var trial = Find(id);
@@ -193,15 +205,11 @@ public sealed class ResultsReader(string folder) : CallInvoker
         request switch
         {
             GetSweepRequest { WithCall: true } sweep => AddCall(
-                Show(Read(sweep.Id), !sweep.WithoutTrials),
+                Show(Read(sweep.Id), withTrials: false),
                 _layout.GetSweep(sweep.Id)
             ),
-            GetSweepRequest sweep => Show(await Observe(sweep.Id), !sweep.WithoutTrials),
-            ListSweepsRequest => new ListSweepsResponse
-            {
-                Sweeps = { await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain)) },
-                Warnings = { _layout.DescribeMisnamedSweeps() },
-            },
+            GetSweepRequest sweep => Show(await Observe(sweep.Id), withTrials: false),
+            ListSweepsRequest sweeps => await List(sweeps),
             GetTrialRequest trial => await ShowTrial(trial.Id),
             ListTrialsRequest trials => Page(await Observe(trials.SweepId), trials),
             ListCheckpointsRequest checkpoints => new ListCheckpointsResponse

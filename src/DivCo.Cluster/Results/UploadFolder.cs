@@ -23,9 +23,6 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
 
     private readonly DirectoryInfo _folder = new(new ResultsLayout(results).Uploads);
 
-    public static bool IsName(string name) =>
-        FileName().Match(name) is { Success: true } match && match.Groups["name"].Value == name;
-
     /// <summary>Returns the uploads that a spec names: the field, its value, and the name of the file, which needn't be valid.</summary>
     public static IEnumerable<(string Field, string Value, string Name)> ListNamed(SweepSpec spec)
     {
@@ -106,7 +103,10 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     /// <exception cref="IOException">A sweep's file can't be read, so the answer isn't known.</exception>
     public HashSet<string> FindUsed(IEnumerable<string> sweepFolders)
     {
-        var names = List().Select(file => file.Info.Name).Where(IsName).ToLookup(name => name[..name.IndexOf('.')]);
+        var names = List()
+            .Select(file => file.Info.Name)
+            .Where(UploadName.IsFileName)
+            .ToLookup(name => name[..name.IndexOf('.')]);
         HashSet<string> used = [];
         foreach (
             var path in sweepFolders
@@ -130,7 +130,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     /// <param name="given">A spec whose files the sweep is about to use. Null if there is none.</param>
     public void LinkInto(SweepFolder sweep, SweepSpec? given = null, SweepClaim? claim = null)
     {
-        var named = ListNamed(given ?? new()).Select(one => one.Name).Where(IsName);
+        var named = ListNamed(given ?? new()).Select(one => one.Name).Where(UploadName.IsFileName);
         var used = FindUsed([sweep.Root]).Union(named).Select(PathOf).Where(File.Exists).ToList();
         var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && StoredFile.IsIntact(path));
         var packs = lists.SelectMany(StoredFile.ListPacks).Select(PathOf);
@@ -168,9 +168,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         }
     }
 
-    [GeneratedRegex(
-        @"\A(?<name>[0-9a-f]{64}\.(bundle|safetensors|pack|images))(\.lock|\.(?<size>[0-9]{1,16})\.part)?\z"
-    )]
+    [GeneratedRegex(@"\A(?<name>" + UploadName.FilePattern + @")(\.lock|\.(?<size>[0-9]{1,16})\.part)?\z")]
     private static partial Regex FileName();
 
     [GeneratedRegex("[0-9a-f]{64}")]

@@ -12,8 +12,8 @@ internal static class Product
             typeof(Product).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion
         );
 
-    /// <summary>The version without the commit, such as 0.1.0.</summary>
-    public static string Version { get; } = Build.Split('+')[0];
+    /// <summary>The version that all servers of a cluster must share, such as 0.1.0+sources.7be01c55d2. Only the program divco has that hash.</summary>
+    public static string Version { get; } = AppContext.GetData("DivCo.Version") as string ?? Build.Split('+')[0];
 
     private static string Shorten(string build) =>
         build.IndexOf('+', StringComparison.Ordinal) is >= 0 and var plus

@@ -183,16 +183,19 @@ internal sealed class CoordinatorGrain(
         return _reader.GetCheckpoints(trial);
     }
 
-    public Task<SweepChange> Stop(int? trial) => Change(trial, state => (SweepControl.Stop(state, trial), null));
+    public Task<SweepChange> Stop(int? trial, string requestId) =>
+        Change(trial, new RequestId(nameof(Stop), requestId), state => (SweepControl.Stop(state, trial), null));
 
-    public async Task<SweepChange> Resume(int? trial, string? trace, bool inexact)
+    public async Task<SweepChange> Resume(int? trial, string requestId, string? trace, bool inexact)
     {
         await RequireFolder();
         var named = State.Trials.ElementAtOrDefault(trial ?? -1);
         var needsRepair =
             named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
             && !await _removal.IsIntact(State, named.Index, last.Name);
-        return await Change(trial, state => SweepControl.Resume(state, trial, trace, inexact, needsRepair));
+        return await Change(trial, new RequestId(nameof(Resume), requestId), state =>
+            SweepControl.Resume(state, trial, trace, inexact, needsRepair)
+        );
     }
 
     public async Task TrustCode()
@@ -208,17 +211,21 @@ internal sealed class CoordinatorGrain(
     public Task<SweepChange> Extend(ExtendRequest request)
     {
         int? priority = request.HasPriority ? request.Priority : null;
-        return Change(null, state =>
+        return Change(null, new RequestId(nameof(Extend), request.RequestId), state =>
             SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority)
         );
     }
 
     public async Task<SweepChange> Add(AddTrialsRequest request)
     {
-        var added = State.Spec is null ? null : SweepExtension.AddTrials(State, request).State?.RequestedTrials[^1];
+        var id = new RequestId(nameof(Add), request.RequestId);
+        var added =
+            State.Spec is null || id.IsAppliedIn(State)
+                ? null
+                : SweepExtension.AddTrials(State, request).State?.RequestedTrials[^1];
         return added?.Origin is { } origin && await _removal.CheckAndKeep(State, origin) is { } refusal
             ? new SweepChange(null, refusal)
-            : await Change(null, state => SweepExtension.AddTrials(state, request));
+            : await Change(null, id, state => SweepExtension.AddTrials(state, request));
     }
 
     public async Task<SweepChange> Delete()
@@ -515,12 +522,18 @@ internal sealed class CoordinatorGrain(
     /// <summary>Makes the change that a user asked for, or returns the reason for refusing the change.</summary>
     private async Task<SweepChange> Change(
         int? trial,
+        RequestId id,
         Func<CoordinatorState, (CoordinatorState? Next, string? Refusal)> decide
     )
     {
         if (State.Spec is null || trial >= State.Trials.Count)
         {
             return new SweepChange(null);
+        }
+
+        if (id.IsAppliedIn(State))
+        {
+            return new SweepChange(_reader.Summarize());
         }
 
         var (next, refusal) = decide(State with { DecidedAt = time.GetUtcNow() });
@@ -534,8 +547,8 @@ internal sealed class CoordinatorGrain(
             return new SweepChange(null, $"{Id}: {distrust}");
         }
 
-        await Start(next);
-        return new SweepChange(_reader.GetLastKnown());
+        await Start(id.AddTo(next));
+        return new SweepChange(_reader.Summarize());
     }
 
     /// <summary>Saves a change that a user asked for, and starts the timer unless the sweep has ended.</summary>

@@ -54,6 +54,9 @@ public sealed record CoordinatorState
     /// </summary>
     public bool Inexact { get; init; }
 
+    /// <summary>The hashes of the last changes that had a <see cref="RequestId"/>, oldest first.</summary>
+    public IReadOnlyList<string> AppliedRequests { get; init; } = [];
+
     /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
     public IReadOnlyList<RequestedTrial> RequestedTrials { get; init; } = [];
 

@@ -51,10 +51,10 @@ public interface ICoordinatorGrain : ISweepReports
     Task<Trial?> Trial(int index);
 
     /// <summary>Stops one trial, or the whole sweep if <paramref name="trial"/> is null.</summary>
-    Task<SweepChange> Stop(int? trial);
+    Task<SweepChange> Stop(int? trial, string requestId);
 
     /// <summary>Resumes one trial, or all stopped and failed trials if <paramref name="trial"/> is null.</summary>
-    Task<SweepChange> Resume(int? trial, string? trace = null, bool inexact = false);
+    Task<SweepChange> Resume(int? trial, string requestId, string? trace = null, bool inexact = false);
 
     /// <summary>Trusts the sweep's code, arguments and stored files, as they are now.</summary>
     Task TrustCode();

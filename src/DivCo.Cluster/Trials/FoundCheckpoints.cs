@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Trials;

@@ -1,13 +1,11 @@
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 using Google.Protobuf;
 using Grpc.Core;
 
-namespace DivCo.Cluster.Results;
+namespace DivCo.Protocol;
 
 /// <summary>Both ends of a transfer that can continue after an interruption. transfer_service.proto describes the messages.</summary>
-internal static class FileTransfer
+public static class FileTransfer
 {
     private const int ChunkBytes = 1 << 20;
 
@@ -50,12 +48,17 @@ internal static class FileTransfer
             Mode = FileMode.OpenOrCreate,
             Access = FileAccess.ReadWrite,
             BufferSize = 0,
-            UnixCreateMode = isPrivate ? AtomicFile.Private : null,
         };
+        if (isPrivate && !OperatingSystem.IsWindows())
+        {
+            options.UnixCreateMode = AtomicFile.Private;
+        }
+
         return new(path, options);
     }
 
     /// <summary>Completes a file that may be empty, partial or wrong, and checks it. The caller must then request the offset of its end.</summary>
+    /// <param name="computeHash">Gets the content and the name of the file.</param>
     /// <param name="received">Gets the number of bytes of each chunk.</param>
     /// <exception cref="InvalidDataException">The sender's bytes are wrong. The message completes a sentence about the file.</exception>
     public static async Task Receive(
@@ -63,6 +66,7 @@ internal static class FileTransfer
         FileStream part,
         IAsyncStreamReader<FileChunk> chunks,
         IAsyncStreamWriter<FileRequest> requests,
+        Func<Stream, string, string> computeHash,
         Action<int> received,
         CancellationToken cancel
     )
@@ -91,10 +95,7 @@ internal static class FileTransfer
             }
 
             part.Flush(flushToDisk: true);
-            if (
-                await Task.Run(() => StoredFile.ComputeHash(part, header.File), cancel) is var found
-                && found != header.Sha256
-            )
+            if (await Task.Run(() => computeHash(part, header.File), cancel) is var found && found != header.Sha256)
             {
                 throw new InvalidDataException($"has SHA-256 {found} instead of {header.Sha256}");
             }
@@ -102,7 +103,7 @@ internal static class FileTransfer
         catch (InvalidDataException) when (kept > 0)
         {
             part.SetLength(0);
-            await Receive(header, part, chunks, requests, received, cancel);
+            await Receive(header, part, chunks, requests, computeHash, received, cancel);
         }
     }
 

@@ -7,7 +7,8 @@ namespace DivCo.Protocol;
 public static class FolderBounds
 {
     /// <summary>Returns true if a text is the name of a file or folder, and no path.</summary>
-    public static bool IsName(string text) => text is not ("" or "." or "..") && !text.AsSpan().ContainsAny('/', '\0');
+    public static bool IsName(string text) =>
+        text is not ("" or "." or "..") && !text.AsSpan().ContainsAny(Path.GetInvalidFileNameChars());
 
     /// <summary>Returns true if the text of a relative path leads to something below its folder. Doesn't touch the disk.</summary>
     public static bool IsBelow(string path)

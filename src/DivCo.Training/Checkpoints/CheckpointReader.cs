@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Checkpoints;
 
 /// <summary>Reader for a checkpoint folder. It doesn't trust the files and verifies every byte.</summary>

@@ -1,4 +1,4 @@
-using DivCo.Cli.Connection;
+using DivCo.Client;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Tests.Connection;

@@ -1,6 +1,6 @@
-using DivCo.Cli.Connection;
-using DivCo.Cli.Output;
+using DivCo.Client;
 using DivCo.Protocol.V1;
+using Grpc.Core;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cli.Tests.Connection;
@@ -42,11 +42,11 @@ public sealed class SweepFollowerTests
     {
         _time.AutoAdvanceAmount = _timeout;
         var follower = new SweepFollower("demo", () => [], Credentials.None, _timeout, _time);
-        var failure = await Assert.ThrowsAsync<CommandException>(async () =>
+        var failure = await Assert.ThrowsAsync<ClientException>(async () =>
             await follower
                 .FollowAsync(TestContext.Current.CancellationToken)
                 .FirstAsync(TestContext.Current.CancellationToken)
         );
-        Assert.Equal(ExitCode.Unreachable, failure.Code);
+        Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
     }
 }

@@ -54,6 +54,7 @@ public sealed class AccessRulesTests
                     or "GetAccess"
                     or "FindProbe"
                     or "GetTrial"
+                    or "GetWhole"
                     or "History"
                     or "List"
                     or "Watch"
@@ -75,6 +76,15 @@ public sealed class AccessRulesTests
             : AccessRole.Operator;
         Assert.Equal(expected, AccessRules.RoleFor(method));
     }
+
+    [Theory]
+    [InlineData("v1")]
+    [InlineData("v1alpha")]
+    public void Every_role_may_use_reflection(string version) =>
+        Assert.Equal(
+            AccessRole.Viewer,
+            AccessRules.RoleFor($"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo")
+        );
 
     [Fact]
     public void An_unlisted_method_requires_the_highest_role() =>

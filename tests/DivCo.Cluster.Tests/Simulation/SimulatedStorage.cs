@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Tests.Simulation;

@@ -18,6 +18,7 @@ internal sealed record Target(string Method, IReadOnlyList<byte[]> Messages)
     [
         Of("divco.v1.SweepService/Submit", new SubmitRequest { Id = "fuzz", Spec = Spec() }),
         Of("divco.v1.SweepService/Get", new GetSweepRequest { Id = "nobody" }),
+        Of("divco.v1.SweepService/GetWhole", new GetWholeRequest { Id = "nobody" }),
         Of("divco.v1.SweepService/List", new ListSweepsRequest { PageSize = 10, PageToken = "a" }),
         Of("divco.v1.SweepService/Watch", new WatchSweepRequest { Id = "nobody", AfterRevision = 7 }),
         Of("divco.v1.SweepService/Stop", new StopRequest { Id = Trial }),

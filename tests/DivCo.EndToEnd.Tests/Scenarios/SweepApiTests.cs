@@ -1,4 +1,6 @@
+using DivCo.Client;
 using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
@@ -51,7 +53,7 @@ public sealed class SweepApiTests
             }
         }
 
-        var whole = await sweeps.GetAsync(new GetSweepRequest { Id = "pages" }, cancellationToken: cancellation);
+        var whole = await scenario.Sweep("pages").WaitForSuccess();
 
         Assert.Equal(
             whole.Status.Trials,
@@ -160,5 +162,69 @@ public sealed class SweepApiTests
             reports.Where(report => report.Metrics.ContainsKey("diversity")).Select(report => report.Step)
         );
         Assert.All(reports, report => Assert.True(report.At >= one.StartedAt && report.At <= one.EndedAt));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_change_that_is_repeated_after_a_kill_applies_once_and_a_list_finds_its_sweep()
+    {
+        await using var scenario = new Scenario();
+        var server = await scenario.Server("only", options: ["--devices", "sim:2", "--sim-step", "1ms"]);
+        var cancellation = TestContext.Current.CancellationToken;
+        using var cluster = ClusterClient.Connect(server.Address, Credentials.None, cancellation);
+        var ended = await scenario.Submit(Specs.Tiny(workers: 1), "--id", "ended");
+        var endless = await scenario.Submit(
+            Specs.Tiny(steps: 1_000_000, every: 100_000, workers: 1),
+            "--id",
+            "endless"
+        );
+        await endless.WaitForStep(1);
+        await cluster.Sweeps.StopAsync(new() { Id = "endless", RequestId = "a" }, cluster.Deadline);
+        await endless.WaitForEnd(State.Stopped);
+        await endless.Resume();
+        var followed = cluster.Follow("endless", cancellation).LastAsync(cancellation).AsTask();
+        var once = await Change();
+
+        await server.Kill();
+        server.Begin(isAtSameAddress: true);
+        await server.IsReady();
+        var twice = await Change();
+        Assert.Equal(once.Spec.Limits, twice.Spec.Limits);
+        Assert.Equal(once.Status.Counts, twice.Status.Counts);
+
+        using var again = ClusterClient.Connect(server.Address, Credentials.None, cancellation);
+        await again.Sweeps.StopAsync(new() { Id = "endless", RequestId = "a" }, again.Deadline);
+        var page = await again.Sweeps.ListAsync(new() { States = { State.Running }, PageSize = 1 }, again.Deadline);
+        Assert.Equal(("endless", ""), (Assert.Single(page.Sweeps).Id, page.NextPageToken));
+        Assert.Equal(2, (await again.ListSweeps(owner: once.Status.SubmittedBy)).Count);
+        Assert.Empty(await again.ListSweeps(owner: "stranger"));
+
+        await again.Stop("endless");
+        Assert.Equal(State.Stopped, (await followed.WaitAsync(Deadline.Training, cancellation)).Status.State);
+
+        async Task<Sweep> Change()
+        {
+            var sweeps = new SweepService.SweepServiceClient(server.Calls);
+            var extended = await sweeps.ExtendAsync(
+                new()
+                {
+                    Id = "ended",
+                    MoreTrials = 1,
+                    RequestId = "b",
+                },
+                cluster.Deadline
+            );
+            var added = await sweeps.AddTrialsAsync(
+                new()
+                {
+                    Id = "ended",
+                    Parameters = { ["lambda_contra"] = Value.ForNumber(1) },
+                    RequestId = "c",
+                },
+                cluster.Deadline
+            );
+            Assert.Empty(extended.Status.Trials.Concat(added.Status.Trials));
+            return await ended.WaitForSuccess();
+        }
     }
 }

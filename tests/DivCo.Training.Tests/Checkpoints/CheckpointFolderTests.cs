@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Training.Tests.Checkpoints;

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 
 namespace DivCo.Training.Tests.Checkpoints;

@@ -59,9 +59,20 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
     public override Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
         cluster.Admit(context);
-        return Task.FromResult(
-            request.WithoutTrials ? cluster.Read(request.Id, WithoutTrials) : cluster.Find(request.Id)
-        );
+        return Task.FromResult(cluster.Read(request.Id, WithoutTrials));
+    }
+
+    public override async Task GetWhole(
+        GetWholeRequest request,
+        IServerStreamWriter<Sweep> answers,
+        ServerCallContext context
+    )
+    {
+        cluster.Admit(context);
+        foreach (var part in SweepAnswers.Split(cluster.Find(request.Id)))
+        {
+            await answers.WriteAsync(part, context.CancellationToken);
+        }
     }
 
     /// <summary>The first page is empty, so a client that doesn't ask for the next one sees nothing.</summary>

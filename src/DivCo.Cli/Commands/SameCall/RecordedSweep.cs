@@ -41,12 +41,7 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
             return SweepCall.Read(new ResultsLayout(results).GetSweep(id)) ?? SweepCall.None;
         }
 
-        var request = new GetSweepRequest
-        {
-            Id = id,
-            WithoutTrials = true,
-            WithCall = true,
-        };
+        var request = new GetSweepRequest { Id = id, WithCall = true };
         var sweep = await sweeps.Sweeps.GetAsync(request, sweeps.Deadline);
         return sweep.HasCall ? SweepCall.Parse(sweep.Call.Span) : SweepCall.None;
     }

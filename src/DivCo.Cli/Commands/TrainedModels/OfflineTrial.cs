@@ -183,7 +183,7 @@ internal sealed class OfflineTrial(
             var transfer = new Transfer(connection, terminal, cancel);
             return (await transfer.DownloadAsync(Sweep.Id, find(new SweepFolder("")), _downloads)).Path;
         }
-        catch (CommandException e) when (e.Code == ExitCode.NotFound)
+        catch (ClientException e) when (e.StatusCode == StatusCode.NotFound)
         {
             return null;
         }

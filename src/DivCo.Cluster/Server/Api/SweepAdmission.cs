@@ -120,7 +120,7 @@ internal sealed class SweepAdmission(
     {
         try
         {
-            return UploadFolder.IsName(name)
+            return UploadName.IsFileName(name)
                 && (await uploads.Renew(name, cancel) || sweep.LocateUpload(name) == sweep.GetUpload(name));
         }
         catch (StoredFileException e)

@@ -18,6 +18,9 @@ internal sealed class SweepService(
     IHostApplicationLifetime lifetime
 ) : Protocol.V1.SweepService.SweepServiceBase
 {
+    /// <summary>Number of sweeps that one call of List may read, so that it doesn't time out if few of them match.</summary>
+    private const int MaxExamined = 1000;
+
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly SweepAdmission _admission = new(grains, options, uploads, time);
@@ -70,25 +73,46 @@ internal sealed class SweepService(
 
         await GetCoordinator(id).SavePlaces(spec);
 
-        // The coordinator may hand out the same object again.
-        var answer = (await Get(id)).Clone();
+        var answer = await Get(id);
         answer.SubmitRemark = submitted.Remark ?? "";
         return answer;
     }
 
     public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
-        var sweep = await Get(RequireValidId(request.Id), !request.WithoutTrials);
+        var sweep = await Get(RequireValidId(request.Id));
         return request.WithCall ? ResultsReader.AddCall(sweep, options.GetSweepFolder(sweep.Id)) : sweep;
+    }
+
+    public override async Task GetWhole(
+        GetWholeRequest request,
+        IServerStreamWriter<Sweep> responseStream,
+        ServerCallContext context
+    )
+    {
+        var id = RequireValidId(request.Id);
+        var sweep = await GetCoordinator(id).Get(withTrials: true) ?? throw await ExplainMissing(id);
+        foreach (var part in SweepAnswers.Split(sweep))
+        {
+            await responseStream.WriteAsync(part, context.CancellationToken);
+        }
     }
 
     public override async Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context)
     {
-        var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, 1000);
-        var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, size + 1);
-        var sweeps = await Task.WhenAll(ids.Take(size).Select(id => GetCoordinator(id).Get(withTrials: false)));
-        var response = new ListSweepsResponse { NextPageToken = ids.Count > size ? ids[size - 1] : "" };
-        response.Sweeps.AddRange(sweeps.Where(sweep => sweep is not null));
+        var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, MaxExamined);
+        var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, MaxExamined + 1);
+        var response = new ListSweepsResponse();
+        var examined = 0;
+        while (response.Sweeps.Count < size && examined < Math.Min(ids.Count, MaxExamined))
+        {
+            var next = ids.Take(MaxExamined).Skip(examined).Take(size - response.Sweeps.Count);
+            var sweeps = await Task.WhenAll(next.Select(id => GetCoordinator(id).Get(withTrials: false)));
+            response.Sweeps.AddRange(sweeps.OfType<Sweep>().Where(request.Matches).Select(SweepAnswers.Summarize));
+            examined += sweeps.Length;
+        }
+
+        response.NextPageToken = examined < ids.Count ? ids[examined - 1] : "";
         if (request.PageToken == "")
         {
             response.Warnings.AddRange(options.Layout.DescribeMisnamedSweeps());
@@ -159,7 +183,7 @@ internal sealed class SweepService(
         );
 
     public override async Task<Sweep> Stop(StopRequest request, ServerCallContext context) =>
-        (await Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial))).Sweep!;
+        (await Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial, request.RequestId))).Sweep!;
 
     public override async Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
     {
@@ -175,7 +199,7 @@ internal sealed class SweepService(
                 await coordinator.TrustCode();
             }
 
-            return await coordinator.Resume(trial, Traces.Current, request.Inexact);
+            return await coordinator.Resume(trial, request.RequestId, Traces.Current, request.Inexact);
         });
         return change.Sweep!;
     }
@@ -378,7 +402,7 @@ internal sealed class SweepService(
     private async Task<Sweep> GetForChange(string id, ServerCallContext context)
     {
         await RefuseIfTrainedElsewhere(id);
-        var sweep = await Get(id, withTrials: false);
+        var sweep = await Get(id);
         return FindDenial(sweep, context) is { } denial
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
             : sweep;
@@ -400,8 +424,8 @@ internal sealed class SweepService(
         }
     }
 
-    private async Task<Sweep> Get(string id, bool withTrials = true) =>
-        await GetCoordinator(id).Get(withTrials) ?? throw await ExplainMissing(id);
+    private async Task<Sweep> Get(string id) =>
+        SweepAnswers.Summarize(await GetCoordinator(id).Get(withTrials: false) ?? throw await ExplainMissing(id));
 
     /// <summary>Returns the error for a sweep that the cluster doesn't know. Its folder may exist, but have a malformed record.</summary>
     private async Task<RpcException> ExplainMissing(string id) =>

@@ -30,7 +30,7 @@ internal sealed class TransferService(
         var header = await FileTransfer.Next(requestStream, _firstTimeout, cancel);
         var name = header.Sha256 + Path.GetExtension(header.File);
         var shown = Violation.Shorten(header.File);
-        if (!UploadFolder.IsName(name) || header.Size == 0)
+        if (!UploadName.IsFileName(name) || header.Size == 0)
         {
             throw ApiErrors.Refused(
                 $"'{shown}' needs a size, a SHA-256, and the ending .bundle, .safetensors, .pack or .images"
@@ -113,7 +113,7 @@ internal sealed class TransferService(
             await Send(await download.FindLost(trial, () => ListKept(coordinator, trial)));
         }
 
-        var named = UploadFolder.ListNamed(sweep.Spec).Select(one => one.Name).Where(UploadFolder.IsName);
+        var named = UploadFolder.ListNamed(sweep.Spec).Select(one => one.Name).Where(UploadName.IsFileName);
         await Send(download.ListUploads(named.Concat(used), mayReadUploads));
 
         async Task Send(IEnumerable<DownloadItem> items)
@@ -192,7 +192,7 @@ internal sealed class TransferService(
             await using (var part = FileTransfer.OpenPart(path, isPrivate: true))
             {
                 await MakeRoom(isPack ? DiskRoom.FindReserve(path) : 0, cancel);
-                await FileTransfer.Receive(header, part, chunks, requests, _ => { }, cancel);
+                await FileTransfer.Receive(header, part, chunks, requests, StoredFile.ComputeHash, _ => { }, cancel);
             }
 
             if (isList && !UploadedImages.ListPacks(path).All(pack => File.Exists(uploads.PathOf(pack))))

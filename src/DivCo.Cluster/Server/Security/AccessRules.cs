@@ -9,6 +9,7 @@ internal static class AccessRules
     private static readonly Dictionary<string, AccessRole> _roles = new(StringComparer.Ordinal)
     {
         ["/divco.v1.SweepService/Get"] = AccessRole.Viewer,
+        ["/divco.v1.SweepService/GetWhole"] = AccessRole.Viewer,
         ["/divco.v1.SweepService/List"] = AccessRole.Viewer,
         ["/divco.v1.SweepService/Watch"] = AccessRole.Viewer,
         ["/divco.v1.SweepService/Logs"] = AccessRole.Viewer,
@@ -30,6 +31,7 @@ internal static class AccessRules
         ["/divco.v1.ClusterService/ListDevices"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/FindProbe"] = AccessRole.Viewer,
         ["/divco.v1.ClusterService/GetAccess"] = AccessRole.Viewer,
+        ["/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"] = AccessRole.Viewer,
         ["/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"] = AccessRole.Viewer,
     };
 

@@ -1,7 +1,6 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;

@@ -65,6 +65,9 @@ internal sealed class SweepReader(
         return _view.Create(state, state.Trials);
     }
 
+    /// <summary>Returns the answer to a change: the sweep without its trials.</summary>
+    public Sweep Summarize() => SweepAnswers.Summarize(_view.Create(WithReports(), shown: []));
+
     private TrialRanking Rank(CoordinatorState state)
     {
         if (_ranked?.Revision != live.Revision)

@@ -1,0 +1,46 @@
+// Searches the weight, the temperature and the radius of DivCo's loss on a cluster, and downloads the best generator.
+using DivCo.Client;
+using DivCo.Protocol.V1;
+
+var spec = new SweepSpec
+{
+    Name = "dials",
+    Parameters =
+    {
+        ["lambda_contra"] = Between(0.3, 3),
+        ["tau"] = Between(0.1, 1),
+        ["radius"] = Between(0.001, 0.1),
+    },
+    Limits = new() { MaxTrials = 4 },
+    Trial = new()
+    {
+        Objective = "divco",
+        Dataset = new() { Name = "modes" },
+        Model = new() { Width = 4 },
+        BatchSize = 16,
+        Negatives = 2,
+        Steps = args is [var steps] ? int.Parse(steps) : 200,
+    },
+};
+
+using var cluster = ClusterClient.FromEnvironment();
+await cluster.Submit("dials", spec);
+var sweep = await cluster.Follow("dials").LastAsync(); // or await foreach, for every change
+if (sweep.Status.State != State.Succeeded)
+{
+    Console.Error.WriteLine(sweep.Status.Reason);
+    return 1;
+}
+
+var best = await cluster.GetTrial(sweep.Status.Best);
+var download = await cluster.Download(best.Id, to: "best");
+Console.WriteLine($"{best.Parameters} gave {sweep.Spec.Metric.Name} {best.Value:G3}; weights in {download.Path}");
+return 0;
+
+static ParameterSpec Between(double min, double max) =>
+    new()
+    {
+        Distribution = "log_uniform",
+        Min = min,
+        Max = max,
+    };

@@ -1,0 +1,116 @@
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using DivCo.Client;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using Grpc.Core;
+
+namespace DivCo.Cli.Tests.Connection;
+
+public sealed class ClusterClientTests
+{
+    private static readonly Status _lost = new(StatusCode.Unavailable, "the answer was lost");
+
+    private readonly List<string> _sent = [];
+
+    [Fact]
+    public async Task A_refused_spec_keeps_its_fields()
+    {
+        await using var server = await FakeCluster.Start(FakeSweep.Demo());
+        using var cluster = Connect(server);
+        var failure = await Assert.ThrowsAsync<RpcException>(() => cluster.Submit("refused", new()));
+        Assert.Equal([new Violation("trial.tau", "0 is not allowed")], failure.ListViolations());
+    }
+
+    [Fact]
+    public async Task A_large_sweep_arrives_whole_in_small_messages()
+    {
+        var large = FakeSweep.Demo();
+        var indices = Enumerable.Range(1, 10_000).ToList();
+        large.Status.Trials.AddRange(indices.Select(index => new Trial { Id = $"demo/{index}" }));
+        large.Status.Front.AddRange(indices.Select(index => new FrontMember { TrialId = $"demo/{index}" }));
+        large.Status.Tied.AddRange(indices);
+        var summary = SweepAnswers.Summarize(large);
+        Assert.All(SweepAnswers.Split(large).Append(summary), one => Assert.InRange(one.CalculateSize(), 1, 5000));
+        Assert.Equal((9900, 9900), (summary.Status.MoreTied, summary.Status.MoreFront));
+
+        await using var server = await FakeCluster.Start(large);
+        using var cluster = Connect(server);
+        Assert.Equal(large, await cluster.GetSweep("demo", withTrials: true));
+    }
+
+    [Fact]
+    public async Task A_download_has_its_code_and_names_the_packs_that_it_leaves_out()
+    {
+        var hash = new string('a', 64);
+        var transfers = new FakeTransferService();
+        transfers.AddFile($"{ResultsLayout.UploadsName}/{hash}.pack", [1], hash);
+        var bundle = $"{ResultsLayout.UploadsName}/{Convert.ToHexStringLower(SHA256.HashData([3]))}.bundle";
+        transfers.AddFile(bundle, [3]);
+        transfers.AddFile("demo/trials.csv", [2]);
+        await using var server = await FakeCluster.Start(FakeSweep.Demo(), transfers);
+        using var cluster = Connect(server);
+        using var folder = new TemporaryFolder();
+        var download = await cluster.Download("demo", folder.Path);
+        Assert.Equal([3], File.ReadAllBytes(Path.Combine(download.Path, bundle)));
+        Assert.Equal([2], File.ReadAllBytes(Path.Combine(download.Path, "trials.csv")));
+        Assert.Mentions(Assert.Single(download.LeftOut).Path, $"{hash}.pack");
+    }
+
+    [Fact]
+    public void Printed_credentials_have_no_token() =>
+        Assert.DoesNotContain("secret", $"{new Credentials(null, "secret")}", StringComparison.Ordinal);
+
+    [Fact]
+    public async Task A_lost_change_is_repeated_with_its_id_and_the_next_change_gets_another()
+    {
+        var request = new ExtendRequest();
+        await Extend(request, _lost);
+        await Extend(request);
+        Assert.Equal([2, 1], _sent.CountBy(id => id).Select(one => one.Value));
+    }
+
+    [Fact]
+    public async Task A_change_that_is_never_answered_may_have_arrived()
+    {
+        var failure = await Assert.ThrowsAsync<ClientException>(() =>
+            Extend(new() { RequestId = "mine" }, _lost, _lost, _lost, _lost)
+        );
+        Assert.Mentions(failure.Message, _lost.Detail, "may have arrived");
+        Assert.Equal(["mine"], _sent.Distinct());
+    }
+
+    [Fact]
+    public async Task A_refused_or_unsent_change_is_not_repeated()
+    {
+        await Assert.ThrowsAsync<RpcException>(() => Extend(new(), new Status(StatusCode.PermissionDenied, "")));
+        using var cluster = ClusterClient.Connect(
+            new("http://127.0.0.1:1"),
+            Credentials.None,
+            TestContext.Current.CancellationToken
+        );
+        var failure = await Assert.ThrowsAsync<RpcException>(() => cluster.Stop("demo"));
+        Assert.IsType<SocketException>(failure.GetBaseException());
+    }
+
+    private static ClusterClient Connect(FakeCluster server) =>
+        ClusterClient.Connect(server.Address, Credentials.None, TestContext.Current.CancellationToken);
+
+    private async Task Extend(ExtendRequest request, params Status[] failures)
+    {
+        Queue<Status> next = new(failures);
+        using var call = new ChangeRetries(TimeSpan.Zero).AsyncUnaryCall<ExtendRequest, Sweep>(
+            request,
+            default,
+            (sent, _) =>
+            {
+                _sent.Add(sent.RequestId);
+                var answer = next.TryDequeue(out var status)
+                    ? Task.FromException<Sweep>(new RpcException(status))
+                    : Task.FromResult(new Sweep());
+                return new(answer, Task.FromResult(new Metadata()), () => status, () => [], () => { });
+            }
+        );
+        await call;
+    }
+}
