@@ -3,25 +3,21 @@ using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
-using Grpc.Net.Client;
 
 namespace DivCo.Cli.Connection;
 
 /// <summary>A connection to one of a cluster's servers. If no server is running, it can also answer calls from a results folder.</summary>
 internal sealed class ClusterConnection : ClusterApi, IDisposable
 {
-    /// <summary>Time limit for connecting to a server, including the TLS handshake.</summary>
-    public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
+    private readonly ClusterClient? _client;
 
-    private readonly GrpcChannel? _channel;
-
-    private ClusterConnection(CallInvoker calls, GrpcChannel? channel, CancellationToken cancel)
-        : base(() => calls, cancel) => _channel = channel;
+    private ClusterConnection(CallInvoker calls, ClusterClient? client, CancellationToken cancel)
+        : base(() => calls, cancel) => _client = client;
 
     /// <summary>The server's address. For a folder, that of the server that isn't used, for messages.</summary>
     public required Uri Address { get; init; }
 
-    public Credentials Credentials { get; private init; } = Credentials.None;
+    public Credentials Credentials => _client?.Credentials ?? Credentials.None;
 
     /// <summary>The results folder that the answers come from. Null if they come from a server.</summary>
     public string? Folder { get; private init; }
@@ -31,34 +27,14 @@ internal sealed class ClusterConnection : ClusterApi, IDisposable
 
     public static ClusterConnection ToServer(Uri address, Credentials credentials, CancellationToken cancel)
     {
-        var handler = new SocketsHttpHandler
-        {
-            ConnectTimeout = ConnectTimeout,
-            // Send pings, so that a call fails within 10 s if the server is frozen or its machine is down. Otherwise, 'divco watch' would wait forever.
-            KeepAlivePingDelay = TimeSpan.FromSeconds(5),
-            KeepAlivePingTimeout = TimeSpan.FromSeconds(5),
-            KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
-            UseProxy = false,
-            EnableMultipleHttp2Connections = true, // each open page of 'divco board' has a stream
-        };
-        handler.SslOptions = credentials.CreateTlsOptions() ?? handler.SslOptions;
-        var channel = GrpcChannel.ForAddress(
-            address,
-            new GrpcChannelOptions
-            {
-                HttpHandler = handler,
-                DisposeHttpClient = true,
-                MaxReceiveMessageSize = SweepLimits.MaxBytes,
-            }
-        );
-        var calls = credentials.For(address).Authorize(channel.CreateCallInvoker(), address);
-        return new(calls, channel, cancel) { Address = address, Credentials = credentials };
+        var client = ClusterClient.Connect(address, credentials, cancel);
+        return new(client.Calls, client, cancel) { Address = address };
     }
 
     public static ClusterConnection ToFolder(string folder, Uri address, CancellationToken cancel)
     {
         var reader = new ResultsReader(folder);
-        return new(reader, channel: null, cancel)
+        return new(reader, client: null, cancel)
         {
             Address = address,
             Folder = folder,
@@ -78,5 +54,5 @@ internal sealed class ClusterConnection : ClusterApi, IDisposable
             : (sweep, trial);
     }
 
-    public void Dispose() => _channel?.Dispose();
+    public void Dispose() => _client?.Dispose();
 }

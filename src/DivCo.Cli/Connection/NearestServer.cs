@@ -44,7 +44,7 @@ internal sealed class NearestServer(
     {
         var server = arguments.GetValue(Arguments.Server)!;
         var token = Environment.GetEnvironmentVariable("DIVCO_TOKEN");
-        var credentials = Credentials.Create(server, arguments.GetValue(Arguments.Authority), token);
+        var credentials = new Credentials(arguments.GetValue(Arguments.Authority), token);
         var nearest = new NearestServer(server, credentials, isWanted, cancel);
         if (arguments.GetResult(Arguments.Results) is { Implicit: false })
         {
@@ -138,7 +138,7 @@ internal sealed class NearestServer(
         try
         {
             using var probe = new FolderProbe(folder);
-            var deadline = TimeProvider.System.GetUtcNow().UtcDateTime + (2 * ClusterConnection.ConnectTimeout);
+            var deadline = TimeProvider.System.GetUtcNow().UtcDateTime + (2 * ClusterClient.ConnectTimeout);
             return connection.Cluster.FindProbe(new FindProbeRequest { Id = $"{probe.Id}" }, deadline: deadline).Found;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

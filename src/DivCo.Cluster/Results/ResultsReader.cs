@@ -63,6 +63,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         var cancel = options.CancellationToken;
         IAsyncEnumerable<object> answers = request switch
         {
+            GetWholeRequest whole => ShowWhole(whole.Id),
             HistoryRequest history => GetFiles(history.TrialId).ReadReports(history.AfterStep, cancel),
             LogsRequest logs => GetFiles(logs.TrialId).ReadLog(),
             _ => throw NeedsServer(),
@@ -166,6 +167,21 @@ public sealed class ResultsReader(string folder) : CallInvoker
         return isTraining || sweep.HasEnded() ? sweep : InterruptedSweep.Of(sweep);
     }
 
+    private async IAsyncEnumerable<Sweep> ShowWhole(string id)
+    {
+        yield return Show(await Observe(id), withTrials: true);
+    }
+
+    private async Task<ListSweepsResponse> List(ListSweepsRequest request)
+    {
+        var sweeps = await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain));
+        return new()
+        {
+            Sweeps = { sweeps.Select(one => one.Sweep).OfType<Sweep>().Where(request.Matches) },
+            Warnings = { _layout.DescribeMisnamedSweeps(), sweeps.Select(one => one.Warning).OfType<string>() },
+        };
+    }
+
     private async Task<Trial> ShowTrial(string id)
     {
         var trial = Find(id);
@@ -200,14 +216,11 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 withTrials: false
             ),
             GetSweepRequest { WithCall: true } sweep => AddCall(
-                Show(Read(sweep.Id), !sweep.WithoutTrials),
+                Show(Read(sweep.Id), withTrials: false),
                 _layout.GetSweep(sweep.Id)
             ),
-            GetSweepRequest sweep => Show(await Observe(sweep.Id), !sweep.WithoutTrials),
-            ListSweepsRequest => ListedSweep.Combine(
-                await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain)),
-                _layout.DescribeMisnamedSweeps()
-            ),
+            GetSweepRequest sweep => Show(await Observe(sweep.Id), withTrials: false),
+            ListSweepsRequest sweeps => await List(sweeps),
             GetTrialRequest trial => await ShowTrial(trial.Id),
             ListTrialsRequest trials => Page(await Observe(trials.SweepId), trials),
             ListCheckpointsRequest checkpoints => new ListCheckpointsResponse

@@ -19,6 +19,9 @@ internal sealed class SweepService(
     IHostApplicationLifetime lifetime
 ) : Protocol.V1.SweepService.SweepServiceBase
 {
+    /// <summary>Number of sweeps that one call of List may read, so that it doesn't time out if few of them match.</summary>
+    private const int MaxExamined = 1000;
+
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly SweepAdmission _admission = new(grains, options, uploads, time);
@@ -27,7 +30,7 @@ internal sealed class SweepService(
     /// <summary>Null unless this server belongs to a <c>divco run</c>.</summary>
     private readonly RunFolder? _run = options.Settings.Run is { } path ? new(path) : null;
 
-    private Protocol.V1.SweepService.SweepServiceClient FromFolder => new(new ResultsReader(options.Results));
+    private ClusterApi FromFolder => new(() => new ResultsReader(options.Results), CancellationToken.None);
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
@@ -77,8 +80,7 @@ internal sealed class SweepService(
 
         await GetCoordinator(id).SavePlaces(spec);
 
-        // The coordinator may hand out the same object again.
-        var answer = (await Get(id)).Clone();
+        var answer = await Get(id);
         answer.SubmitRemark = submitted.Remark ?? "";
         return answer;
     }
@@ -86,19 +88,46 @@ internal sealed class SweepService(
     public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
         var id = RequireValidId(request.Id);
-        var sweep = await Get(request.Newest ? Experiment.FindNewest(options.Layout, id) : id, !request.WithoutTrials);
+        var sweep = await Get(request.Newest ? Experiment.FindNewest(options.Layout, id) : id);
         return request.WithCall ? ResultsReader.AddCall(sweep, options.GetSweepFolder(sweep.Id)) : sweep;
+    }
+
+    public override async Task GetWhole(
+        GetWholeRequest request,
+        IServerStreamWriter<Sweep> responseStream,
+        ServerCallContext context
+    )
+    {
+        var id = RequireValidId(request.Id);
+        var sweep = await Find(id, withTrials: true) ?? throw await ExplainMissing(id);
+        foreach (var part in SweepAnswers.Split(sweep))
+        {
+            await responseStream.WriteAsync(part, context.CancellationToken);
+        }
     }
 
     public override async Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context)
     {
-        var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, 1000);
-        var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, size + 1);
-        var response = ListedSweep.Combine(
-            await Task.WhenAll(ids.Take(size).Select(GetOrSkip)),
-            request.PageToken == "" ? options.Layout.DescribeMisnamedSweeps() : []
-        );
-        response.NextPageToken = ids.Count > size ? ids[size - 1] : "";
+        var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, MaxExamined);
+        var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, MaxExamined + 1);
+        var response = new ListSweepsResponse();
+        var examined = 0;
+        while (response.Sweeps.Count < size && examined < Math.Min(ids.Count, MaxExamined))
+        {
+            var next = ids.Take(MaxExamined).Skip(examined).Take(size - response.Sweeps.Count);
+            var sweeps = await Task.WhenAll(next.Select(GetOrSkip));
+            var readable = sweeps.Select(one => one.Sweep).OfType<Sweep>();
+            response.Warnings.AddRange(sweeps.Select(one => one.Warning).OfType<string>());
+            response.Sweeps.AddRange(readable.Where(request.Matches).Select(SweepAnswers.Summarize));
+            examined += sweeps.Length;
+        }
+
+        response.NextPageToken = examined < ids.Count ? ids[examined - 1] : "";
+        if (request.PageToken == "")
+        {
+            response.Warnings.AddRange(options.Layout.DescribeMisnamedSweeps());
+        }
+
         return response;
     }
 
@@ -144,7 +173,7 @@ internal sealed class SweepService(
         }
 
         return IsInOtherRun(id)
-            ? await FromFolder.ListTrialsAsync(request)
+            ? await FromFolder.Sweeps.ListTrialsAsync(request)
             : await GetCoordinator(id).List(request) ?? throw ApiErrors.NotFound(id);
     }
 
@@ -152,7 +181,7 @@ internal sealed class SweepService(
     {
         var id = Parse(request.Id);
         return IsInOtherRun(id.Sweep)
-            ? await FromFolder.GetTrialAsync(request)
+            ? await FromFolder.Sweeps.GetTrialAsync(request)
             : new TrialFiles(id, options.GetTrialFolders(id)).AddSkips(await FindTrial(id));
     }
 
@@ -170,7 +199,7 @@ internal sealed class SweepService(
         );
 
     public override async Task<Sweep> Stop(StopRequest request, ServerCallContext context) =>
-        (await Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial))).Sweep!;
+        (await Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial, request.RequestId))).Sweep!;
 
     public override async Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
     {
@@ -186,7 +215,7 @@ internal sealed class SweepService(
                 await coordinator.TrustCode();
             }
 
-            return await coordinator.Resume(trial, Traces.Current, request.Inexact);
+            return await coordinator.Resume(trial, request.RequestId, Traces.Current, request.Inexact);
         });
         return change.Sweep!;
     }
@@ -390,7 +419,7 @@ internal sealed class SweepService(
     private async Task<Sweep> GetForChange(string id, ServerCallContext context)
     {
         await RefuseIfTrainedElsewhere(id);
-        var sweep = await Get(id, withTrials: false);
+        var sweep = await Get(id);
         return FindDenial(sweep, context) is { } denial
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
             : sweep;
@@ -427,12 +456,12 @@ internal sealed class SweepService(
         }
     }
 
-    private async Task<Sweep> Get(string id, bool withTrials = true) =>
-        await Find(id, withTrials) ?? throw await ExplainMissing(id);
+    private async Task<Sweep> Get(string id) =>
+        SweepAnswers.Summarize(await Find(id, withTrials: false) ?? throw await ExplainMissing(id));
 
     private async Task<Sweep?> Find(string id, bool withTrials, ulong changedAfter = 0) =>
         IsInOtherRun(id)
-            ? await FromFolder.GetAsync(new() { Id = id, WithoutTrials = !withTrials })
+            ? await FromFolder.GetSweep(id, withTrials)
             : await GetCoordinator(id).Get(withTrials, changedAfter);
 
     private async Task<ListedSweep> GetOrSkip(string id)
