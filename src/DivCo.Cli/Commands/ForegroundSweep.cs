@@ -1,0 +1,214 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
+using Grpc.Core;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>A sweep that trains on a command's own servers, while the command shows its progress.</summary>
+/// <param name="amendment">The request that starts the training of an existing sweep. Null to submit the sweep.</param>
+internal sealed class ForegroundSweep(
+    ChosenSweep chosen,
+    SweepAmendment? amendment,
+    ParseResult arguments,
+    Terminal terminal,
+    CancellationToken cancel
+)
+{
+    /// <summary>Trains the sweep until it ends. When cancelled, stops it with checkpoints.</summary>
+    public async Task<ExitCode> TrainAsync(ServerGroup servers, ResultsFolder folder)
+    {
+        var hasCode = UploadFields.ListCode(chosen.Spec).Any();
+        var output = hasCode ? new PrintedOutput(folder.Layout.GetSweep(chosen.Id), terminal.WriteRemark) : null;
+        output?.SkipEarlierLines();
+        await StartAsync(servers);
+
+        var decisions = new PendingDecisions(servers);
+        var sweep = await FollowAsync(servers, folder, output, decisions);
+        terminal.WriteSweep(sweep);
+        ThrowIfUndecided(decisions.Unanswered);
+        if (sweep.Status.State == State.Failed)
+        {
+            terminal.WriteError($"{sweep.Id} failed: {sweep.Status.Reason}; logs: {folder.Log("*")}");
+        }
+
+        terminal.WriteInfo(AdviseNext(sweep.Status));
+        var isInterrupted = cancel.IsCancellationRequested && sweep.Status.State != State.Succeeded;
+        return isInterrupted ? ExitCode.Cancelled : SweepCommands.GetExitCode(sweep);
+    }
+
+    /// <summary>Shows a sweep that needs no server, as if it had just ended.</summary>
+    public async Task<ExitCode> ShowFinishedAsync(Sweep finished)
+    {
+        await terminal.ShowAsync(new[] { finished }.ToAsyncEnumerable());
+        terminal.WriteSweep(finished);
+        terminal.WriteInfo(AdviseNext(finished.Status));
+        return SweepCommands.GetExitCode(finished);
+    }
+
+    private async Task StartAsync(ServerGroup servers)
+    {
+        using var connection = servers.Connect(cancel);
+        foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.SetAside.Length > 0))
+        {
+            terminal.WriteInfo(
+                $"{device.Model} of {device.Silo} is set aside, and will be tested again: {device.SetAside}"
+            );
+        }
+
+        await BestCheckpoint.MentionStartAsync(connection, chosen.Id, chosen.Spec, terminal);
+        if (amendment is null)
+        {
+            await chosen.StartHereAsync(connection, terminal, cancel);
+        }
+        else
+        {
+            await new Transfer(connection, terminal, cancel).UploadModulesAsync(chosen.Spec);
+            await amendment.StartAsync(connection);
+        }
+
+        await ShowBoardAsync(connection.Address, $"sweeps/{chosen.Id}");
+    }
+
+    /// <summary>Returns the sweep when it has ended. Ctrl-C stops it, and waits until its trials have saved checkpoints.</summary>
+    private async Task<Sweep> FollowAsync(
+        ServerGroup servers,
+        ResultsFolder folder,
+        PrintedOutput? output,
+        PendingDecisions decisions
+    )
+    {
+        using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(servers.GaveUp);
+        var stopping = Task.CompletedTask;
+        using var onCancel = cancel.Register(() =>
+        {
+            giveUp.CancelAfter(ServerGroup.StopTimeout);
+            stopping = StopAsync(servers, chosen.Id, giveUp.Token);
+        });
+        try
+        {
+            var revisions = servers.FollowAsync(chosen.Id, giveUp.Token);
+            revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
+            var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
+            await stopping;
+            return sweep!;
+        }
+        catch (Exception end) when (giveUp.IsCancellationRequested && end is OperationCanceledException or RpcException)
+        {
+            throw ExplainLoss(servers, folder);
+        }
+    }
+
+    private CommandException ExplainLoss(ServerGroup servers, ResultsFolder folder)
+    {
+        if (servers.Failure is not { } failure)
+        {
+            return new(
+                ExitCode.Failed,
+                $"{chosen.Id} did not stop within {ServerGroup.StopTimeout.TotalMinutes} minutes; logs: {folder.Log("*")}"
+            );
+        }
+
+        var code = failure.ExitCode == 0 && cancel.IsCancellationRequested ? ExitCode.Cancelled : ExitCode.Failed;
+        return new(
+            code,
+            $"{failure.Message}\nthe progress of {chosen.Id} is saved; to continue: {DescribeContinuation()}"
+        );
+    }
+
+    private void ThrowIfUndecided(Trial? trial)
+    {
+        if (trial is not null && !cancel.IsCancellationRequested)
+        {
+            var problem = trial.Waiting.Replace("waiting: ", "", StringComparison.Ordinal);
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{trial.Id} can't continue, and nothing was deleted: {problem}"
+            );
+        }
+    }
+
+    private string AdviseNext(SweepStatus status) =>
+        status switch
+        {
+            { State: State.Succeeded } => $"to view the sweep in a browser again: {FormatCommand("board")}",
+            _ when status.HasDiverged() =>
+                "the same settings and data would diverge again; for the skips and their rows: "
+                    + FormatCommand($"why {status.Trials.Last(one => one.Diverged).Id}"),
+            { State: State.Failed, ChecksKeptTrials: true } =>
+                "nothing was trained, and the earlier sweep is unchanged",
+            _ when status.Trials.All(trial => trial.Checkpoint is null) => $"to try again: {DescribeContinuation()}",
+            { State: State.Failed } =>
+                $"to continue from the last checkpoints: {DescribeContinuation()}; after a fix of the code or the data, add resume=True (--resume)",
+            _ => $"to continue from the last checkpoints: {DescribeContinuation()}",
+        };
+
+    /// <summary>
+    /// Prints the address of the sweep's page. In a terminal, the address also logs the browser in. If the output goes to a file, prints an address
+    /// without a login, because others may read the file.
+    /// </summary>
+    private async Task ShowBoardAsync(Uri server, string page)
+    {
+        if (terminal.IsInteractive)
+        {
+            var login = await BoardAddress.CreateAsync(server, Credentials.None, page, cancel);
+            terminal.WriteInfo($"in a browser: {login}");
+            return;
+        }
+
+        terminal.WriteInfo(
+            $"in a browser: {new Uri(server, page)} (to log in, run: {Quote(Display.Program)} board --server {server})"
+        );
+    }
+
+    private async Task StopAsync(ServerGroup servers, string id, CancellationToken giveUp)
+    {
+        terminal.WriteInfo("saving a checkpoint and stopping; press Ctrl-C again to quit immediately");
+        while (!giveUp.IsCancellationRequested)
+        {
+            try
+            {
+                using var connection = servers.Connect(giveUp);
+                await connection.Stop(id);
+                return;
+            }
+            catch (RpcException)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(300), CancellationToken.None); // then try again, maybe with another server
+            }
+        }
+    }
+
+    private string DescribeContinuation()
+    {
+        if (amendment is not null)
+        {
+            // Repeating the command would add its trials again.
+            return FormatCommand($"resume {chosen.Id}");
+        }
+
+        return arguments.GetValue(Arguments.NoResume)
+            ? "repeat the call without resume=False (--no-resume)"
+            : "repeat the same call";
+    }
+
+    private string FormatCommand(string words)
+    {
+        var results = Display.FormatPath(Path.GetFullPath(arguments.GetValue(Arguments.Results)!));
+        return $"{Quote(Display.Program)} {words} --results {Quote(results)}";
+    }
+
+    /// <summary>Puts a word of a shell command into quotes if it contains special characters.</summary>
+    private static string Quote(string word) =>
+        word.Length > 0
+        && word.All(letter =>
+            char.IsAsciiLetterOrDigit(letter) || "-_./:=,@+".Contains(letter, StringComparison.Ordinal)
+        )
+            ? word
+            : $"'{word.Replace("'", "'\\''", StringComparison.Ordinal)}'";
+}

@@ -1,0 +1,220 @@
+using System.CommandLine;
+using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
+using DivCo.Cluster.Results;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Data.Folders;
+using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
+using Grpc.Core;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary><c>divco run</c> outside a job: chooses the devices of this machine, and starts their servers.</summary>
+internal sealed class LocalRun(
+    RunCommand run,
+    RunServers servers,
+    ParseResult arguments,
+    Terminal terminal,
+    CancellationToken cancel
+)
+{
+    private readonly int _processes = arguments.GetValue(Arguments.Processes);
+    private readonly string? _usersInstructions = CpuInstructions.Wanted;
+
+    /// <summary>Remarks on the servers' devices. They wait, because a failed check makes them pointless.</summary>
+    private List<string> _remarks = [];
+    private DeviceChoice _machine = arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All;
+
+    public static async Task<ExitCode> RunAsync(
+        ParseResult arguments,
+        Terminal terminal,
+        SweepAmendment? amendment,
+        CancellationToken cancel
+    )
+    {
+        var run = new RunCommand(arguments, terminal, cancel) { Amendment = amendment };
+        await using var servers = new RunServers(arguments.GetValue(Arguments.Results)!, terminal.WriteInfo, cancel);
+        return await new LocalRun(run, servers, arguments, terminal, cancel).TrainAsync();
+    }
+
+    private async Task<ExitCode> TrainAsync()
+    {
+        if (!LocalMachine.MayUseGpus(_machine))
+        {
+            run.Instructions = CpuInstructions.Predict(hardwareClass: null);
+        }
+
+        var chosen = await run.PrepareAsync(CheckMachineAsync, StartEarlyAsync);
+        var sweep = new ForegroundSweep(chosen, run.Amendment, arguments, terminal, cancel);
+        if (chosen.Finished is { } finished)
+        {
+            return await sweep.ShowFinishedAsync(finished);
+        }
+
+        await run.ReserveAsync(chosen, servers.Folder);
+        await EnsureServersAsync(chosen);
+        _remarks.ForEach(terminal.WriteInfo);
+        return await sweep.TrainAsync(await servers.UseAsync(), servers.Folder);
+    }
+
+    /// <exception cref="CommandException">There are too few devices.</exception>
+    private async Task CheckMachineAsync(SweepSpec complete)
+    {
+        _machine = await LocalMachine.ResolveForServersAsync(
+            _machine,
+            TrainingWay.Of(complete).Runtime,
+            terminal,
+            cancel
+        );
+        RunCommand.CheckCores(complete, [_machine]);
+        var devices = AssignDevices(complete, _machine);
+        RunCommand.CheckDevices(complete, devices, $"--processes {_processes} --devices {devices[0]}");
+    }
+
+    /// <summary>Starts the servers during the check of a step, if that check can't change their settings.</summary>
+    private async Task StartEarlyAsync(SweepSpec spec, RecordedSweep? earlier)
+    {
+        // A server must know which GPUs have hung in the check.
+        if (_machine.Gpus.Count > 0)
+        {
+            return;
+        }
+
+        // A proof can only be compared with the instructions that have made it. Checkpoints choose those of the servers.
+        run.Instructions = CpuInstructions.Predict(earlier?.Call.Step?.HardwareClass);
+        if (earlier is null && spec.Trial is not { HasStartFrom: true })
+        {
+            CpuInstructions.Select(hardwareClass: null);
+            await StartServersAsync(spec);
+        }
+    }
+
+    /// <summary>Starts the servers, unless they already run with the instructions that the sweep's checkpoints need.</summary>
+    private async Task EnsureServersAsync(ChosenSweep chosen)
+    {
+        var early = CpuInstructions.Wanted;
+        if (servers.HasBegun)
+        {
+            // The early choice was only a guess, and must not pass for the user's.
+            Environment.SetEnvironmentVariable(CpuInstructions.Variable, _usersInstructions);
+        }
+
+        var continued = servers.Folder.Layout.GetSweep(chosen.Call?.Continues ?? chosen.Id);
+        if (
+            _machine.Gpus.Count == 0
+            && CpuInstructions.Select(CheckpointFolder.FindHardwareClass(continued)) is { } reason
+        )
+        {
+            terminal.WriteInfo(reason);
+        }
+
+        if (!servers.HasBegun || CpuInstructions.Wanted != early)
+        {
+            await StartServersAsync(chosen.Spec);
+        }
+    }
+
+    private Task StartServersAsync(SweepSpec spec)
+    {
+        var folder = servers.Folder;
+        var planned = DeviceAssignment.Complete(run.Amendment?.Planned ?? spec);
+        var devices = folder.ReserveDevices(
+            () => ChooseDevices(planned),
+            DeviceAssignment.CountUsable(planned, _machine.Count)
+        );
+        _remarks = [.. DescribeDevices(planned, devices)];
+        var options = devices.Select(
+            (each, i) =>
+                run.CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
+                {
+                    Code = SweepCode.Of(spec).Add(run.Amendment?.Planned),
+                    ChooseDevices = ChoosesAtEachStart(planned)
+                        ? () => ChooseGpus(AssignFree(planned)[0], folder)
+                        : null,
+                    GrowsTrials = planned.Resources.Grow,
+                }
+        );
+        return servers.BeginAsync([.. options]);
+    }
+
+    private bool ChoosesGpus => _machine.Gpus.Count > 0 && arguments.GetValue(Arguments.Devices) is null;
+
+    /// <summary>Returns true if the server only gets the GPUs that it needs, so that it may need others after a fault.</summary>
+    private bool ChoosesAtEachStart(SweepSpec planned) =>
+        ChoosesGpus && _processes == 1 && LocalRuntime.Of(TrainingWay.Of(planned)).OccupiesIdleGpus;
+
+    private IReadOnlyList<DeviceChoice> ChooseDevices(SweepSpec planned)
+    {
+        var assigned = AssignFree(planned);
+        return ChoosesAtEachStart(planned) ? [LocalMachine.ChooseAgain(assigned[0], servers.Folder.Layout)] : assigned;
+    }
+
+    /// <summary>Like <see cref="AssignDevices"/>, but avoids the GPUs of other runs.</summary>
+    private IReadOnlyList<DeviceChoice> AssignFree(SweepSpec planned)
+    {
+        var reserved = LocalMachine.ListReserved(servers.Folder.Layout);
+        var free = ChoosesGpus
+            ? LocalMachine.AvoidReserved([.. LocalMachine.ListGpus(_machine)], reserved, planned.Resources.Workers)
+            : _machine;
+        return AssignDevices(planned, free);
+    }
+
+    private IEnumerable<string> DescribeDevices(SweepSpec planned, IReadOnlyList<DeviceChoice> devices)
+    {
+        var isDefinite = arguments.GetValue(Arguments.Devices) is { IsDefinite: true };
+        if (DeviceAssignment.ExplainIdle(planned, isDefinite ? devices : [_machine]) is { } idle)
+        {
+            yield return idle;
+        }
+
+        var choices = devices.Distinct().ToList();
+        var suffix = choices.Count == 1 && _processes > 1 ? " each" : "";
+        yield return $"starting {CountText.Format(_processes, "server")} with {string.Join(" and ", choices)}{suffix}; results in {Display.FormatPath(servers.Folder.Path)}";
+    }
+
+    /// <summary>
+    /// Returns the devices of each process. If the user didn't name any devices, divides those of this machine among the processes, but only as many
+    /// as the sweep needs.
+    /// </summary>
+    private IReadOnlyList<DeviceChoice> AssignDevices(SweepSpec complete, DeviceChoice machine)
+    {
+        var given = arguments.GetValue(Arguments.Devices);
+        if (given is { IsDefinite: true })
+        {
+            return [.. Enumerable.Repeat(given, _processes)];
+        }
+
+        // Use all GPUs that the user asked for. Limit CPU devices to what the sweep needs, because even an idle CPU device has its own thread.
+        // A step takes no memory on the GPUs that it doesn't use, and they replace those that fail.
+        var areAllTaken =
+            given is { DependsOnGpus: true }
+            || (
+                _processes == 1 && machine.Gpus.Count > 0 && !LocalRuntime.Of(TrainingWay.Of(complete)).OccupiesIdleGpus
+            );
+        return DeviceAssignment.Assign(
+            machine,
+            areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),
+            _processes,
+            WorkerCount.FindMostThreads(complete)
+        );
+    }
+
+    private DeviceChoice ChooseGpus(DeviceChoice before, ResultsFolder folder)
+    {
+        var chosen = folder.ReserveDevices(() => [LocalMachine.ChooseAgain(before, folder.Layout)], before.Count)[0];
+        foreach (var line in LocalMachine.DescribeAvoided(chosen, folder.Layout))
+        {
+            terminal.WriteInfo(line);
+        }
+
+        return chosen;
+    }
+}
