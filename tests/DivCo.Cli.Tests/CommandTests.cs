@@ -241,7 +241,7 @@ public sealed class CommandTests : IAsyncLifetime
         Assert.Matches(@"\Asubmit fashion-tau-[a-f0-9]{12}\z", Assert.Single(_cluster.Calls));
         var away = await CallAsync(["submit", Valid, "--set", "name=lost"]);
         Assert.Equal(5, away.Code);
-        Assert.Matches(@"submit it again with --id lost-[a-z0-9]{6},", away.Error);
+        Assert.Matches(@"submit it again with --id lost-[a-f0-9]{12},", away.Error);
     }
 
     [Fact]

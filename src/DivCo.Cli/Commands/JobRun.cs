@@ -202,7 +202,10 @@ internal sealed class JobRun(
         await WaitForAllAsync(note => note.IsReady);
 
         // 3. Train.
-        var training = _run.TrainAsync(chosen, _servers, results);
+        var training = new ForegroundSweep(chosen, amendment, arguments, terminal, stop.Token).TrainAsync(
+            _servers,
+            results
+        );
         var needed = complete.Resources.Elastic?.Min ?? complete.Resources.Workers;
         HashSet<int> lost = [];
         while (

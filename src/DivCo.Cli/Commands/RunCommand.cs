@@ -8,17 +8,15 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
-using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// <c>divco run</c>: checks a sweep and chooses its id. <see cref="LocalRun"/> or <see cref="JobRun"/> starts its servers, and
+/// <c>divco run</c>: checks a sweep and chooses its id. <see cref="MachineRun"/> or <see cref="JobRun"/> starts its servers, and
 /// <see cref="ForegroundSweep"/> trains it.
 /// </summary>
 internal sealed class RunCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
@@ -40,7 +38,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     ) =>
         SlurmJob.Current is { } job
             ? JobRun.RunAsync(job, arguments, terminal, amendment, cancel)
-            : LocalRun.RunAsync(arguments, terminal, amendment, cancel);
+            : MachineRun.RunAsync(arguments, terminal, amendment, cancel);
 
     /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>

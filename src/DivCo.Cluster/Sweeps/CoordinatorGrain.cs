@@ -78,14 +78,9 @@ internal sealed class CoordinatorGrain(
         await RequireFolder();
         var exists = _record.IsKnown || await IsLeftByEarlierRun();
         var observed = call is null ? null : SweepCall.Parse(call);
-        if (observed is { Continues: not null } && !File.Exists(Folder.SpecPath) && FindConflict(spec) is null)
+        if (await KeepEarlierTrials(spec, observed) is { } refusal)
         {
-            if (await Task.Run(new SuccessorFolder(Folder, spec, observed, time, log).Write) is { } refusal)
-            {
-                return new SweepChange(null, refusal);
-            }
-
-            await Open();
+            return new SweepChange(null, refusal);
         }
 
         if (FindConflict(spec) is { } conflict)
@@ -106,18 +101,9 @@ internal sealed class CoordinatorGrain(
             return new SweepChange(null, $"{source}, from which {Id} starts, was deleted just now");
         }
 
-        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
-        var folder = Folder;
-        var owner = await Task.Run(() => SweepFiles.FindSubmitter(folder, (submitter, team)));
         var submitted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
-        if (!submitted.Phase.HasEnded() && await FindDistrust(submitted, observed) is { } distrust)
-        {
-            return new SweepChange(null, $"{Id}: {distrust}");
-        }
-
-        await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team, Inexact = inexact || State.Inexact });
-        await SaveCall(observed);
-        return new SweepChange(null) { Remark = _record.Remark ?? lost.Remark };
+        submitted = submitted with { SubmittedBy = submitter, Team = team, Inexact = inexact || State.Inexact };
+        return new SweepChange(null, await Register(submitted, observed)) { Remark = _record.Remark ?? lost.Remark };
     }
 
     public async Task<Sweep?> Get(bool withTrials, ulong changedAfter)
@@ -305,6 +291,35 @@ internal sealed class CoordinatorGrain(
         }
     }
 
+    /// <summary>Writes the folder of a new sweep that continues another one. Returns why it can't, or else null.</summary>
+    private async Task<string?> KeepEarlierTrials(SweepSpec spec, SweepCall? call)
+    {
+        if (call?.Continues is null || File.Exists(Folder.SpecPath) || FindConflict(spec) is not null)
+        {
+            return null;
+        }
+
+        var refusal = await Task.Run(new SuccessorFolder(Folder, spec, call, time, log).Write);
+        await Open();
+        return refusal;
+    }
+
+    /// <summary>Starts a sweep that this cluster has no record of. Returns why it must not run, or else null.</summary>
+    private async Task<string?> Register(CoordinatorState submitted, SweepCall? call)
+    {
+        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
+        if (!submitted.Phase.HasEnded() && await FindDistrust(submitted, call) is { } distrust)
+        {
+            return $"{Id}: {distrust}";
+        }
+
+        var folder = Folder;
+        var owner = await Task.Run(() => SweepFiles.FindSubmitter(folder, (submitted.SubmittedBy, submitted.Team)));
+        await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team });
+        await SaveCall(call);
+        return null;
+    }
+
     /// <summary>Reads the sweep's record and its folder, and forgets all that this activation knew about them.</summary>
     private async Task Open()
     {
@@ -458,59 +473,14 @@ internal sealed class CoordinatorGrain(
     {
         try
         {
-            await Refresh();
-            if (!_record.IsKnown)
+            if (!await PrepareTurn())
             {
-                await _timer.Stop(); // the trials notice by themselves that their folder is gone
                 return;
-            }
-
-            await _timer.RegisterReminder(); // an old record may be from a time when the sweep had ended, and needed none
-            if (_record.Unavailable is null)
-            {
-                await _record.CompleteCopy();
-                var folder = Folder;
-                var count = State.Trials.Count;
-                _onDisk ??= await Task.Run(() => TrialAdoption.FindTrials(folder, count));
-            }
-            else if (State.StopReason is null)
-            {
-                return; // only a stop needs no folder
             }
 
             for (var round = 0; round < MaxRounds && (round == 0 || _live.HasUpdates(State.Live())); round++)
             {
-                var reports = await _live.SendOrders([.. State.Live()], trial =>
-                    _reader
-                        .GetTrialGrain(trial.Index)
-                        .Advance(SweepPlan.CreateOrder(State, trial, options.Settings.GrowTrials))
-                );
-                var known = SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports);
-                var ended = reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList();
-                foreach (var index in ended)
-                {
-                    var (intact, damaged) = await _removal.FindUnlisted(known, index);
-                    known = SweepPlan.AddUnlisted(known, index, intact);
-                    known = SweepPlan.DropDamaged(known, index, damaged);
-                }
-
-                // Keep the sources of new trials before any later decision can drop them. If one is gone, its trial reports that.
-                var next = SweepPlan.Next(known, _onDisk);
-                for (var index = known.Trials.Count; index < next.Trials.Count; index++)
-                {
-                    if (next.Trials[index].Origin is { } origin)
-                    {
-                        await _removal.Keep(origin);
-                    }
-                }
-
-                await Write(next);
-                if (ended.Count > 0)
-                {
-                    await _removal.ReleaseSources(State, ended);
-                }
-
-                await Write(await _removal.Delete(State));
+                await Decide();
             }
 
             UpdateFiles();
@@ -529,6 +499,73 @@ internal sealed class CoordinatorGrain(
             }
 
             _isBlocked = true;
+        }
+    }
+
+    /// <summary>Catches up with the folder. Returns false if the sweep can't decide anything now.</summary>
+    private async Task<bool> PrepareTurn()
+    {
+        await Refresh();
+        if (!_record.IsKnown)
+        {
+            await _timer.Stop(); // the trials notice by themselves that their folder is gone
+            return false;
+        }
+
+        await _timer.RegisterReminder(); // an old record may be from a time when the sweep had ended, and needed none
+        if (_record.Unavailable is not null)
+        {
+            return State.StopReason is not null; // only a stop needs no folder
+        }
+
+        await _record.CompleteCopy();
+        var folder = Folder;
+        var count = State.Trials.Count;
+        _onDisk ??= await Task.Run(() => TrialAdoption.FindTrials(folder, count));
+        return true;
+    }
+
+    /// <summary>Sends the trials their instructions, and makes one decision from their reports.</summary>
+    private async Task Decide()
+    {
+        var reports = await _live.SendOrders([.. State.Live()], SendOrder);
+        var known = SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports);
+        var ended = reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList();
+        var next = SweepPlan.Next(await AddUnreportedCheckpoints(known, ended), _onDisk);
+        await KeepSources(next, firstNew: known.Trials.Count);
+        await Write(next);
+        if (ended.Count > 0)
+        {
+            await _removal.ReleaseSources(State, ended);
+        }
+
+        await Write(await _removal.Delete(State));
+    }
+
+    private Task<TrialReport> SendOrder(TrialRecord trial) =>
+        _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial, options.Settings.GrowTrials));
+
+    private async Task<CoordinatorState> AddUnreportedCheckpoints(CoordinatorState state, List<int> ended)
+    {
+        foreach (var index in ended)
+        {
+            var (intact, damaged) = await _removal.FindUnlisted(state, index);
+            state = SweepPlan.AddUnlisted(state, index, intact);
+            state = SweepPlan.DropDamaged(state, index, damaged);
+        }
+
+        return state;
+    }
+
+    /// <summary>Keeps the sources of new trials before any later decision can drop them. If one is gone, its trial reports that.</summary>
+    private async Task KeepSources(CoordinatorState state, int firstNew)
+    {
+        for (var index = firstNew; index < state.Trials.Count; index++)
+        {
+            if (state.Trials[index].Origin is { } origin)
+            {
+                await _removal.Keep(origin);
+            }
         }
     }
 

@@ -260,30 +260,7 @@ internal sealed class TrialGrain(
         var shouldContinue = true;
         for (var round = 0; shouldContinue && round < MaxRounds; round++)
         {
-            var found = ResumePoint.IsNeeded(State) ? await ReadFolder() : null;
-            var state = State;
-            var view = await _environment.Observe(State, found);
-            var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
-            if (decision.Cause == QuorumCause.Refused)
-            {
-                // After a failed audit, the worker saves without a report. Users need that checkpoint even if the trial never goes on.
-                await ReadFolder();
-                decision = TrialLifecycle.Next(State, view, QuorumTimeouts.Default);
-            }
-
-            UpdateStatus(decision, _writeObstacle);
-
-            await Write(decision.State);
-            _meter.Record(decision.Cause, State.Quorum.Phase);
-            if (decision.Commands.Any(command => command is Prepare))
-            {
-                await _metrics.TruncateToSource(State.Quorum, Tasks.UpdatesPerStep(State.Order!.Trial));
-            }
-
-            var isNew = await _environment.Execute(decision, state.Lease);
-
-            await Write(decision.Done ?? State);
-            shouldContinue = !decision.LeavesPool && (isNew || !ReferenceEquals(state, State));
+            shouldContinue = await DecideOnce();
         }
 
         if (State is { Phase: var phase, Lease: null } && phase.HasEnded())
@@ -295,6 +272,35 @@ internal sealed class TrialGrain(
         {
             NotifySweep();
         }
+    }
+
+    /// <summary>Makes one decision, saves it and carries it out. Returns true if another one may follow at once.</summary>
+    private async Task<bool> DecideOnce()
+    {
+        var found = ResumePoint.IsNeeded(State) ? await ReadFolder() : null;
+        var state = State;
+        var view = await _environment.Observe(State, found);
+        var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
+        if (decision.Cause == QuorumCause.Refused)
+        {
+            // After a failed audit, the worker saves without a report. Users need that checkpoint even if the trial never goes on.
+            await ReadFolder();
+            decision = TrialLifecycle.Next(State, view, QuorumTimeouts.Default);
+        }
+
+        UpdateStatus(decision, _writeObstacle);
+
+        await Write(decision.State);
+        _meter.Record(decision.Cause, State.Quorum.Phase);
+        if (decision.Commands.Any(command => command is Prepare))
+        {
+            await _metrics.TruncateToSource(State.Quorum, Tasks.UpdatesPerStep(State.Order!.Trial));
+        }
+
+        var isNew = await _environment.Execute(decision, state.Lease);
+
+        await Write(decision.Done ?? State);
+        return !decision.LeavesPool && (isNew || !ReferenceEquals(state, State));
     }
 
     /// <summary>Reads the trial's folder, and adds the checkpoints that the record lacks, as if a worker had reported them.</summary>
@@ -327,6 +333,18 @@ internal sealed class TrialGrain(
         }
 
         CountTime();
+        BeginTimes(before, next);
+        next = next with { Remark = next.Remark ?? before.Remark };
+        next = TrialEvents.AddEvents(before, next, _metrics.Step, time.GetUtcNow()) with { Times = _times };
+        await Save(before, next);
+        _writeObstacle = null;
+        _metrics.BumpRevision();
+        _meter.Record(before, next);
+    }
+
+    /// <summary>Starts the times with the first instructions.</summary>
+    private void BeginTimes(TrialState before, TrialState next)
+    {
         if (before.Order is null && next.Order is { } first)
         {
             // If the trial's record was lost, its sweep may still know the times.
@@ -334,9 +352,10 @@ internal sealed class TrialGrain(
             var now = time.GetUtcNow();
             _times = (first.Times ?? TrialTimes.Begin(now, hasTrained: _metrics.Step > 0)) with { Until = now };
         }
+    }
 
-        next = next with { Remark = next.Remark ?? before.Remark };
-        next = TrialEvents.AddEvents(before, next, _metrics.Step, time.GetUtcNow()) with { Times = _times };
+    private async Task Save(TrialState before, TrialState next)
+    {
         using var span = Traces
             .Begin($"trial {next.StateName}", next.Trace)
             ?.SetTag("divco.trial.id", _id.ToString())
@@ -355,10 +374,11 @@ internal sealed class TrialGrain(
             throw;
         }
 
-        _writeObstacle = null;
-        _metrics.BumpRevision();
-        _meter.Record(before, next);
+        LogChange(before, next);
+    }
 
+    private void LogChange(TrialState before, TrialState next)
+    {
         if (before.Phase != next.Phase || before.Reason != next.Reason)
         {
             log.LogInformation(

@@ -1,5 +1,4 @@
 using DivCo.Cluster.Devices;
-using DivCo.Protocol;
 
 namespace DivCo.Cluster.Trials;
 

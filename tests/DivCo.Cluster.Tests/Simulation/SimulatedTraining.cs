@@ -1,7 +1,6 @@
 using DivCo.Cluster.Tests.Trials.Model;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
 
 namespace DivCo.Cluster.Tests.Simulation;
 

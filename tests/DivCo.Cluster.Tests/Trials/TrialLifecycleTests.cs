@@ -2,7 +2,6 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Tests.Trials;

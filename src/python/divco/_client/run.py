@@ -13,16 +13,16 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from divco._client.modules import pack_metric, pack_step
 from divco._client.settings import to_changes, to_mapping
 from divco._client.sweep import Sweep, follow
 from divco._core.keywords import suggest
-from divco._program import AnyPath, InputError, Json, Message, call, has_arguments, to_options, write_remark
+from divco._program import AnyPath, Json, call, to_options
 
 if TYPE_CHECKING:
     from torch.nn import Module
     from torch.utils.data import Dataset
 
-    from divco._bundle.packing import Request
     from divco.data import Data
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
@@ -140,7 +140,7 @@ def run(
     directions = {key: getattr(metric, "goal", None) for key, metric in (metrics or {}).items()}
     given = {"name": name, "arguments": arguments, "parameters": parameters, "limits.max_trials": trials}
     changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
-    changes += [(f"metrics.{key}", _pack_metric(key, metric)) for key, metric in (metrics or {}).items()]
+    changes += [(f"metrics.{key}", pack_metric(key, metric)) for key, metric in (metrics or {}).items()]
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
     data = source if has_python_data else None
     if step is not None:
@@ -181,52 +181,6 @@ def _describe_source(source: Any) -> str:
     path: str = os.path.abspath(os.path.expanduser(source))
     os.stat(path)
     return path
-
-
-def pack_step(step: Any, data: Any) -> str:
-    """Returns the value of the field `step`. Packs the step here, unless the program can do it from its file."""
-    if isinstance(step, str) and data is None:
-        return step
-
-    from divco._bundle.packing import Request
-
-    return _pack(Request(_locate_step(step), data, has_arguments=has_arguments()))
-
-
-def _locate_step(step: Any) -> Any:
-    """Makes the path in a step such as train.py:Step absolute."""
-    if not isinstance(step, str):
-        return step
-    file, _, attribute = step.rpartition(":")
-    if not file or (file.endswith(".py") and not os.path.isfile(os.path.expanduser(file))):
-        raise FileNotFoundError(f"step: found no file for {step!r}; expected a file and a name, as in train.py:Step")
-    return f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
-
-
-def _pack_metric(name: str, metric: Module | str) -> str:
-    """Returns the value of the field metrics.NAME. Ours go by their names, so that every server runs them."""
-    if isinstance(metric, str):
-        return metric
-
-    from divco._bundle.packing import Request
-    from divco.metrics import PSNR, SSIM
-
-    if type(metric) in (PSNR, SSIM):
-        return f"divco.metrics:{type(metric).__name__}"
-    return _pack(Request(metric, is_step=False), f"trial.metrics.{name}")
-
-
-def _pack(request: Request, field: str = "trial.step") -> str:
-    from divco._bundle.packing import pack
-    from divco._core.errors import StepError
-
-    try:
-        packed = pack(request)
-    except StepError as error:
-        raise InputError(str(error), [Message("error", str(error), field)]) from error.__cause__
-    if packed.remark:
-        write_remark(packed.remark)
-    return packed.value
 
 
 def _describe_goal(goal: str | Sequence[str] | None, directions: Mapping[str, str | None]) -> list[tuple[str, object]]:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from divco._client.batch_and_replay import Batch, Replay, read_batch
+from divco._client.modules import pack_step
 from divco._client.picture import Picture
 from divco._client.progress import Progress, read_index, read_parameters, read_state, render_table
 from divco._core.arguments import PREFIX
@@ -285,8 +286,6 @@ class Trial:
 
         Raises RuntimeError if `using` has other trained tensors than the checkpoint.
         """
-        from divco._client.run import pack_step
-
         if using is not None:
             using = pack_step(using, self._sweep._data if data is None else data)
         elif data is not None:

@@ -1,24 +1,17 @@
 using System.CommandLine;
-using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cli.Spec;
-using DivCo.Cluster.Results;
-using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data.Folders;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
-using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
 /// <summary><c>divco run</c> outside a job: chooses the devices of this machine, and starts their servers.</summary>
-internal sealed class LocalRun(
+internal sealed class MachineRun(
     RunCommand run,
     RunServers servers,
     ParseResult arguments,
@@ -42,7 +35,7 @@ internal sealed class LocalRun(
     {
         var run = new RunCommand(arguments, terminal, cancel) { Amendment = amendment };
         await using var servers = new RunServers(arguments.GetValue(Arguments.Results)!, terminal.WriteInfo, cancel);
-        return await new LocalRun(run, servers, arguments, terminal, cancel).TrainAsync();
+        return await new MachineRun(run, servers, arguments, terminal, cancel).TrainAsync();
     }
 
     private async Task<ExitCode> TrainAsync()

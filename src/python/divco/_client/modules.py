@@ -1,0 +1,59 @@
+"""Packs the user's steps and metrics, and returns the values that name them in a sweep."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any
+
+from divco._program import InputError, Message, has_arguments, write_remark
+
+if TYPE_CHECKING:
+    from torch.nn import Module
+
+    from divco._bundle.packing import Request
+
+
+def pack_step(step: Any, data: Any) -> str:
+    """Returns the value of the field `step`. Packs the step here, unless the program can do it from its file."""
+    if isinstance(step, str) and data is None:
+        return step
+
+    from divco._bundle.packing import Request
+
+    return _pack(Request(_locate_step(step), data, has_arguments=has_arguments()))
+
+
+def _locate_step(step: Any) -> Any:
+    """Makes the path in a step such as train.py:Step absolute."""
+    if not isinstance(step, str):
+        return step
+    file, _, attribute = step.rpartition(":")
+    if not file or (file.endswith(".py") and not os.path.isfile(os.path.expanduser(file))):
+        raise FileNotFoundError(f"step: found no file for {step!r}; expected a file and a name, as in train.py:Step")
+    return f"{os.path.abspath(os.path.expanduser(file))}:{attribute}" if file.endswith(".py") else step
+
+
+def pack_metric(name: str, metric: Module | str) -> str:
+    """Returns the value of the field metrics.NAME. Ours go by their names, so that every server runs them."""
+    if isinstance(metric, str):
+        return metric
+
+    from divco._bundle.packing import Request
+    from divco.metrics import PSNR, SSIM
+
+    if type(metric) in (PSNR, SSIM):
+        return f"divco.metrics:{type(metric).__name__}"
+    return _pack(Request(metric, is_step=False), f"trial.metrics.{name}")
+
+
+def _pack(request: Request, field: str = "trial.step") -> str:
+    from divco._bundle.packing import pack
+    from divco._core.errors import StepError
+
+    try:
+        packed = pack(request)
+    except StepError as error:
+        raise InputError(str(error), [Message("error", str(error), field)]) from error.__cause__
+    if packed.remark:
+        write_remark(packed.remark)
+    return packed.value
