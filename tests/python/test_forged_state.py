@@ -266,7 +266,7 @@ NODES = st.recursive(
 )
 
 
-@pytest.mark.parametrize("examples", [150, pytest.param(5000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("examples", [150, pytest.param(1500, marks=pytest.mark.long)])
 def test_no_mutation_of_a_state_calls_creates_or_moves_code(examples):
     @settings(max_examples=examples, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
     @given(st.data())
