@@ -40,11 +40,11 @@ public sealed class Contrastive(
     /// <param name="conditions">y, such as labels or images, [rows, ...].</param>
     public Tensor Compute(Func<Tensor, Tensor, Tensor> featuresOf, Tensor latents, Tensor conditions)
     {
-        Require.Rows(conditions, latents.shape[0]);
+        Require.RowForEach(conditions, latents);
         var z = Augment(latents.TakeEvery(_every));
         var y = conditions.TakeEvery(_every).RepeatRows(_negatives + 2);
         var features = featuresOf(z, y);
-        Require.Rows(features, z.shape[0]);
+        Require.RowForEach(features, z);
         return Compare(features);
     }
 

@@ -7,9 +7,10 @@ internal sealed class ForcedCollections : IDisposable
     private volatile bool _isDone;
     private int _count;
 
-    public ForcedCollections()
+    /// <param name="generation">The oldest generation to collect. 0 is much faster, and still frees temporary objects.</param>
+    public ForcedCollections(int generation = 2)
     {
-        _collector = new Thread(Collect);
+        _collector = new Thread(() => Collect(generation));
         _collector.Start();
     }
 
@@ -21,11 +22,11 @@ internal sealed class ForcedCollections : IDisposable
         _collector.Join();
     }
 
-    private void Collect()
+    private void Collect(int generation)
     {
         while (!_isDone)
         {
-            GC.Collect();
+            GC.Collect(generation);
             GC.WaitForPendingFinalizers();
             Interlocked.Increment(ref _count);
         }

@@ -7,6 +7,7 @@ namespace DivCo.Losses;
 /// The lifetime of a formula's tensors. It frees the intermediate ones at its end. Until then, it keeps the garbage
 /// collector from freeing an input that libtorch still reads, because the caller may have no dispose scope.
 /// </summary>
+/// <remarks>Use a tensor only inside such a scope. Even reading its shape calls libtorch.</remarks>
 internal sealed class FormulaScope(params Tensor[] inputs) : IDisposable
 {
     private readonly DisposeScope _scope = NewDisposeScope();

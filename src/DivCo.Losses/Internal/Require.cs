@@ -13,8 +13,14 @@ internal static class Require
             ? number
             : throw new ArgumentOutOfRangeException(name, $"expected a finite number above 0, found {number}");
 
-    public static void Rows(Tensor tensor, long rows, [CallerArgumentExpression(nameof(tensor))] string name = "")
+    public static void RowForEach(
+        Tensor tensor,
+        Tensor latents,
+        [CallerArgumentExpression(nameof(tensor))] string name = ""
+    )
     {
+        using var scope = new FormulaScope(tensor, latents);
+        var rows = latents.shape[0];
         if (tensor.shape is not [var found, ..] || found != rows)
         {
             throw new ArgumentException($"expected {rows} rows, one for each latent, found {Format(tensor)}", name);
@@ -23,6 +29,7 @@ internal static class Require
 
     public static void Blocks(Tensor tensor, int blocks, [CallerArgumentExpression(nameof(tensor))] string name = "")
     {
+        using var scope = new FormulaScope(tensor);
         if (tensor.shape is not [> 0 and var rows, _, ..] || rows % blocks != 0)
         {
             throw new ArgumentException(
@@ -38,6 +45,7 @@ internal static class Require
         [CallerArgumentExpression(nameof(tensor))] string name = ""
     )
     {
+        using var scope = new FormulaScope(tensor, other);
         if (!tensor.shape.SequenceEqual(other.shape))
         {
             throw new ArgumentException($"expected the shape {Format(other)}, found {Format(tensor)}", name);
@@ -46,6 +54,7 @@ internal static class Require
 
     public static void FullPrecision(Tensor tensor, [CallerArgumentExpression(nameof(tensor))] string name = "")
     {
+        using var scope = new FormulaScope(tensor);
         if (tensor.dtype is not (ScalarType.Float32 or ScalarType.Float64))
         {
             throw new ArgumentException(

@@ -115,8 +115,8 @@ public sealed class ContrastiveTests
     {
         using var queries = zeros(1, 2);
         using var features = Rows(batch: 1, negatives: 10, float64);
-        using var collections = new ForcedCollections();
-        for (var round = 0; round < 100 || collections.Count < 1000; round++)
+        using var collections = new ForcedCollections(generation: 0);
+        while (collections.Count < 5000)
         {
             foreach (var row in Golden)
             {
@@ -204,6 +204,20 @@ public sealed class ContrastiveTests
         Assert.Mentions(Refuse(() => contrastive.Compute((_, _) => batch, batch, batch)), "144", "[12, 4]");
 
         static string Refuse(Func<object> call) => Assert.ThrowsAny<ArgumentException>(call).Message;
+    }
+
+    /// <summary>A tensor without a reference may be finalized while libtorch reads it, even if it's only asked for its shape.</summary>
+    [Fact]
+    public void The_package_calls_tensors_only_inside_a_scope_that_keeps_them_alive()
+    {
+        using var module = Mono.Cecil.ModuleDefinition.ReadModule(typeof(Contrastive).Assembly.Location);
+        Assert.Empty(
+            from method in module.Types.Where(type => type.IsPublic).SelectMany(type => type.Methods)
+            let calls = method.Body.Instructions.Select(one => one.Operand).OfType<Mono.Cecil.MethodReference>()
+            let unscoped = calls.TakeWhile(call => call.DeclaringType.Name != "FormulaScope")
+            where unscoped.Any(call => call.DeclaringType.Name is nameof(Tensor) or nameof(torch))
+            select method.FullName
+        );
     }
 
     private static (double Value, Tensor Gradient) Evaluate(Tensor rows, int negatives, double tau, bool normalised)
