@@ -35,9 +35,9 @@ internal static class DeviceCommands
             ("driver", device => device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-"),
             ("libtorch", device => device.Libtorch.Length > 0 ? device.Libtorch : "-")
         );
-        foreach (var device in devices.Where(device => device.SetAside.Length > 0))
+        foreach (var device in devices.Where(device => device.QuarantineReason.Length > 0))
         {
-            terminal.Out.WriteLine($"{device.Id} is set aside, and will be tested again: {device.SetAside}");
+            terminal.Out.WriteLine($"{device.Id} is quarantined, and will be tested again: {device.QuarantineReason}");
         }
 
         if (devices.Select(device => device.HardwareClass).Except([""]).ToList() is { Count: > 1 } classes)
@@ -65,7 +65,7 @@ internal static class DeviceCommands
         device switch
         {
             { TrialId.Length: > 0 } => device.TrialId,
-            { SetAside.Length: > 0 } => "set aside",
+            { QuarantineReason.Length: > 0 } => "quarantined",
             _ => "free",
         };
 }

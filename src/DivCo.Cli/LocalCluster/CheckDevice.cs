@@ -48,7 +48,7 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
             }
 
             await attempt.CancelAsync();
-            SetAside(gpu, hang);
+            Quarantine(gpu, hang);
         }
 
         throw new CommandException(ExitCode.Failed, "all chosen GPUs hang; reset them, or choose other devices");
@@ -80,7 +80,7 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
         }
     }
 
-    private void SetAside(Gpu gpu, string hang)
+    private void Quarantine(Gpu gpu, string hang)
     {
         terminal.WriteRemark($"not using cuda:{gpu.Number}: {hang}");
         try

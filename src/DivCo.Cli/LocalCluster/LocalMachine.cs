@@ -150,10 +150,10 @@ internal static class LocalMachine
             select gpu.Number
         );
 
-    /// <summary>Returns a line for each GPU outside of a choice that servers have set aside.</summary>
+    /// <summary>Returns a line for each GPU outside of a choice that servers have quarantined.</summary>
     public static IEnumerable<string> DescribeAvoided(DeviceChoice chosen, ResultsLayout results) =>
         from gpu in GpuDriver.Start([]).Gpus
-        let reason = GpuHistory.Read(results, gpu.Id).SetAside
+        let reason = GpuHistory.Read(results, gpu.Id).QuarantineReason
         where reason is not null && !chosen.Gpus.Contains(gpu.Number)
         select $"not using cuda:{gpu.Number}: {reason}";
 

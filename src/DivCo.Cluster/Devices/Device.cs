@@ -31,9 +31,9 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     public string? WithoutLibtorch { get; init; }
 
     /// <summary>Why the device gets no trials now. Null if it's usable.</summary>
-    public string? SetAside { get; init; }
+    public string? QuarantineReason { get; init; }
 
-    /// <summary>True if the silo's process hasn't tested the device with success. It's then set aside, and has no hardware class.</summary>
+    /// <summary>True if the silo's process hasn't tested the device with success. It's then quarantined, and has no hardware class.</summary>
     public bool IsUntested { get; init; }
 
     /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>

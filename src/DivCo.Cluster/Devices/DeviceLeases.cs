@@ -117,7 +117,7 @@ internal static class DeviceLeases
         List<Lease> granted = [];
         var rest = FindEligible(state, waiting).ToList();
         var leasesBySweep = CountLeasesBySweep(state);
-        for (var next = 0; next < rest.Count && FindFree(state, announced).Exists(device => device.SetAside is null); )
+        for (var next = 0; next < rest.Count && FindFree(state, announced).Exists(device => device.QuarantineReason is null); )
         {
             var waiter = rest[next];
             if (leasesBySweep.GetValueOrDefault(waiter.Sweep) >= waiter.MaxConcurrent)
@@ -161,16 +161,16 @@ internal static class DeviceLeases
         return decision.Lease is null ? decision : new LeaseDecision(null, "getting its devices");
     }
 
-    /// <summary>Returns the devices that aren't set aside, and those that a trial has had since before: it may still save its state there.</summary>
+    /// <summary>Returns the devices that aren't quarantined, and those that a trial has had since before: it may still save its state there.</summary>
     public static IReadOnlyCollection<Device> FindUsable(DevicePoolState state, IReadOnlyCollection<Device> announced)
     {
-        if (announced.All(device => device.SetAside is null))
+        if (announced.All(device => device.QuarantineReason is null))
         {
             return announced;
         }
 
         var leased = state.Leases.Values.SelectMany(lease => lease.Devices).ToHashSet();
-        return [.. announced.Where(device => device.SetAside is null || leased.Contains(device))];
+        return [.. announced.Where(device => device.QuarantineReason is null || leased.Contains(device))];
     }
 
     /// <summary>Counts the workers of one kind of trial that fit on these devices, by their hardware class for it.</summary>
@@ -226,7 +226,7 @@ internal static class DeviceLeases
                 $"; {limit}",
             null when waiter.Threads > 1 => $"; {ExplainThreads(waiter.Threads, announced)}",
             null => "",
-            { SetAside: { } reason } => $"; {absent.Id} is set aside: {reason}",
+            { QuarantineReason: { } reason } => $"; {absent.Id} is quarantined: {reason}",
             _ =>
                 $"; other programs leave less than the {waiter.Needs.RoomBytes >> 20} MiB that it needs on {absent.Id}",
         };

@@ -17,7 +17,7 @@ public sealed record DevicePoolState
 internal sealed class PoolGauges
 {
     private readonly GrainGauge _free = CreateDeviceGauge("free");
-    private readonly GrainGauge _setAside = CreateDeviceGauge("set_aside");
+    private readonly GrainGauge _quarantined = CreateDeviceGauge("quarantined");
     private readonly GrainGauge _leased = CreateDeviceGauge("leased");
     private readonly GrainGauge _waitingForDevices = CreateWaitingGauge("devices");
     private readonly GrainGauge _heldBack = CreateWaitingGauge("limit");
@@ -27,8 +27,8 @@ internal sealed class PoolGauges
     {
         var unleased = DeviceLeases.FindFree(state, announced);
         var eligible = DeviceLeases.FindEligible(state, waiting).Count;
-        _free.Set(unleased.Count(device => device.SetAside is null));
-        _setAside.Set(unleased.Count(device => device.SetAside is not null));
+        _free.Set(unleased.Count(device => device.QuarantineReason is null));
+        _quarantined.Set(unleased.Count(device => device.QuarantineReason is not null));
         _leased.Set(announced.Count - unleased.Count);
         _waitingForDevices.Set(eligible);
         _heldBack.Set(waiting.Count - eligible);

@@ -3,7 +3,7 @@ using DivCo.Protocol;
 
 namespace DivCo.Cluster.Devices;
 
-/// <summary>The recent faults of a GPU, which decide whether it's set aside. They are in a file, because most faults end the server's process.</summary>
+/// <summary>The recent faults of a GPU, which decide whether it's quarantined. They are in a file, because most faults end the server's process.</summary>
 internal sealed record GpuHistory
 {
     private const int MaxBytes = 1 << 16;
@@ -16,7 +16,7 @@ internal sealed record GpuHistory
     public DateTimeOffset LastFault { get; init; }
 
     /// <summary>Why the GPU gets no trials until it has passed a test. Null if it's usable.</summary>
-    public string? SetAside { get; init; }
+    public string? QuarantineReason { get; init; }
 
     /// <summary>True if only a child process may try the GPU: a broken one can block its process, or take the other GPUs with it.</summary>
     public bool HasFailedTest { get; init; }
@@ -32,23 +32,23 @@ internal sealed record GpuHistory
 
     public int CountFaults(DateTimeOffset now) => now - LastFault < _memory ? Math.Clamp(Faults, 0, MaxFaults) : 0;
 
-    /// <summary>Counts a fault that a trial has met. A single error or hang may be the trial's, so only a further one sets the GPU aside.</summary>
+    /// <summary>Counts a fault that a trial has met. A single error or hang may be the trial's, so only a further one quarantines the GPU.</summary>
     public GpuHistory AddFault(DeviceFaultKind kind, string cause, DateTimeOffset now) =>
         new()
         {
             Faults = CountFaults(now) + 1,
             LastFault = now,
-            SetAside = kind == DeviceFaultKind.Crowded || CountFaults(now) > 0 ? cause : null,
+            QuarantineReason = kind == DeviceFaultKind.Crowded || CountFaults(now) > 0 ? cause : null,
         };
 
     public GpuHistory FailTest(string cause, DateTimeOffset now) =>
         AddFault(DeviceFaultKind.Error, cause, now) with
         {
-            SetAside = cause,
+            QuarantineReason = cause,
             HasFailedTest = true,
         };
 
-    public GpuHistory PassTest() => this with { SetAside = null, HasFailedTest = false };
+    public GpuHistory PassTest() => this with { QuarantineReason = null, HasFailedTest = false };
 
     /// <summary>Returns true if the pause after the last fault is over. With the default patience, pauses last 1, 4, 16 and then 64 minutes.</summary>
     public bool IsTestDue(TimeSpan patience, DateTimeOffset now) =>
@@ -86,7 +86,7 @@ internal sealed record GpuHistory
         return hasDied
             ? rest with
             {
-                SetAside = "a process ended while it tested this GPU",
+                QuarantineReason = "a process ended while it tested this GPU",
                 HasFailedTest = true,
             }
             : rest;

@@ -31,7 +31,7 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
 
     Task Release(string trialId, long token);
 
-    /// <summary>Returns all devices, including those that are set aside.</summary>
+    /// <summary>Returns all devices, including those that are quarantined.</summary>
     Task<IReadOnlyList<DeviceUse>> List();
 
     /// <summary>Returns the silos with their builds and devices.</summary>

@@ -28,7 +28,7 @@ internal static class LeaseGrowth
         }
 
         // A restarted silo announces its devices with the same ids but a new incarnation. Replace the old devices in the lease with the new ones.
-        // A device that comes back with another hardware class counts as lost, and so does one that is set aside or no longer suits the trial.
+        // A device that comes back with another hardware class counts as lost, and so does one that is quarantined or no longer suits the trial.
         var hardware = held.GetClass();
         var usable = DeviceLeases.FindUsable(state, announced);
         needs ??= DeviceNeeds.None;

@@ -7,7 +7,7 @@ using DivCo.Protocol;
 
 namespace DivCo.Cluster.Server;
 
-/// <summary>A service that watches this server's workers for hangs, and tests its GPUs again while they are set aside.</summary>
+/// <summary>A service that watches this server's workers for hangs, and tests its GPUs again while they are quarantined.</summary>
 internal sealed class DeviceWatch(
     LocalDevices devices,
     ServerOptions options,

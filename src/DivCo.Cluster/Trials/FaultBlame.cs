@@ -17,7 +17,7 @@ internal static class FaultBlame
     /// <summary>Records a fault that a worker reports.</summary>
     /// <returns>
     /// The new state, and whether the fault counts against the device. That holds only for the trial's first fault
-    /// since its last progress, and for further hangs on the same device. So one trial can't get all devices set aside.
+    /// since its last progress, and for further hangs on the same device. So one trial can't get all devices quarantined.
     /// </returns>
     public static (TrialState State, bool BlamesDevice) Record(TrialState state, DeviceFault fault)
     {

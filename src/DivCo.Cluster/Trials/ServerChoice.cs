@@ -114,7 +114,7 @@ internal static class ServerChoice
     private static bool IsAway(ServerFinding finding, TrialView view)
     {
         var devices = view.Announced.Where(device => device.GetProcess() == finding.Process).ToList();
-        return devices.Count == 0 || devices.Exists(device => device.SetAside is not null);
+        return devices.Count == 0 || devices.Exists(device => device.QuarantineReason is not null);
     }
 
     private static string ExplainFailure(TrialState state)

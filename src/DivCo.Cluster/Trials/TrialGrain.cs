@@ -76,9 +76,9 @@ internal sealed class TrialGrain(
 
         var before = State.Order;
         await Write(TrialLifecycle.ApplyOrder(State, order));
-        var wasSetAside = _timer is null && !State.Phase.HasEnded();
+        var wasDetached = _timer is null && !State.Phase.HasEnded();
         if (
-            wasSetAside
+            wasDetached
             || before?.Run != State.Order!.Run
             || before.TrialHash != State.Order.TrialHash
             || (before.Stop != order.Stop && !State.Phase.HasEnded())
@@ -204,7 +204,7 @@ internal sealed class TrialGrain(
 
         if (State.Order is not null)
         {
-            await SetAside("another sweep has its id now");
+            await Detach("another sweep has its id now");
             record.State = TrialLifecycle.Forget(State);
         }
 
@@ -213,9 +213,9 @@ internal sealed class TrialGrain(
     }
 
     /// <summary>Gives the trial's devices back, and rests until its sweep sends instructions again.</summary>
-    private async Task SetAside(string reason)
+    private async Task Detach(string reason)
     {
-        var decision = TrialLifecycle.SetAside(State, reason);
+        var decision = TrialLifecycle.Detach(State, reason);
         await _environment.Execute(decision, State.Lease);
         await Write(decision.Done ?? State);
         _lastDecision = null;
@@ -251,7 +251,7 @@ internal sealed class TrialGrain(
     {
         if (await _environment.CheckFolder() is { IsLost: true } lost)
         {
-            await SetAside(lost.Reason);
+            await Detach(lost.Reason);
             return;
         }
 

@@ -52,14 +52,14 @@ internal static class TrialLifecycle
     /// Returns the decision of a trial whose sweep's folder is gone or has another sweep. Its workers drop their state, because
     /// there is no place to save it. If the folder comes back, the trial continues from its checkpoints.
     /// </summary>
-    public static TrialDecision SetAside(TrialState state, string reason)
+    public static TrialDecision Detach(TrialState state, string reason)
     {
         if (state.Phase.HasEnded())
         {
             return NextAfterEnd(state) with { WorkersSave = false };
         }
 
-        var waiting = Requeue(state, $"is set aside, because {reason}") with
+        var waiting = Requeue(state, $"is detached, because {reason}") with
         {
             Quorum = new QuorumState { Epoch = state.Quorum.Epoch },
             Crashes = new ServerCrashes(),

@@ -8,6 +8,6 @@ public sealed record Ownership(FolderState State, string Reason)
 
     public bool IsOwn => State == FolderState.Own;
 
-    /// <summary>True if the record must be set aside, because its folder is gone or has another sweep.</summary>
+    /// <summary>True if the record is orphaned, because its folder is gone or has another sweep.</summary>
     public bool IsLost => State is FolderState.Removed or FolderState.Replaced;
 }

@@ -46,7 +46,7 @@ public sealed record ResultsLayout(string Root)
     public string KnownSweeps => Path.Combine(Bookkeeping, "sweeps");
 
     /// <summary>Folder of the records whose sweeps' folders were removed or replaced.</summary>
-    public string SetAside => Path.Combine(Bookkeeping, "set-aside");
+    public string Orphaned => Path.Combine(Bookkeeping, "orphaned");
 
     /// <summary>Returns the file that says which records in Redis belong to these results. Several clusters can share the results.</summary>
     public string GetRedisNote(string cluster) => Path.Combine(Bookkeeping, $"redis-{cluster}.json");

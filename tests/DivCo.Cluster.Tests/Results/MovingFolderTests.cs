@@ -42,7 +42,7 @@ public sealed class MovingFolderTests : IDisposable
 
         var writing = WriteResultFiles(sweep);
         SpinWait.SpinUntil(() => writing.IsCompleted || Directory.GetFiles(_own.Folder.Root, "*history*").Length > 0);
-        var moved = new SweepFolder(_results.File("aside"));
+        var moved = new SweepFolder(_results.File("elsewhere"));
         Directory.Move(_own.Folder.Root, moved.Root);
         await writing;
 
@@ -103,10 +103,10 @@ public sealed class MovingFolderTests : IDisposable
         // A move fails if a writer has created the folder again.
         while (!writing.IsCompleted)
         {
-            Directory.Move(_own.Folder.Root, _results.File("aside"));
+            Directory.Move(_own.Folder.Root, _results.File("elsewhere"));
             Directory.Move(_other.Folder.Root, _own.Folder.Root);
             Directory.Move(_own.Folder.Root, _other.Folder.Root);
-            Directory.Move(_results.File("aside"), _own.Folder.Root);
+            Directory.Move(_results.File("elsewhere"), _own.Folder.Root);
             await Task.Yield();
         }
 

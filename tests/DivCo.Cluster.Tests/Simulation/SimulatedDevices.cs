@@ -54,7 +54,7 @@ internal sealed class SimulatedDevices(
             MemoryBytes = Memory,
             TakenBytes = taken,
             IsUntested = health.History.HasFailedTest,
-            SetAside = GpuHistory.ExplainFull(taken, Memory) ?? health.History.SetAside ?? closed,
+            QuarantineReason = GpuHistory.ExplainFull(taken, Memory) ?? health.History.QuarantineReason ?? closed,
         };
     }
 
@@ -74,7 +74,7 @@ internal sealed class SimulatedDevices(
                 cluster.Log(() => $"{worker.Device.Id} recovers");
             }
 
-            if (health.History.SetAside is not null && health.History.IsTestDue(_patience, cluster.Now))
+            if (health.History.QuarantineReason is not null && health.History.IsTestDue(_patience, cluster.Now))
             {
                 health.History = health.History.PassTest();
                 Test(health);

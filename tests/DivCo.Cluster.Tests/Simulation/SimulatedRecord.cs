@@ -35,7 +35,7 @@ internal sealed class SimulatedRecord
         var ownership = RecordMatch.Decide(stored.Latest, stored.Confirmed, Folders.Inspect(), _confirmed);
         if (ownership.IsLost && mistake != Mistake.SweepTrustsTheName)
         {
-            cluster.Log(() => $"the record is set aside: {ownership.Reason}");
+            cluster.Log(() => $"the record is orphaned: {ownership.Reason}");
             OpenFolder(RecordMatch.ChooseTakeover(stored.Latest, _confirmed));
             return;
         }

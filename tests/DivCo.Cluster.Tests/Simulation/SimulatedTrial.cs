@@ -40,7 +40,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         {
             if (
                 !cluster.Folders.Check(order.Identity).IsOwn
-                || (State.Order is not null && !SetAside("it has another sweep"))
+                || (State.Order is not null && !Detach("it has another sweep"))
             )
             {
                 return null;
@@ -97,7 +97,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 
         if (State.Order is not null && CheckFolder() is { IsLost: true } lost)
         {
-            SetAside(lost.Reason);
+            Detach(lost.Reason);
             return;
         }
 
@@ -131,9 +131,9 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
     private Ownership CheckFolder() => cluster.Folders.Check(State.Order!.Identity);
 
     /// <returns>False if the trial can't store its new state.</returns>
-    private bool SetAside(string reason)
+    private bool Detach(string reason)
     {
-        var decision = TrialLifecycle.SetAside(State, reason);
+        var decision = TrialLifecycle.Detach(State, reason);
         Execute(decision, State.Lease);
         _last = null;
         return Write(decision.Done ?? State);

@@ -23,7 +23,7 @@ public sealed class FolderIdentityTests : IDisposable
 
         await second.Write(Begin("second"));
         Assert.NotEqual(first.State.Identity, second.State.Identity);
-        var kept = Assert.Single(Directory.GetFiles(Folder.Results.SetAside));
+        var kept = Assert.Single(Directory.GetFiles(Folder.Results.Orphaned));
         Assert.Mentions(second.Remark!, Folder.Root, kept);
         Assert.Contains("\"first\"", File.ReadLines(kept).Last(), StringComparison.Ordinal);
         Assert.Equal("second", (await Open("home")).State.Reason);
@@ -92,7 +92,7 @@ public sealed class FolderIdentityTests : IDisposable
 
         Assert.Equal("cluster", (await Open("home")).State.Reason);
         Assert.True(home.Claim!.Check().IsLost);
-        Assert.Single(Directory.GetFiles(Folder.Results.SetAside));
+        Assert.Single(Directory.GetFiles(Folder.Results.Orphaned));
     }
 
     [Fact]

@@ -94,7 +94,7 @@ public sealed class FaultBlameTests
     {
         Meet(Gpu(0), DeviceFaultKind.Hang);
         Assert.Equal([Gpu(1)], Acquire(Gpu(0), Gpu(1)).Lease!.Devices);
-        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(1) with { SetAside = "broken" }).Lease!.Devices);
+        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(1) with { QuarantineReason = "broken" }).Lease!.Devices);
     }
 
     [Fact]
@@ -115,23 +115,23 @@ public sealed class FaultBlameTests
     }
 
     [Fact]
-    public void Free_GPUs_come_first_and_a_trial_that_waits_names_one_that_is_set_aside()
+    public void Free_GPUs_come_first_and_a_trial_that_waits_names_one_that_is_quarantined()
     {
-        var broken = Gpu(0) with { SetAside = "ECC error" };
+        var broken = Gpu(0) with { QuarantineReason = "ECC error" };
         Assert.Equal([Gpu(2)], Acquire(broken, Gpu(1) with { TakenBytes = 9 * Gibi }, Gpu(2)).Lease!.Devices);
         Assert.Mentions(Acquire(broken).Reason, "a/gpu0", "ECC error");
         Assert.True(Acquire(broken).HasProblem);
     }
 
     [Fact]
-    public void A_GPU_that_hangs_again_within_a_day_is_set_aside_for_a_pause()
+    public void A_GPU_that_hangs_again_within_a_day_is_quarantined_for_a_pause()
     {
         var once = new GpuHistory().AddFault(DeviceFaultKind.Hang, "hung", _now);
-        Assert.Null(once.SetAside);
-        Assert.Null(once.AddFault(DeviceFaultKind.Hang, "hung", _now.AddDays(2)).SetAside);
+        Assert.Null(once.QuarantineReason);
+        Assert.Null(once.AddFault(DeviceFaultKind.Hang, "hung", _now.AddDays(2)).QuarantineReason);
 
         var twice = once.AddFault(DeviceFaultKind.Hang, "hung", _now);
-        Assert.Equal("hung", twice.SetAside);
+        Assert.Equal("hung", twice.QuarantineReason);
         Assert.False(twice.IsTestDue(TimeSpan.FromMinutes(5), _now.AddMinutes(3)));
         Assert.True(twice.IsTestDue(TimeSpan.FromMinutes(5), _now.AddMinutes(4)));
     }

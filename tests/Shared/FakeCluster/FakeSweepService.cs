@@ -259,7 +259,7 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
         return cluster.Find(id);
     }
 
-    /// <summary>Copies a sweep while its trials are set aside, so it needs the cluster's lock.</summary>
+    /// <summary>Copies a sweep while its trials are taken out, so it needs the cluster's lock.</summary>
     private static Sweep WithoutTrials(Sweep sweep)
     {
         var trials = sweep.Status.Trials.ToList();

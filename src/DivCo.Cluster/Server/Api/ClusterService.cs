@@ -34,7 +34,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
                 Model = use.Device.Model,
                 MemoryBytes = use.Device.MemoryBytes,
                 Driver = use.Device.Driver,
-                SetAside = use.Device.SetAside ?? "",
+                QuarantineReason = use.Device.QuarantineReason ?? "",
                 Libtorch = use.Device.Libtorch,
             })
         );

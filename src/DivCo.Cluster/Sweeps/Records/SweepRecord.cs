@@ -11,7 +11,7 @@ namespace DivCo.Cluster.Sweeps;
 /// state, because batch n + 1 can be appended only once. The sweep's folder has a copy of the journal, see <see cref="RecordCopy"/>.
 /// </summary>
 /// <remarks>
-/// The journal counts only while the folder belongs to it, see <see cref="RecordMatch"/>. Otherwise it's set aside: this class ignores it,
+/// The journal counts only while the folder belongs to it, see <see cref="RecordMatch"/>. Otherwise it's orphaned: this class ignores it,
 /// and shows what the folder has. So it counts again if the folder comes back. If another sweep gets the id first, it moves into a file.
 /// </remarks>
 /// <param name="folder">The sweep's folder in the results.</param>
@@ -47,7 +47,7 @@ internal sealed class SweepRecord(
     private FolderMark _confirmed = FolderMark.None;
 
     /// <summary>The sweep in the journal, if the folder doesn't belong to it. Otherwise null.</summary>
-    private SetAsideRecord? _setAside;
+    private OrphanedRecord? _orphaned;
 
     /// <summary>True if the folder says that the sweep is running, and another cluster may be the one that trains it.</summary>
     private bool _mayRunElsewhere;
@@ -88,8 +88,8 @@ internal sealed class SweepRecord(
         if (ownership.IsLost)
         {
             await ThrowIfOvertaken(); // then the folder is only ahead of what was read
-            log.LogInformation("{Sweep}: its record is set aside, because {Reason}", id, ownership.Reason);
-            _setAside = new SetAsideRecord(last, stored, ownership);
+            log.LogInformation("{Sweep}: its record is orphaned, because {Reason}", id, ownership.Reason);
+            _orphaned = new OrphanedRecord(last, stored, ownership);
             await OpenFolder(RecordMatch.ChooseTakeover(last.Mark, _copy.Mark));
             return;
         }
@@ -176,7 +176,7 @@ internal sealed class SweepRecord(
             await PrepareFolder(next);
         }
 
-        var remark = _setAside is { } old ? await Task.Run(() => Keep(old)) : Remark;
+        var remark = _orphaned is { } old ? await Task.Run(() => Keep(old)) : Remark;
         var stored = wasKnown ? before : new CoordinatorState();
         var changed = SweepPlan.FindChangedTrials(stored, next).ToList();
         var batch = new SweepBatch
@@ -191,7 +191,7 @@ internal sealed class SweepRecord(
         var line = batch.ToJson();
         await Append(line);
         _turn = batch.Turn;
-        _setAside = null;
+        _orphaned = null;
         _mayRunElsewhere = false;
         Remark = remark;
         if (!next.IsDeleted)
@@ -287,7 +287,7 @@ internal sealed class SweepRecord(
             return;
         }
 
-        log.LogWarning("{Sweep}: {Reason}; the folder counts", id, _setAside!.Ownership.Reason);
+        log.LogWarning("{Sweep}: {Reason}; the folder counts", id, _orphaned!.Ownership.Reason);
         if (!await TryWrite(takeover == Takeover.Continue ? found : State))
         {
             written(_turn, []);
@@ -323,11 +323,11 @@ internal sealed class SweepRecord(
         }
     }
 
-    /// <summary>Saves a record that was set aside in a file, before its journal gets another sweep. Returns a remark for users.</summary>
-    private string? Keep(SetAsideRecord old)
+    /// <summary>Saves a record that was orphaned in a file, before its journal gets another sweep. Returns a remark for users.</summary>
+    private string? Keep(OrphanedRecord old)
     {
-        var path = Path.Combine(folder.Results.SetAside, $"{id}-{old.State.Identity}-{old.Last.Turn}.jsonl");
-        DurableFolder.Create(folder.Results.SetAside);
+        var path = Path.Combine(folder.Results.Orphaned, $"{id}-{old.State.Identity}-{old.Last.Turn}.jsonl");
+        DurableFolder.Create(folder.Results.Orphaned);
         DecisionFile.WriteAll(path, old.Last.CreateSnapshot(old.State));
         return old.Ownership.State == FolderState.Removed && State.Spec is null
             ? $"{old.Ownership.Reason}, so {id} trains again from the start; the record of the earlier sweep is now {path}"
@@ -394,5 +394,5 @@ internal sealed class SweepRecord(
         catch (Exception e) when (e is IOException or UnauthorizedAccessException) { }
     }
 
-    private sealed record SetAsideRecord(SweepBatch Last, CoordinatorState State, Ownership Ownership);
+    private sealed record OrphanedRecord(SweepBatch Last, CoordinatorState State, Ownership Ownership);
 }

@@ -9,7 +9,7 @@ using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>One device of this process, which is usable or set aside. Only GPUs are ever set aside; <see cref="GpuHistory"/> has the rules.</summary>
+/// <summary>One device of this process, which is usable or quarantined. Only GPUs are ever quarantined; <see cref="GpuHistory"/> has the rules.</summary>
 /// <param name="openSession">Creates the session for an incarnation of the device.</param>
 internal sealed class LocalDevice(
     DeviceSlot slot,
@@ -33,7 +33,7 @@ internal sealed class LocalDevice(
     /// <summary>The device as the server announces it now.</summary>
     public Device Device
     {
-        get => _restartCause is { } cause ? field with { SetAside = cause } : field;
+        get => _restartCause is { } cause ? field with { QuarantineReason = cause } : field;
         private set;
     } =
         new($"{options.Name}/{slot.Name}", options.Name, "", options.ExchangeAddress, incarnation)
@@ -83,7 +83,7 @@ internal sealed class LocalDevice(
         var isDangerous = failure is TimeoutException || TorchError.IsGpuFault(failure?.Message ?? "");
         if (isDangerous && TrySave(_history))
         {
-            Supervisor.AnnounceRestart($"{Device.Id} is set aside: {failure!.Message}", ServerExitCode.OrderlyRestart);
+            Supervisor.AnnounceRestart($"{Device.Id} is quarantined: {failure!.Message}", ServerExitCode.OrderlyRestart);
             Supervisor.Exit(ServerExitCode.OrderlyRestart);
         }
 
@@ -91,7 +91,7 @@ internal sealed class LocalDevice(
         return isDangerous || Device.TakenBytes > 0 ? null : failure?.Message;
     }
 
-    /// <summary>Updates a GPU's state, and tests it if it's set aside and its pause is over. This blocks for as long as the driver does.</summary>
+    /// <summary>Updates a GPU's state, and tests it if it's quarantined and its pause is over. This blocks for as long as the driver does.</summary>
     /// <param name="testInChild">Tests the GPU in a child process. Returns the failure, or null if the GPU works.</param>
     /// <returns>Why the server must restart. Null if it needn't.</returns>
     public string? Review(Func<Gpu, string?> testInChild)
@@ -102,7 +102,7 @@ internal sealed class LocalDevice(
             return null;
         }
 
-        var isDue = _history.SetAside is null
+        var isDue = _history.QuarantineReason is null
             ? Session is null
             : _history.IsTestDue(options.Patience, time.GetUtcNow());
         string? restart = null;
@@ -149,7 +149,7 @@ internal sealed class LocalDevice(
         retired.Dispose();
         if (failure is not null)
         {
-            log.LogWarning("{Device}, {Gpu}, is set aside: {Reason}", Device.Id, Gpu, failure);
+            log.LogWarning("{Device}, {Gpu}, is quarantined: {Reason}", Device.Id, Gpu, failure);
             _history = _history.FailTest(failure, time.GetUtcNow());
             TrySave(_history);
         }
@@ -247,17 +247,17 @@ internal sealed class LocalDevice(
     {
         var taken = ReadTakenBytes();
         var untested = Session is null ? "it hasn't been tested yet" : null;
-        var reason = GpuHistory.ExplainFull(taken, Device.MemoryBytes) ?? _history.SetAside ?? untested;
-        if (reason is not null && Device.SetAside is null)
+        var reason = GpuHistory.ExplainFull(taken, Device.MemoryBytes) ?? _history.QuarantineReason ?? untested;
+        if (reason is not null && Device.QuarantineReason is null)
         {
-            log.LogWarning("{Device}, {Gpu}, is set aside: {Reason}", Device.Id, Gpu, reason);
+            log.LogWarning("{Device}, {Gpu}, is quarantined: {Reason}", Device.Id, Gpu, reason);
         }
-        else if (reason is null && Device.SetAside is not null)
+        else if (reason is null && Device.QuarantineReason is not null)
         {
             log.LogInformation("{Device}, {Gpu}, is usable again", Device.Id, Gpu);
         }
 
-        Device = Device with { SetAside = reason, TakenBytes = taken };
+        Device = Device with { QuarantineReason = reason, TakenBytes = taken };
     }
 
     private bool TrySave(GpuHistory history)

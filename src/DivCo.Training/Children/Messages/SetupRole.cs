@@ -68,7 +68,7 @@ internal static class SetupRole
         int? StepsPerEpoch
     ) : ChildRequest, IReplayed;
 
-    /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and sets its training aside until <see cref="EndSampling"/>.</summary>
+    /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and pauses its training until <see cref="EndSampling"/>.</summary>
     /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
     /// <param name="Weights">The tensors in that file.</param>
     /// <param name="Frozen">The checksums of the tensors that the training hasn't changed. The file may lack them.</param>

@@ -21,7 +21,7 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     private long _packedBytes;
     private int _packedRows;
 
-    /// <summary>Sets the step's training aside until <see cref="End"/>. Returns true if the step has extra state.</summary>
+    /// <summary>Pauses the step's training until <see cref="End"/>. Returns true if the step has extra state.</summary>
     /// <param name="checkpoint">Null for a check before the training.</param>
     public bool Begin(PythonStepCheckpoint? checkpoint)
     {

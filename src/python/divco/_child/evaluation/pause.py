@@ -1,4 +1,4 @@
-"""Sets a training aside while a checkpoint is measured, and checks that it gets the same state back."""
+"""Pauses a training while a checkpoint is measured, and checks that it gets the same state back."""
 
 import functools
 from collections.abc import Callable, Collection, Mapping
