@@ -163,7 +163,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
     {
         const int Killed = 128 + 9;
         return code == Killed
-            ? $"exited with code {code} (killed, most likely for lack of main memory: the limit is {HostMemory.Bytes >> 20} MiB)"
+            ? $"exited with code {code} (killed, most likely out of memory: the limit of main memory is {HostMemory.Bytes >> 20} MiB)"
             : $"exited with code {code}";
     }
 

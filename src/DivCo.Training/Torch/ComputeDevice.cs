@@ -311,7 +311,7 @@ public sealed class ComputeDevice(Device device, string description)
         if (!TorchRuntime.HasExpandableSegments && !RequestTooMuch())
         {
             throw new TorchUnusableException(
-                $"{TorchInstallation.Current} doesn't count the failed allocations of {this}, so a lack of memory could silently change results; "
+                $"{TorchInstallation.Current} doesn't count the failed allocations of {this}, so running out of memory could silently change results; "
                     + "use PyTorch 2.10, and remove backend:cudaMallocAsync from PYTORCH_ALLOC_CONF and PYTORCH_CUDA_ALLOC_CONF"
             );
         }

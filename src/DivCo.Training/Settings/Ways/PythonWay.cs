@@ -38,7 +38,7 @@ internal sealed class PythonWay : TrainingWay
 
     public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Step).Name);
 
-    public override string DescribeRetry(string cause) => $"continues in a new Python after a lack of memory ({cause})";
+    public override string DescribeRetry(string cause) => $"continues in a new Python after running out of memory ({cause})";
 
     /// <remarks>It suggests one shard for each worker, because further ones need copies of the gradient, and micro-batches of half the size.</remarks>
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers)

@@ -243,6 +243,6 @@ def _require_count_of_shortages() -> None:
     backend = torch.cuda.get_allocator_backend()
     if backend != "native":
         raise StepError(
-            f"PyTorch's allocator {backend} doesn't count failed allocations, so a lack of memory could silently "
+            f"PyTorch's allocator {backend} doesn't count failed allocations, so running out of memory could silently "
             "change the weights; remove it from PYTORCH_ALLOC_CONF and PYTORCH_CUDA_ALLOC_CONF, or set exact: false"
         )
