@@ -91,7 +91,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "writing {{ $labels.state_name }} takes {{ $value | humanizeDuration }}"
-            runbook: "Decisions wait for these writes. Check the disk of --data, or Redis: its latency, its append-only file and its memory."
+            runbook: "Decisions wait for these writes. Check the disk of --records, or Redis: its latency, its append-only file and its memory."
 
         # Disks
         - alert: DivcoDiskFull

@@ -72,7 +72,7 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
                 .. Installation.Serve,
                 "--name",
                 name,
-                .. scenario.ServersFindRecords ? (string[])[] : ["--data", scenario.Data],
+                .. scenario.ServersFindRecords ? (string[])[] : ["--records", scenario.Data],
                 "--results",
                 scenario.Results,
                 .. options.Contains("--devices") ? (string[])[] : ["--devices", $"cpu:{devices}"],

@@ -57,8 +57,8 @@ internal static class ChildUserRules
     {
         var settings = options.Settings;
         string?[] secrets = [options.Tls?.Key, options.Tls?.ApiKey, settings.Tokens, settings.RedisPasswordFile];
-        string?[] folders = [settings.Tls, options.Data, options.Results, AppContext.BaseDirectory];
-        foreach (var path in Given([.. secrets, options.Data]).Where(user.CanRead))
+        string?[] folders = [settings.Tls, options.Records, options.Results, AppContext.BaseDirectory];
+        foreach (var path in Given([.. secrets, options.Records]).Where(user.CanRead))
         {
             yield return $"this user can read {path}; to prevent that, run: chmod go= {path}";
         }

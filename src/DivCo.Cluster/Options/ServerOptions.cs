@@ -26,9 +26,9 @@ internal sealed record ServerOptions
     /// Folder with the cluster's records (membership, reminders and grain state), shared by all silos of one machine. Not used with
     /// <see cref="Redis"/>.
     /// </summary>
-    public required string Data { get; init; }
+    public required string Records { get; init; }
 
-    /// <summary>The Redis server with the cluster's records. Null if the records are in the folder <see cref="Data"/>.</summary>
+    /// <summary>The Redis server with the cluster's records. Null if the records are in the folder <see cref="Records"/>.</summary>
     public RedisSettings? Redis { get; init; }
 
     /// <summary>The job whose tasks run the cluster's servers. Null for none.</summary>
@@ -39,7 +39,7 @@ internal sealed record ServerOptions
 
     public bool IsLeader => Job is not null && Leader is null;
 
-    /// <summary>True if this server uses the folder <see cref="Data"/>.</summary>
+    /// <summary>True if this server uses the folder <see cref="Records"/>.</summary>
     public bool OpensRecords => Redis is null && Leader is null;
 
     /// <summary>Folder with specs, metrics, checkpoints and pictures, shared by all servers.</summary>
@@ -102,10 +102,10 @@ internal sealed record ServerOptions
     public long UploadBytes { get; init; }
 
     /// <summary>
-    /// Folder of the real images' features for evaluations. If some servers have no lasting data folder, they are in the results folder.
+    /// Folder of the real images' features for evaluations. If some servers have no lasting records folder, they are in the results folder.
     /// </summary>
     public string FeatureNets =>
-        Redis is null && Settings.Run is null ? Path.Combine(Data, "feature-nets") : Layout.FeatureNets;
+        Redis is null && Settings.Run is null ? Path.Combine(Records, "feature-nets") : Layout.FeatureNets;
 
     /// <summary>The API of a job is only for its own user, like that of any <c>divco run</c>.</summary>
     public IPAddress ApiListen => Job is null ? Listen : IPAddress.Loopback;

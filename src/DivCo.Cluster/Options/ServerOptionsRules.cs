@@ -41,7 +41,7 @@ internal static class ServerOptionsRules
             Role = settings.Role,
             Name = settings.Name,
             Cluster = settings.Cluster + (simulation is null ? "" : $"-{Simulation.Name}"),
-            Data = redis is null && settings.Leader is null ? DataOf(configuration, own, results) : "",
+            Records = redis is null && settings.Leader is null ? RecordsOf(configuration, own, results) : "",
             Redis = redis,
             Job = settings.Job,
             Leader = Uri.TryCreate(settings.Leader, UriKind.Absolute, out var leader) ? leader : null,
@@ -105,13 +105,13 @@ internal static class ServerOptionsRules
         name.Contains('/', StringComparison.Ordinal) && !File.Exists(name);
 
     /// <summary>Returns the folder of the records: the folder that the user chose, or the one that belongs to the results folder.</summary>
-    private static string DataOf(ServerConfiguration configuration, Func<string, string> own, string results)
+    private static string RecordsOf(ServerConfiguration configuration, Func<string, string> own, string results)
     {
-        if (configuration.Settings.Data is { } named)
+        if (configuration.Settings.Records is { } named)
         {
             return WritableFolder.CreateWritable(
                 configuration,
-                nameof(ServerSettings.Data),
+                nameof(ServerSettings.Records),
                 own(named),
                 isPrivate: true
             );
@@ -127,7 +127,7 @@ internal static class ServerOptionsRules
             }
 
             return Directory.Exists(chosen)
-                ? WritableFolder.CreateWritable(configuration, nameof(ServerSettings.Data), chosen, isPrivate: true)
+                ? WritableFolder.CreateWritable(configuration, nameof(ServerSettings.Records), chosen, isPrivate: true)
                 : chosen;
         }
         catch (FolderStoreException refusal)

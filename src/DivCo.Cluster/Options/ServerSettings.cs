@@ -68,7 +68,7 @@ internal sealed class ServerSettings
     public double UploadGigabytes { get; init; } = 100;
 
     [Description("Folder of the records, shared by all servers of one machine (default: .divco/records in --results)")]
-    public string? Data { get; init; }
+    public string? Records { get; init; }
 
     [
         Description("Redis for the records of several machines: host:port, optionally with options such as ,ssl=true"),

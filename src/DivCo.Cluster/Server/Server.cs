@@ -73,17 +73,17 @@ internal static class Server
         // The records of a run are temporary, so no note must lead to them.
         if (options is { OpensRecords: true, Settings.Run: null })
         {
-            RecordsFolder.Create(options.Data, options.Results);
+            RecordsFolder.Create(options.Records, options.Results);
         }
 
         // Without room for its records, the server would wait forever to join the cluster.
         if (
             options is { OpensRecords: true, Role: not ServerRole.Gateway }
-            && !DiskRoom.Has(options.Data, DiskRoom.ForServer)
+            && !DiskRoom.Has(options.Records, DiskRoom.ForServer)
         )
         {
             throw new FolderStoreException(
-                $"the disk of {options.Data} is full; free some space, for example with 'divco delete SWEEP --results {options.Results}'"
+                $"the disk of {options.Records} is full; free some space, for example with 'divco delete SWEEP --results {options.Results}'"
             );
         }
 
@@ -136,7 +136,7 @@ internal static class Server
 
         ReadyFile.Write(options);
         progress.Dispose();
-        LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Data)]);
+        LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Records)]);
         await app.WaitForShutdownAsync(cancellation);
         return app.Services.GetRequiredService<ServerRestart>();
     }
@@ -161,13 +161,13 @@ internal static class Server
     }
 
     /// <summary>
-    /// Returns the secret key that the cluster's servers share. Servers with certificates and without a data folder don't need a shared key, so
+    /// Returns the secret key that the cluster's servers share. Servers with certificates and without a records folder don't need a shared key, so
     /// each of them creates its own.
     /// </summary>
     private static async Task<ClusterKey> LoadKey(ServerOptions options, RedisRecords? records) =>
         options switch
         {
-            { OpensRecords: true } => ClusterKey.ReadOrCreate(options.Data),
+            { OpensRecords: true } => ClusterKey.ReadOrCreate(options.Records),
             { Tls: null } when records is not null => new(
                 await records.GetOrSet($"{options.Cluster}/{options.Cluster}/key", ClusterKey.CreateToken())
             ),
@@ -177,7 +177,7 @@ internal static class Server
     private static async Task<Trust> LoadTrust(ServerOptions options, RedisRecords? records)
     {
         var isRun = options.Settings.AllowedSteps is not null;
-        var keyFile = Path.Combine(options.Data, ClusterKey.FileName);
+        var keyFile = Path.Combine(options.Records, ClusterKey.FileName);
         var secret = options switch
         {
             _ when records is not null => await records.GetOrSet(
@@ -212,7 +212,7 @@ internal static class Server
     }
 
     private static string DescribeStorage(ServerOptions options) =>
-        options.OpensRecords ? options.Data : options.Leader?.ToString() ?? "Redis";
+        options.OpensRecords ? options.Records : options.Leader?.ToString() ?? "Redis";
 
     private static void LogStart(ILogger log, ServerOptions options, IReadOnlyList<string> warnings)
     {
@@ -370,7 +370,7 @@ internal static class Server
             );
             _ = options.Redis is { } redis
                 ? silo.AddRedisStorage(redis)
-                : silo.AddFolderStorage(options.Data, options.Job);
+                : silo.AddFolderStorage(options.Records, options.Job);
             if (options.Leader is { } leader)
             {
                 silo.Services.AddSingleton<IRecordStore>(services =>
@@ -449,7 +449,7 @@ internal static class Server
             client.AddClustering(options.Cluster);
             _ = options.Redis is { } redis
                 ? client.UseRedisMembership(redis)
-                : client.UseFolderClustering(options.Data);
+                : client.UseFolderClustering(options.Records);
             _ = certificates is null ? client.UseKey(key) : client.UseTls(certificates);
         });
         builder.Services.AddHealth().AddCheck<GatewayHealth>("cluster", tags: [ServerEndpoints.Ready]);

@@ -40,7 +40,7 @@ internal sealed class ServerMetrics(
         using var timer = new PeriodicTimer(_period, time);
         do
         {
-            _disks = DiskSpace.Read(options.Results, options.Data);
+            _disks = DiskSpace.Read(options.Results, options.Records);
         } while (await timer.WaitForNextTickAsync(stoppingToken));
     }
 
@@ -56,13 +56,13 @@ internal sealed class ServerMetrics(
             "divco.disk.free",
             () => _disks.Select(disk => new Measurement<long>(disk.FreeBytes, Folder(disk))),
             "By",
-            "Space that this server can still use on the disk of its results or data folder"
+            "Space that this server can still use on the disk of its results or records folder"
         );
         _meter.CreateObservableGauge(
             "divco.disk.size",
             () => _disks.Select(disk => new Measurement<long>(disk.TotalBytes, Folder(disk))),
             "By",
-            "Size of the disk with its results or data folder"
+            "Size of the disk with its results or records folder"
         );
         _meter.CreateObservableGauge(
             "divco.certificate.expiry",
@@ -99,18 +99,18 @@ internal sealed class ServerMetrics(
 }
 
 /// <summary>Space on the disk of one of the server's folders.</summary>
-/// <param name="Folder">The server's folder on this disk: <c>results</c> or <c>data</c>.</param>
+/// <param name="Folder">The server's folder on this disk: <c>results</c> or <c>records</c>.</param>
 internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
 {
     /// <summary>
-    /// Reads the disk space of the server's folders. Leaves out a data folder inside the results folder, because it's on the same disk.
+    /// Reads the disk space of the server's folders. Leaves out a records folder inside the results folder, because it's on the same disk.
     /// </summary>
-    /// <param name="data">Empty if the records are in Redis.</param>
-    public static IReadOnlyList<DiskSpace> Read(string results, string data)
+    /// <param name="records">Empty if the records are in Redis.</param>
+    public static IReadOnlyList<DiskSpace> Read(string results, string records)
     {
         var isSeparate =
-            data != "" && !data.StartsWith(Path.TrimEndingDirectorySeparator(results) + '/', StringComparison.Ordinal);
-        return [.. ReadFolder("results", results), .. isSeparate ? ReadFolder("data", data) : []];
+            records != "" && !records.StartsWith(Path.TrimEndingDirectorySeparator(results) + '/', StringComparison.Ordinal);
+        return [.. ReadFolder("results", results), .. isSeparate ? ReadFolder("records", records) : []];
     }
 
     private static IEnumerable<DiskSpace> ReadFolder(string folder, string path)

@@ -164,7 +164,7 @@ public sealed class ServerConfigurationTests : IDisposable
             ServerOptionsRules.Resolve(Typed(job)) is { IsLeader: true, OpensRecords: true, ApiAddress.Scheme: "http" }
         );
         var follower = ServerOptionsRules.Resolve(Typed([.. job, ("leader", "https://10.0.0.1:7401")]));
-        Assert.True(follower is { IsLeader: false, OpensRecords: false, Data: "" });
+        Assert.True(follower is { IsLeader: false, OpensRecords: false, Records: "" });
 
         var plain = Typed([.. job[..2], ("leader", "http://10.0.0.1:7401")]);
         Assert.Null(ServerOptionsRules.Resolve(plain));
@@ -181,7 +181,7 @@ public sealed class ServerConfigurationTests : IDisposable
             all.TryAdd(port, "0");
         }
 
-        all.TryAdd("data", Path.Combine(_folder.Path, "data"));
+        all.TryAdd("records", Path.Combine(_folder.Path, "data"));
         all.TryAdd("results", Path.Combine(_folder.Path, "results"));
         return new ServerConfiguration(all, _noVariables);
     }

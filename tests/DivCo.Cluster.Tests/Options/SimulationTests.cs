@@ -15,7 +15,7 @@ public sealed class SimulationTests
         Assert.Equal(new Cluster.Options.Simulation(TimeSpan.FromSeconds(2.5)), simulated!.Simulation);
         Assert.Equal(["sim0", "sim1", "sim2"], simulated.Devices.Select(slot => slot.Name));
         Assert.NotEqual(real.Cluster, simulated.Cluster);
-        Assert.NotEqual(real.Data, simulated.Data);
+        Assert.NotEqual(real.Records, simulated.Records);
         Assert.NotEqual(real.Results, simulated.Results);
     }
 
@@ -41,7 +41,7 @@ public sealed class SimulationTests
         Dictionary<string, string?> typed = new()
         {
             ["devices"] = devices,
-            ["data"] = Path.Combine(folder.Path, "data"),
+            ["records"] = Path.Combine(folder.Path, "data"),
             ["results"] = Path.Combine(folder.Path, "results"),
         };
         foreach (var port in (string[])["api_port", "exchange_port", "admin_port", "silo_port", "gateway_port"])

@@ -9,7 +9,7 @@ internal static class CountingProcess
     public const string Role = "--count";
     public static readonly RecordKey Counter = new("test", "counter");
 
-    /// <summary>Runs the process. Arguments: data folder, number of threads, increments per thread.</summary>
+    /// <summary>Runs the process. Arguments: records folder, number of threads, increments per thread.</summary>
     public static int Run(string[] arguments)
     {
         var store = new FolderStore(arguments[0]);

@@ -11,8 +11,8 @@ public sealed class DiskSpaceTests
         var results = folder.Path;
         Assert.Equal(["results"], Folders(results, ""));
         Assert.Equal(["results"], Folders(results, Path.Combine(results, ".records")));
-        Assert.Equal(["results", "data"], Folders(results, "/"));
-        Assert.Equal(["data"], Folders(Path.Combine(results, "missing"), results));
+        Assert.Equal(["results", "records"], Folders(results, "/"));
+        Assert.Equal(["records"], Folders(Path.Combine(results, "missing"), results));
         Assert.All(DiskSpace.Read(results, ""), disk => Assert.InRange(disk.FreeBytes, 1, disk.TotalBytes));
     }
 

@@ -3,7 +3,7 @@ using static DivCo.Cluster.Tests.Server.SiloCluster;
 
 namespace DivCo.Cluster.Tests.Server;
 
-/// <summary>Silos in separate processes that share one data folder. Some of them are killed.</summary>
+/// <summary>Silos in separate processes that share one records folder. Some of them are killed.</summary>
 [Trait("speed", "slow")]
 public sealed class SiloFailureTests
 {

@@ -42,6 +42,6 @@ public sealed class FileSystemTests : IDisposable
             var refusal = Assert.Throws<FolderStoreException>(() => RecordsFolder.Choose(results, data));
             Assert.Equal(4, refusal.Message.Split("file locks don't work").Length);
             Assert.Contains($"{data}/records: ", refusal.Message, StringComparison.Ordinal);
-            Assert.EndsWith("divco serve --data FOLDER", refusal.Message, StringComparison.Ordinal);
+            Assert.EndsWith("divco serve --records FOLDER", refusal.Message, StringComparison.Ordinal);
         });
 }

@@ -147,7 +147,7 @@ public sealed class FolderStoreTests : IDisposable
             StringComparison.Ordinal
         );
         Assert.Contains(
-            "--data",
+            "--records",
             Assert.Throws<FolderStoreException>(() => new FolderStore("")).Message,
             StringComparison.Ordinal
         );

@@ -22,7 +22,7 @@ internal sealed class TrainedFolder : IDisposable
             Role = ServerRole.All,
             Name = "a",
             Cluster = "divco",
-            Data = Path.Combine(_folder.Path, "data"),
+            Records = Path.Combine(_folder.Path, "data"),
             Results = _folder.Path,
             Devices = [],
             Listen = IPAddress.Loopback,

@@ -69,7 +69,7 @@ public sealed class TrialGrainTests
                         Role = ServerRole.All,
                         Name = "a",
                         Cluster = "divco",
-                        Data = Path.Combine(folder, "data"),
+                        Records = Path.Combine(folder, "data"),
                         Results = folder,
                         Devices = [],
                         Listen = IPAddress.Loopback,

@@ -63,7 +63,7 @@ public sealed class BadInputTests
             Installation.Divco,
             [
                 .. Installation.Serve,
-                "--data",
+                "--records",
                 scenario.Data,
                 "--results",
                 Path.Combine(file, "results"),
@@ -93,7 +93,7 @@ public sealed class BadInputTests
             Installation.Divco,
             [
                 .. Installation.Serve,
-                "--data",
+                "--records",
                 scenario.Data,
                 "--results",
                 scenario.Results,

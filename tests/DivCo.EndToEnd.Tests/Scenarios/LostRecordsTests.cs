@@ -67,9 +67,9 @@ public sealed class LostRecordsTests
         await using var scenario = new Scenario { ServersFindRecords = true };
         var first = await scenario.Server(
             "first",
-            options: ["--data", "first", "--devices", "sim:2", "--sim-step", "600s"]
+            options: ["--records", "first", "--devices", "sim:2", "--sim-step", "600s"]
         );
-        var second = await scenario.Server("second", options: ["--data", "second", "--devices", "sim:2"]);
+        var second = await scenario.Server("second", options: ["--records", "second", "--devices", "sim:2"]);
         var sweep = await scenario.Submit(Specs.Tiny(), "--id", "going");
         var file = scenario.Write("going.yaml", Specs.Tiny());
         string[][] commands =

@@ -171,7 +171,7 @@ public sealed class RefusalTests
                 $"stranger-{Guid.NewGuid().ToString("N")[..8]}",
                 "--role",
                 "silo",
-                "--data",
+                "--records",
                 scenario.Data,
                 "--results",
                 scenario.Results,

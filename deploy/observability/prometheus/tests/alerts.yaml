@@ -167,7 +167,7 @@ tests:
           - exp_labels: {severity: warning, state_name: trial}
             exp_annotations:
               summary: "writing trial takes 2.35s"
-              runbook: "Decisions wait for these writes. Check the disk of --data, or Redis: its latency, its append-only file and its memory."
+              runbook: "Decisions wait for these writes. Check the disk of --records, or Redis: its latency, its append-only file and its memory."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[30m]))'
         eval_time: 30m
@@ -181,8 +181,8 @@ tests:
       - {series: 'divco_disk_size_bytes{divco_folder="results", instance="a:7402"}', values: "1000x20"}
       - {series: 'divco_disk_free_bytes{divco_folder="results", instance="b:7402"}', values: "400x10 2x10"}
       - {series: 'divco_disk_size_bytes{divco_folder="results", instance="b:7402"}', values: "1000x20"}
-      - {series: 'divco_disk_free_bytes{divco_folder="data", instance="a:7402"}', values: "400x20"}
-      - {series: 'divco_disk_size_bytes{divco_folder="data", instance="a:7402"}', values: "1000x20"}
+      - {series: 'divco_disk_free_bytes{divco_folder="records", instance="a:7402"}', values: "400x20"}
+      - {series: 'divco_disk_size_bytes{divco_folder="records", instance="a:7402"}', values: "1000x20"}
       - {series: 'divco_trial_blocked{instance="a:7402"}', values: "0x10 3x10"}
     alert_rule_test:
       - {eval_time: 11m, alertname: DivcoDiskFull}
@@ -198,20 +198,20 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{alertname="DivcoDiskFull"}', value: 1}]
 
-  - name: a data folder that is almost full
+  - name: a records folder that is almost full
     interval: 1m
     input_series:
       - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
-      - {series: 'divco_disk_free_bytes{divco_folder="data", instance="a:7402"}', values: "400x5 40x15"}
-      - {series: 'divco_disk_size_bytes{divco_folder="data", instance="a:7402"}', values: "1000x20"}
+      - {series: 'divco_disk_free_bytes{divco_folder="records", instance="a:7402"}', values: "400x5 40x15"}
+      - {series: 'divco_disk_size_bytes{divco_folder="records", instance="a:7402"}', values: "1000x20"}
     alert_rule_test:
       - {eval_time: 8m, alertname: DivcoDiskAlmostFull}
       - eval_time: 20m
         alertname: DivcoDiskAlmostFull
         exp_alerts:
-          - exp_labels: {severity: warning, divco_folder: data}
+          - exp_labels: {severity: warning, divco_folder: records}
             exp_annotations:
-              summary: "only 4% of the data folder's disk is free"
+              summary: "only 4% of the records folder's disk is free"
               runbook: "Trials pause when it's full. Delete sweeps that you no longer need (divco delete), lower trial.checkpoint.keep_last, or enlarge the disk."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'

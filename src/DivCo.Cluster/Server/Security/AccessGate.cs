@@ -111,7 +111,7 @@ internal sealed class AccessGate(
         var (holder, refusal) = tokens is null
             ? (
                 null,
-                "only the user running this server has access; divco finds the key automatically. Other programs send 'authorization: Bearer KEY', with the key from the file 'key' in the data folder"
+                "only the user running this server has access; divco finds the key automatically. Other programs send 'authorization: Bearer KEY', with the key from the file 'key' in the records folder"
             )
             : AccessRules.Authorize(tokens.Current, authorization, call.Request.Path.Value ?? "", time.GetUtcNow());
         if (refusal is null)

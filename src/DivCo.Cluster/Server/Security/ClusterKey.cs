@@ -22,7 +22,7 @@ internal sealed class ClusterKey(string token)
     public static string CreateToken() => AccessToken.Create(RandomNumberGenerator.GetBytes(32));
 
     /// <summary>
-    /// Reads the key in a data folder, and creates a key if the folder has none. If several servers start at once, all use the same key.
+    /// Reads the key in a records folder, and creates a key if the folder has none. If several servers start at once, all use the same key.
     /// </summary>
     public static ClusterKey ReadOrCreate(string folder)
     {

@@ -8,7 +8,7 @@ using Orleans.Runtime.Hosting;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>
-/// Registration of membership, reminders and grain state in one data folder, shared by any number of server processes on one machine.
+/// Registration of membership, reminders and grain state in one records folder, shared by any number of server processes on one machine.
 /// </summary>
 internal static class FolderHosting
 {
@@ -36,7 +36,7 @@ internal static class FolderHosting
         return silo;
     }
 
-    /// <summary>Lets a process that isn't a silo find the cluster through the membership table in the data folder.</summary>
+    /// <summary>Lets a process that isn't a silo find the cluster through the membership table in the records folder.</summary>
     public static IClientBuilder UseFolderClustering(this IClientBuilder client, string folder)
     {
         AddFolderMembership(client.Services, folder);

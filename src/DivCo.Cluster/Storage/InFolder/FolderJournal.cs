@@ -1,7 +1,7 @@
 namespace DivCo.Cluster.Storage;
 
 /// <summary>
-/// Journals in the data folder. Each journal is a record, and each batch is a version of that record. Versions stay until they are trimmed.
+/// Journals in the records folder. Each journal is a record, and each batch is a version of that record. Versions stay until they are trimmed.
 /// </summary>
 internal sealed class FolderJournal(FolderStore store) : IJournal
 {

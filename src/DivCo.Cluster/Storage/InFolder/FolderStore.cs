@@ -23,13 +23,13 @@ internal sealed class FolderStore : IRecordStore
 
     private readonly int _maxRecordBytes;
 
-    /// <param name="path">The data folder, on a local file system.</param>
+    /// <param name="path">The records folder, on a local file system.</param>
     /// <param name="maxRecordBytes">Maximum size of a record's value. The default is also the limit of Redis.</param>
     public FolderStore(string path, int maxRecordBytes = 512 << 20)
     {
         if (string.IsNullOrWhiteSpace(path))
         {
-            throw new FolderStoreException("The path of the data folder is empty. Set it with --data.");
+            throw new FolderStoreException("The path of the records folder is empty. Set it with --records.");
         }
 
         Root = Path.GetFullPath(path);
@@ -40,7 +40,7 @@ internal sealed class FolderStore : IRecordStore
         }
         catch (Exception reason) when (reason is IOException or UnauthorizedAccessException)
         {
-            throw new FolderStoreException($"Cannot create the data folder '{Root}': {reason.Message}", reason);
+            throw new FolderStoreException($"Cannot create the records folder '{Root}': {reason.Message}", reason);
         }
     }
 

@@ -96,7 +96,7 @@ internal sealed class MemberLiveness(
             if (locks.Restore(_lock!))
             {
                 log.LogWarning(
-                    "Somebody removed this server's lock files from the data folder; the server has created them again. Don't remove them while servers run."
+                    "Somebody removed this server's lock files from the records folder; the server has created them again. Don't remove them while servers run."
                 );
             }
 

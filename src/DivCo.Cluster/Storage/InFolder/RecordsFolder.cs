@@ -5,7 +5,7 @@ using DivCo.Protocol;
 namespace DivCo.Cluster.Storage;
 
 /// <summary>
-/// Location of the data folder that belongs to a results folder. All servers with the same results folder use the same data folder and see
+/// Location of the records folder that belongs to a results folder. All servers with the same results folder use the same records folder and see
 /// the same sweeps. Only the servers of a <c>divco run</c> have their own.
 /// </summary>
 internal static class RecordsFolder
@@ -36,7 +36,7 @@ internal static class RecordsFolder
             if (saved.Host != Environment.MachineName)
             {
                 throw new FolderStoreException(
-                    $"the records of '{results}' are on the machine {saved.Host}, in '{saved.Folder}'; train there, or start new records with --data FOLDER if that machine is gone"
+                    $"the records of '{results}' are on the machine {saved.Host}, in '{saved.Folder}'; train there, or start new records with --records FOLDER if that machine is gone"
                 );
             }
         }
@@ -67,7 +67,7 @@ internal static class RecordsFolder
         }
 
         throw new FolderStoreException(
-            $"no folder can store the records of '{results}' ({string.Join("; ", refusals)}); choose one on a local disk: divco serve --data FOLDER"
+            $"no folder can store the records of '{results}' ({string.Join("; ", refusals)}); choose one on a local disk: divco serve --records FOLDER"
         );
     }
 
