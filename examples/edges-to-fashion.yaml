@@ -6,7 +6,7 @@ metadata: {name: edges-to-fashion}
 spec:
   seed: 42
   method: grid
-  metric: {name: image_distance}   # realism and fit to the condition: lower is better
+  goal: image_distance   # realism and fit to the condition: lower is better
   parameters:
     objective: {values: [divco, mode_seeking, latent_regression, none]}
   limits: {max_concurrent: 2}

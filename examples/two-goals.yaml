@@ -6,7 +6,7 @@ metadata: {name: two-goals}
 spec:
   seed: 1
   method: auto
-  metrics: [{name: frechet_distance}, {name: perceptual_diversity}]
+  goal: [frechet_distance, perceptual_diversity]
   early_terminate: {type: asha, min_steps: 10}
   parameters:
     lambda_ms: {distribution: log_uniform, min: 0.01, max: 10}

@@ -145,7 +145,7 @@ def sweep(task, row, budget, parameters, options):
     return {
         "seed": 1,
         "method": "grid",
-        "metric": {"name": goal},
+        "goal": goal,
         "parameters": {path: {"values": values} for path, values in parameters.items()},
         "limits": {"max_concurrent": 2},
         "resources": {"workers": 1},

@@ -7,7 +7,7 @@ metadata: {name: paper-cifar-10}
 spec:
   seed: 1
   method: grid
-  metric: {name: frechet_distance}
+  goal: frechet_distance
   parameters:
     objective: {values: [divco, none]}
     seed: {values: [1, 2, 3]}

@@ -7,7 +7,7 @@ metadata: {name: paper-facades}
 spec:
   seed: 1
   method: grid
-  metric: {name: l1_best_of_20}
+  goal: l1_best_of_20
   parameters:
     objective: {values: [divco, latent_regression]}
     seed: {values: [1, 2, 3]}

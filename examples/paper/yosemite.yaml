@@ -7,7 +7,7 @@ metadata: {name: paper-yosemite}
 spec:
   seed: 1
   method: grid
-  metric: {name: frechet_distance}
+  goal: frechet_distance
   parameters:
     objective: {values: [divco, latent_regression]}
     seed: {values: [1, 2, 3]}

@@ -12,7 +12,7 @@ namespace DivCo.Protocol;
 public static class SweepDocument
 {
     /// <summary>
-    /// Returns the sweep file as YAML. Fields are in the order of the protocol, and parameters in ordinal order. Missing fields are left out.
+    /// Returns the sweep file as YAML. After the goal, fields are in the order of the protocol, and parameters in ordinal order. Missing fields are left out.
     /// </summary>
     public static string Write(SweepSpec spec)
     {
@@ -34,7 +34,19 @@ public static class SweepDocument
         body.Name = "";
         body.Tags.Clear();
         body.ClearNote();
-        Append(yaml, body, indent: 2);
+        body.Metric = null;
+        body.Metrics.Clear();
+        var goal = SweepGoal.Format(spec);
+        if (goal is not null)
+        {
+            yaml.Append("\n  goal: ").Append(goal);
+        }
+
+        if (goal is null || body.CalculateSize() > 0)
+        {
+            Append(yaml, body, indent: 2);
+        }
+
         return yaml.Append('\n').ToString();
     }
 
@@ -92,14 +104,6 @@ public static class SweepDocument
                     {
                         yaml.Append('\n').Append(' ', indent + 2).Append(ArgumentValue.FormatString(key)).Append(':');
                         AppendValue(yaml, map[key]!, indent + 4);
-                    }
-
-                    break;
-                case IList list when MessagePaths.IsGroup(field):
-                    foreach (IMessage item in list)
-                    {
-                        yaml.Append('\n').Append(' ', indent + 2).Append('-');
-                        Append(yaml, item, indent + 4);
                     }
 
                     break;

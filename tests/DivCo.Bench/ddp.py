@@ -117,7 +117,7 @@ def measure_divco(options, folder, route, processes):
         "checkpoint": {"every": size["steps"]},
     }
     resources = {"workers": options.workers, "route": route}
-    spec = {"metric": {"name": "loss_denoise"}, "resources": resources, "trial": trial}
+    spec = {"goal": "loss_denoise", "resources": resources, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "ddp"}, "spec": spec}
     (folder / "sweep.yaml").write_text(json.dumps(sweep))
     devices = "gpu" if options.gpus else f"cpu:{options.workers // processes}"  # each server gets all named devices

@@ -4,7 +4,7 @@ kind: Sweep
 metadata: {name: many-trials}
 spec:
   method: random
-  metric: {name: loss_g}
+  goal: loss_g
   limits: {max_trials: 2000, max_concurrent: 1}
   parameters:
     optimizer.lr: {distribution: log_uniform, min: 0.00001, max: 0.001}

@@ -21,7 +21,7 @@ public sealed class CommandLineErrorsTests : IDisposable
         "trial.steps",
         "trial: {steps: 100}"
     )]
-    [InlineData("run x.yaml --metric fid", "divco run", "--metric", "'divco explain metric'")]
+    [InlineData("run x.yaml --metric fid", "divco run", "--metric", "--set goal=fid")]
     [InlineData(
         "run x.yaml --data cifar-10",
         "divco run",

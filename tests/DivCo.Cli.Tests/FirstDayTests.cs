@@ -136,12 +136,11 @@ public sealed class FirstDayTests : IDisposable
     }
 
     [Theory]
-    [InlineData("fid", "write metric: {name: frechet_distance}")]
-    [InlineData("{name: fid}", "did you mean frechet_distance? It needs evaluation: {} below trial")]
-    [InlineData("{name: loss}", "did you mean loss_g?")]
+    [InlineData("fid", "did you mean frechet_distance? It needs evaluation: {} below trial")]
+    [InlineData("loss", "did you mean loss_g?")]
     public void A_metric_is_found_by_the_name_it_has_elsewhere(string metric, string answer)
     {
-        var text = $"apiVersion: divco/v1\nkind: Sweep\nmetadata: {{name: x}}\nspec: {{metric: {metric}}}";
+        var text = $"apiVersion: divco/v1\nkind: Sweep\nmetadata: {{name: x}}\nspec: {{goal: {metric}}}";
         Assert.Contains(answer, Assert.Single(SweepFile.Parse("f", text).Errors).Description, StringComparison.Ordinal);
     }
 

@@ -24,8 +24,8 @@ public sealed class HintTests : IDisposable
     [InlineData("trial: {dataset: {name: cifar10}}", "cifar-10?")]
     [InlineData("parameters: {z_dim: {values: [1]}}", "model.latent_dim?")]
     [InlineData("limits: {min_trials: 1}", null)]
-    [InlineData("metric: {name: loss_vgg}", null)]
-    [InlineData("metric: {name: frechet_distanse}", "frechet_distance?")]
+    [InlineData("goal: loss_vgg", null)]
+    [InlineData("goal: frechet_distanse", "frechet_distance?")]
     public async Task A_file_gets_a_hint_only_for_a_typing_error(string spec, string? hint) =>
         CheckHint(await Validate($"  {spec}"), hint);
 

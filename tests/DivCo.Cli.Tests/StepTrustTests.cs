@@ -41,7 +41,7 @@ public sealed class StepTrustTests : IDisposable
     {
         var mark = Path.Combine(_folder.Path, "ran");
         File.WriteAllText(Path.Combine(_sweep.Root, "train.py"), $"open('{mark}', 'w')");
-        File.WriteAllText(_sweep.SpecPath, WriteSweep(_step, "metric: {name: loss_g}"));
+        File.WriteAllText(_sweep.SpecPath, WriteSweep(_step, "goal: loss_g"));
         var result = await Divco.RunAsync(command, _sweep.SpecPath);
         Assert.Equal((int)ExitCode.Usage, result.Code);
         Assert.Mentions(result.Error, "trial.step", "train.py:Step", "--trust-code");
@@ -141,9 +141,9 @@ public sealed class StepTrustTests : IDisposable
 
     [Theory]
     [InlineData("seed: 0", "val/PSNR", "maximize")]
-    [InlineData("metric: {name: error}", "error", "minimize")]
-    [InlineData("metric: {name: error, goal: maximize}", "error", "maximize")]
-    [InlineData("metrics: [{name: error}, {name: val/PSNR}]", "error", "minimize")]
+    [InlineData("goal: error", "error", "minimize")]
+    [InlineData("goal: {error: maximize}", "error", "maximize")]
+    [InlineData("goal: [error, val/PSNR]", "error", "minimize")]
     public void A_step_gives_its_sweep_the_goals_that_the_file_leaves_out(string field, string metric, string goal)
     {
         BundleStore.Import(_step, _sweep.Root);
@@ -157,11 +157,11 @@ public sealed class StepTrustTests : IDisposable
     public void Only_the_constructed_step_decides_whether_a_goal_is_missing()
     {
         BundleStore.Import(_step, _sweep.Root);
-        var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, "metric: {name: late}"));
+        var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, "goal: late"));
         Assert.Empty(file.Errors);
 
         Dictionary<string, string> directions = [];
-        Assert.Equal("metric.goal", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Errors.Single().Field);
+        Assert.Equal("goal", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Errors.Single().Field);
         directions["late"] = "maximize";
         Assert.Equal("maximize", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Spec.Metric.Goal);
     }

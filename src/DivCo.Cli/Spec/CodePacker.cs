@@ -131,7 +131,7 @@ internal static class CodePacker
     }
 
     /// <summary>Returns true for a field whose errors may vanish once the step's attribute <c>goal</c> is known.</summary>
-    private static bool IsAboutGoal(string field) => field.StartsWith("metric", StringComparison.Ordinal);
+    private static bool IsAboutGoal(string field) => field == SweepGoal.Field;
 
     /// <summary>Converts a message that may start with a field of the trial.</summary>
     /// <param name="otherwise">The field of a message that names none.</param>

@@ -69,6 +69,12 @@ internal static class FieldChanges
             }
         }
 
+        // A new goal replaces the old one. Mappings would be merged, but lists aren't.
+        if (change.At("spec", SweepGoal.Field) is YamlTree.Mapping goal)
+        {
+            change = change.Merge(new YamlTree.Sequence(goal.Place, [goal]).NestIn("spec", SweepGoal.Field));
+        }
+
         return change.MarkArguments();
     }
 
@@ -82,7 +88,8 @@ internal static class FieldChanges
             [var first, ..] when SweepFile.EnvelopeKeys.Contains(first) => keys,
             [var first, ..] when SweepFile.MetadataKeys.Contains(first) => ["metadata", .. keys],
             [Parameters, _, ..] => ["spec", Parameters, string.Join('.', keys[1..])],
-            ["metrics", _, ..] => ["spec", "trial", .. keys], // the sweep's own field of this name is a list
+            [SweepGoal.Field, ..] => ["spec", .. keys],
+            ["metrics", ..] => ["spec", "trial", .. keys], // the protocol's sweep has such a field too
             ["trial", _, ..] => ["spec", "trial", .. ParameterPath.Split(string.Join('.', keys[1..]))],
             [var first, ..] when SweepSpec.Descriptor.FindFieldByName(first) is not null => ["spec", .. keys],
             _ => ["spec", "trial", .. ParameterPath.Split(field)],

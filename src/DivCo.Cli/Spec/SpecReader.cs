@@ -1,5 +1,6 @@
 using System.Collections;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
@@ -24,20 +25,15 @@ internal sealed class SpecReader(List<Finding> findings)
     /// <summary>The errors about keys that name no field.</summary>
     public List<Finding> UnknownKeys { get; } = [];
 
-    /// <param name="hidden">Fields that aren't allowed here, because they are set elsewhere in the file.</param>
-    public void Read(IMessage message, YamlTree tree, string path, params string[] hidden)
+    public void Read(IMessage message, YamlTree tree, string path)
     {
-        List<string> known = [.. message.Descriptor.Fields.InDeclarationOrder().Select(one => one.Name).Except(hidden)];
+        var known = ListKeys(message);
         if (tree is not YamlTree.Mapping mapping)
         {
-            var example =
-                path == "metric" && tree is YamlTree.Scalar { Text: var metric }
-                    ? $"; write metric: {{name: {MetricNames.FindByOtherName(metric) ?? Violation.Shorten(metric)}}}"
-                    : "";
             AddError(
                 tree.Place,
                 path,
-                $"expected a mapping, found {tree.Description}; known keys: {SweepFields.ListKeys(known, path)}{example}"
+                $"expected a mapping, found {tree.Description}; known keys: {SweepFields.ListKeys(known, path)}"
             );
             return;
         }
@@ -50,16 +46,20 @@ internal sealed class SpecReader(List<Finding> findings)
                 continue;
             }
 
-            var field = message.Descriptor.FindFieldByName(key.Text);
-            var below = path.Length == 0 ? field.Name : $"{path}.{field.Name}";
+            var below = path.Length == 0 ? key.Text : $"{path}.{key.Text}";
             Places[below] = value is YamlTree.Scalar ? value.Place : key.Place;
             if (value.IsNull())
             {
                 AddError(key.Place, below, "has no value; add a value, or remove the key to use the default");
-                continue;
             }
-
-            Read(message, field, value, below);
+            else if (message is SweepSpec spec && key.Text == SweepGoal.Field)
+            {
+                SweepGoal.Set(spec, ReadGoal(value));
+            }
+            else
+            {
+                Read(message, message.Descriptor.FindFieldByName(key.Text), value, below);
+            }
         }
     }
 
@@ -84,6 +84,39 @@ internal sealed class SpecReader(List<Finding> findings)
         UnreadableFields.Add(field);
     }
 
+    private static List<string> ListKeys(IMessage message)
+    {
+        var fields = message.Descriptor.Fields.InDeclarationOrder().Select(field => field.Name);
+        return message is SweepSpec
+            ? [SweepGoal.Field, .. fields.Except(SweepFile.MetadataKeys).Except(SweepGoal.ProtocolFields)]
+            : [.. fields];
+    }
+
+    /// <summary>Reads a name, a mapping of names to directions, or a list of those.</summary>
+    private List<Metric> ReadGoal(YamlTree tree)
+    {
+        switch (tree)
+        {
+            case YamlTree.Scalar name when IsWord(name):
+                return [new() { Name = name.Text }];
+            case YamlTree.Sequence { Items.Count: > 0 } list:
+                return [.. list.Items.SelectMany(ReadGoal)];
+            case YamlTree.Mapping { Entries: { Count: > 0 } entries }
+                when entries.All(entry => IsWord(entry.Key) && IsWord(entry.Value)):
+                return [.. entries.Select(entry => new Metric { Name = entry.Key.Text, Goal = entry.Value.Format() })];
+            default:
+                AddError(
+                    tree.Place,
+                    SweepGoal.Field,
+                    $"lacks a metric or its direction; write {SweepFields.GoalForms}"
+                );
+                return [];
+        }
+
+        static bool IsWord(YamlTree value) =>
+            value is YamlTree.Scalar word && !word.IsNull() && IsWellFormed(word.Text);
+    }
+
     private void Read(IMessage message, FieldDescriptor field, YamlTree value, string path)
     {
         if (field.IsMap)
@@ -92,7 +125,7 @@ internal sealed class SpecReader(List<Finding> findings)
         }
         else if (field.IsRepeated)
         {
-            ReadList((IList)field.Accessor.GetValue(message), field, value, path);
+            ReadList((IList)field.Accessor.GetValue(message), value, path);
         }
         else if (ReadSingle(field, value, path) is { } single)
         {
@@ -134,7 +167,8 @@ internal sealed class SpecReader(List<Finding> findings)
             var entries = field.Name switch
             {
                 "parameters" => "trial fields with the values to search, such as tau: {values: [0.1, 1]}",
-                "metrics" => "names with their modules, such as edges: metrics.py:Edges",
+                "metrics" =>
+                    "names with their modules, such as edges: metrics.py:Edges; the metrics that rank trials belong in goal",
                 "optimizers" => "networks with their settings, such as G: {lr: 0.001}",
                 "arguments" => "names with their values, such as width: 64",
                 _ => "names with their numbers, such as adv: 0.1",
@@ -160,13 +194,11 @@ internal sealed class SpecReader(List<Finding> findings)
         }
     }
 
-    private void ReadList(IList list, FieldDescriptor field, YamlTree tree, string path)
+    private void ReadList(IList list, YamlTree tree, string path)
     {
-        var hasGroups = MessagePaths.IsGroup(field);
         if (tree is not YamlTree.Sequence sequence)
         {
-            var items = hasGroups ? "{...}, {...}" : "...";
-            AddError(tree.Place, path, $"expected a list, found {tree.Description}; write [{items}]");
+            AddError(tree.Place, path, $"expected a list, found {tree.Description}; write [...]");
             return;
         }
 
@@ -174,7 +206,7 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             var below = $"{path}[{index}]";
             Places[below] = item.Place;
-            list.Add(hasGroups ? ReadGroup(field.MessageType, item, below) : ReadValue(item, below));
+            list.Add(ReadValue(item, below));
         }
     }
 

@@ -31,11 +31,13 @@ internal static class SpecSchema
     private static JsonObject Build()
     {
         var spec = BuildGroup(SweepSpec.Descriptor, "");
-        foreach (var ofMetadata in (string[])["name", "tags", "note"])
+        var properties = spec["properties"]!.AsObject();
+        foreach (var elsewhere in SweepFile.MetadataKeys.Concat(SweepGoal.ProtocolFields))
         {
-            spec["properties"]!.AsObject().Remove(ofMetadata);
+            properties.Remove(elsewhere);
         }
 
+        properties.Insert(0, SweepGoal.Field, BuildGoal());
         var schema = BuildMapping(
             new()
             {
@@ -90,11 +92,6 @@ internal static class SpecSchema
             {
                 ["type"] = "object",
                 ["additionalProperties"] = BuildField(MessagePaths.ValueOf(field), $"{path}.{ParameterPath.AnyName}"),
-            },
-            { FieldType: FieldType.Message, IsRepeated: true } => new JsonObject
-            {
-                ["type"] = "array",
-                ["items"] = BuildGroup(field.MessageType, path + "."),
             },
             _ when MessagePaths.IsGroup(field) => BuildGroup(field.MessageType, path + "."),
             _ => _fields.TryGetValue(path, out var row) ? BuildLeaf(row, field.FieldType) : new JsonObject(),
@@ -151,6 +148,18 @@ internal static class SpecSchema
         var group = BuildMapping(parameters);
         group["patternProperties"] = named;
         return group;
+    }
+
+    private static JsonObject BuildGoal()
+    {
+        var schema = BuildLeaf(_fields[SweepGoal.Field], FieldType.String);
+        schema["type"] = new JsonArray("string", "array", "object");
+        schema["items"] = new JsonObject { ["type"] = new JsonArray("string", "object") };
+        schema["additionalProperties"] = new JsonObject
+        {
+            ["enum"] = new JsonArray(SweepSpecRules.Minimize, SweepSpecRules.Maximize),
+        };
+        return schema;
     }
 
     private static JsonObject BuildLeaf(SpecField field, FieldType type)

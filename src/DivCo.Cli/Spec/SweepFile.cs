@@ -233,7 +233,7 @@ internal sealed record SweepFile(
         if (root.Find("spec") is { } body)
         {
             reader.Places[""] = body.Place;
-            reader.Read(spec, body, "", [.. MetadataKeys]);
+            reader.Read(spec, body, "");
         }
         else
         {

@@ -117,7 +117,11 @@ internal static class DeviceLeases
         List<Lease> granted = [];
         var rest = FindEligible(state, waiting).ToList();
         var leasesBySweep = CountLeasesBySweep(state);
-        for (var next = 0; next < rest.Count && FindFree(state, announced).Exists(device => device.QuarantineReason is null); )
+        for (
+            var next = 0;
+            next < rest.Count && FindFree(state, announced).Exists(device => device.QuarantineReason is null);
+
+        )
         {
             var waiter = rest[next];
             if (leasesBySweep.GetValueOrDefault(waiter.Sweep) >= waiter.MaxConcurrent)

@@ -109,7 +109,8 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     public static IReadOnlyList<DiskSpace> Read(string results, string records)
     {
         var isSeparate =
-            records != "" && !records.StartsWith(Path.TrimEndingDirectorySeparator(results) + '/', StringComparison.Ordinal);
+            records != ""
+            && !records.StartsWith(Path.TrimEndingDirectorySeparator(results) + '/', StringComparison.Ordinal);
         return [.. ReadFolder("results", results), .. isSeparate ? ReadFolder("records", records) : []];
     }
 

@@ -18,10 +18,10 @@ internal static class SweepExtension
     public static IEnumerable<Violation> Check(CoordinatorState state, SweepSpec spec)
     {
         var old = state.Spec!;
-        if (!TrialScores.MetricsOf(old).SequenceEqual(TrialScores.MetricsOf(spec)))
+        if (!SweepGoal.MetricsOf(old).SequenceEqual(SweepGoal.MetricsOf(spec)))
         {
             yield return new(
-                "metric",
+                SweepGoal.Field,
                 "differs from the sweep's current one, so old and new trials couldn't be compared; submit a new sweep"
             );
         }

@@ -350,7 +350,7 @@ internal static class SweepPlan
         IReadOnlyList<CheckpointEntry> proposals
     )
     {
-        var metrics = TrialScores.MetricsOf(spec);
+        var metrics = SweepGoal.MetricsOf(spec);
         var judged = proposals
             .Where(proposal => proposal.HasMetrics)
             .Where(proposal =>

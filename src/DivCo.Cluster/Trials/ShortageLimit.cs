@@ -103,7 +103,9 @@ internal static class ShortageLimit
     private static int CountNextWorkers(TrialState state, Lease lease, TrialView view)
     {
         var order = state.Order!;
-        var gpus = view.Announced.Count(device => device is { SiloCores: 0, QuarantineReason: null } && lease.CanUse(device));
+        var gpus = view.Announced.Count(device =>
+            device is { SiloCores: 0, QuarantineReason: null } && lease.CanUse(device)
+        );
         var mayChangeWeights = order is { Trial: { HasExact: true, Exact: false }, Resources.Elastic: null };
         var most = mayChangeWeights ? 1 : Math.Clamp(gpus, 1, order.Size.Max);
         return WorkerCount.RoundDown(Math.Clamp(2 * state.Shortages.Workers, 1, most), order.Trial);

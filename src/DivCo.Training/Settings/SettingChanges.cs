@@ -110,7 +110,7 @@ public static class SettingChanges
             yield return new(path, SweepFields.Paths.Get(old, path), SweepFields.Paths.Get(next, path), keepsTrials);
         }
 
-        yield return new("metrics", old.Metrics, next.Metrics, KeepsTrials: true);
+        yield return new(SweepGoal.Field, SweepGoal.Format(old), SweepGoal.Format(next), KeepsTrials: true);
     }
 
     private static IEnumerable<SettingChange> CompareTrials(SweepSpec old, SweepSpec next) =>

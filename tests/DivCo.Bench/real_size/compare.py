@@ -47,7 +47,7 @@ def create_command(name, shards, gpus=1):
         "steps": case.steps,
         "checkpoint": {"every": case.steps},
     }
-    spec = {"metric": {"name": case.goal}, "resources": {"workers": gpus}, "trial": trial}
+    spec = {"goal": case.goal, "resources": {"workers": gpus}, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}
     return [find_program(), "run", json.dumps(sweep)]
 

@@ -17,7 +17,7 @@ public sealed class SweepFileTests
         spec:
           seed: 42
           method: random                      # grid | random
-          metric: {name: diversity, goal: maximize}
+          goal: {diversity: maximize}
           parameters:
             lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
             tau: {values: [0.1, 0.5, 1.0]}
@@ -121,13 +121,7 @@ public sealed class SweepFileTests
     [InlineData("  seed: 42", "  seed: !!map {}", "f:5:9: error:", "tags")]
     [InlineData("  seed: 42", "  seed: 42\n  seed: 43", "f:6:3: error:", "duplicate", "'seed'", "line 5")]
     [InlineData("  seed: 42", "  [a]: 42", "f:5:3: error:", "list", "key")]
-    [InlineData(
-        "  metric: {name: diversity, goal: maximize}",
-        "  metric: {name: frechet}",
-        "f:7:18: error: metric.name:",
-        "'frechet'",
-        "unknown"
-    )]
+    [InlineData("  goal: {diversity: maximize}", "  goal: frechet", "f:7:9: error: goal:", "'frechet'", "unknown")]
     [InlineData(
         "    tau: {values: [0.1, 0.5, 1.0]}",
         "    tua: {values: [1]}",

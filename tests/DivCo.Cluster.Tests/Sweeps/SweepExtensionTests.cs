@@ -38,7 +38,7 @@ public sealed class SweepExtensionTests
         other.Limits.MaxTrials = 3;
         var (_, refusal) = SweepExtension.Extend(state, other, moreTrials: 0);
         Assert.Mentions(refusal, "trial.steps:", "200", "100");
-        Assert.Mentions(refusal, "metric:", "differs");
+        Assert.Mentions(refusal, "goal:", "differs");
         Assert.Mentions(refusal, "limits.max_trials: 3", "6 trials");
     }
 

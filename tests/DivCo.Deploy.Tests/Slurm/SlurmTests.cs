@@ -342,7 +342,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
             metadata: {name: tiny}
             spec:
               resources: {workers: 2}
-              {{(_python is null ? "" : "metric: {name: loss_denoise}")}}
+              {{(_python is null ? "" : "goal: loss_denoise")}}
               trial:
                 dataset: {name: modes}
                 {{(_python is null ? "model: {width: 4, latent_dim: 16, feature_dim: 16}" : "step: train.py:Step")}}

@@ -112,7 +112,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
             kind: Sweep
             metadata: {name: own}
             spec:
-              metric: {name: loss_g}
+              goal: loss_g
               resources: { {{resources}} }
               trial:
                 step: {{Installation.Repository}}/tests/python/route_steps.py:Struck

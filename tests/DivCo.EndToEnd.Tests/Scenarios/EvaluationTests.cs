@@ -71,7 +71,7 @@ public sealed class EvaluationTests
     private static string Evaluated(int workers) =>
         Specs
             .Tiny(workers: workers)
-            .Replace("metric: {name: diversity, goal: maximize}", "metric: {name: frechet_distance}")
+            .Replace("goal: {diversity: maximize}", "goal: frechet_distance")
             .Replace("report_every: 2", "report_every: 2\n    evaluation: {samples: 100}");
 
     private static SortedDictionary<string, double> Figures(Sweep sweep) =>

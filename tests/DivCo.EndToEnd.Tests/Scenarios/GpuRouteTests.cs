@@ -118,7 +118,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
                 kind: Sweep
                 metadata: {name: own}
                 spec:
-                  metric: {name: loss_g}
+                  goal: loss_g
                   resources: { {{resources}} }
                   trial:
                     step: {{Installation.Repository}}/tests/python/route_steps.py:{{Step}}

@@ -192,7 +192,7 @@ public sealed class LostRedisTests
             spec:
               seed: 7
               method: random
-              metric: {name: diversity, goal: maximize}
+              goal: {diversity: maximize}
               parameters:
                 lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
               limits: {max_trials: {{trials}}, max_concurrent: 2}

@@ -32,7 +32,7 @@ public sealed class OwnMetricTests
         await using var scenario = CreateScenario();
         var spec = CreateSweep(
             "metrics: {error: mine.py:Error}, evaluation: {samples: 200, features: mine.py:Thumbnail}",
-            "metric: {name: error, goal: maximize}, parameters: {seed: {values: [1, 2]}}, method: grid,"
+            "goal: {error: maximize}, parameters: {seed: {values: [1, 2]}}, method: grid,"
         );
         var unfit = await scenario.Run("validate", scenario.Write("unfit.yaml", spec.Replace(":Error", ":Map")));
         unfit.MustEndWith(2);

@@ -121,7 +121,7 @@ public sealed class SimulatedSweepTests
               seed: 7
               method: tpe
               order: logical
-              metric: {name: diversity, goal: maximize}
+              goal: {diversity: maximize}
               parameters:
                 lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
                 tau: {distribution: uniform, min: 0.1, max: 1}

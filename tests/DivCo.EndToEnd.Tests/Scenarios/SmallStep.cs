@@ -51,7 +51,7 @@ internal static class SmallStep
             kind: Sweep
             metadata: {name: own}
             spec:
-              metric: {name: loss_g}
+              goal: loss_g
               resources: {workers: {{workers}}}
               limits: {max_trials: {{trials}}, max_concurrent: 8, max_failed: 0}
               parameters: {seed: {values: [{{string.Join(", ", Enumerable.Range(1, trials))}}]} }

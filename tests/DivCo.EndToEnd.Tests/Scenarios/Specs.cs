@@ -11,7 +11,7 @@ internal static class Specs
             spec:
               seed: 42
               method: random
-              metric: {name: diversity, goal: maximize}
+              goal: {diversity: maximize}
               parameters:
                 lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
               limits: {max_trials: 1, max_concurrent: 1, max_failed: 2}
@@ -38,7 +38,7 @@ internal static class Specs
             spec:
               seed: 42
               method: random
-              metric: {name: diversity, goal: maximize}
+              goal: {diversity: maximize}
               parameters:
                 lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
               limits: {max_trials: 1, max_concurrent: 1, max_failed: 2}

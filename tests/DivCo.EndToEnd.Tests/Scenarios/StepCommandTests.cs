@@ -58,9 +58,9 @@ public sealed class StepCommandTests
         scenario.Write("failing.py", Failing);
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4));
         string[] run = ["run", "sweep.yaml", "--id", "s", "--devices", "cpu:1", "--set", "step=failing.py:Step"];
-        var unknown = await scenario.Run([.. run, "--set", "metric.name=loss_gg"]);
+        var unknown = await scenario.Run([.. run, "--set", "goal=loss_gg"]);
         Assert.Equal(2, unknown.ExitCode);
-        Assert.Mentions(unknown.Errors, "metric.name", "loss_gg", "loss_d, loss_g");
+        Assert.Mentions(unknown.Errors, "goal", "loss_gg", "loss_d, loss_g");
 
         var failed = await scenario.Run(run);
         Assert.Mentions(failed.Output, "2 rows", "d trains D", "G.1.running_mean", "failing.py\", line 8", "too late");

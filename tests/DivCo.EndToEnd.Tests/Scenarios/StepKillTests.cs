@@ -80,7 +80,7 @@ public sealed class StepKillTests
             kind: Sweep
             metadata: {name: own}
             spec:
-              metric: {name: loss_g}
+              goal: loss_g
               resources: { {{resources}} }
               trial:
                 step: {{Installation.Repository}}/tests/python/killed_steps.py:{{step}}

@@ -175,7 +175,7 @@ public sealed class StepServerTests
             kind: Sweep
             metadata: {name: own}
             spec:
-              metric: {name: loss_g}
+              goal: loss_g
               resources: {workers: {{workers}}}
               trial:
                 step: {{Installation.Repository}}/tests/python/server_steps.py:{{step}}

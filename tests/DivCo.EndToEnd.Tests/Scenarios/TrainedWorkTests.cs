@@ -14,7 +14,7 @@ public sealed class TrainedWorkTests
         spec:
           seed: 7
           method: tpe
-          metric: {name: diversity, goal: maximize}
+          goal: {diversity: maximize}
           parameters:
             lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
           limits: {max_trials: 3, max_concurrent: 1}

@@ -48,7 +48,7 @@ public sealed class OwnMetricRulesTests
     {
         var spec = _spec.Clone();
         spec.Metric.ClearGoal();
-        Assert.Equal("metric.goal", Assert.Single(SweepSpecRules.Check(SweepDefaults.Apply(spec))).Field);
+        Assert.Equal("goal", Assert.Single(SweepSpecRules.Check(SweepDefaults.Apply(spec))).Field);
     }
 
     [Theory]

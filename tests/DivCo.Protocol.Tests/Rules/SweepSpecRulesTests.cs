@@ -13,8 +13,8 @@ public sealed class SweepSpecRulesTests
     [InlineData("""{"name": "Fashion"}""", "name", "a-z, 0-9")]
     [InlineData("""{"name": "-x"}""", "name", "letter", "digit")]
     [InlineData("""{"method": "gird"}""", "method", "grid?")]
-    [InlineData("""{"metric": {"name": "diversty"}}""", "metric.name", "diversity?")]
-    [InlineData("""{"metric": {"goal": "min"}}""", "metric.goal", "minimize, maximize")]
+    [InlineData("""{"metric": {"name": "diversty"}}""", "goal", "diversity?")]
+    [InlineData("""{"metric": {"goal": "min"}}""", "goal", "minimize, maximize")]
     [InlineData("""{"limits": {"maxTrials": 0}}""", "limits.max_trials", "least 1", "most 100000")]
     [InlineData("""{"limits": {"maxTrials": 100001}}""", "limits.max_trials", "100001")]
     [InlineData(
@@ -136,12 +136,8 @@ public sealed class SweepSpecRulesTests
         "1, 2, 5, 10"
     )]
     [InlineData("""{"trial": {"steps": 0}}""", "trial.steps", "at least 1")]
-    [InlineData("""{"metric": {"name": "loss_l1"}}""", "metric.name", "loss_l1", "task: paired")]
-    [InlineData(
-        """{"metrics": [{"name": "diversity"}, {"name": "loss_ms"}]}""",
-        "metrics[1].name",
-        "lambda_ms above 0"
-    )]
+    [InlineData("""{"metric": {"name": "loss_l1"}}""", "goal", "loss_l1", "task: paired")]
+    [InlineData("""{"metrics": [{"name": "diversity"}, {"name": "loss_ms"}]}""", "goal", "lambda_ms above 0")]
     [InlineData(
         """{"parameters": {"tau": {"distribution": "uniform", "min": 1, "max": 0.5}}}""",
         "parameters.tau.min",
@@ -180,22 +176,22 @@ public sealed class SweepSpecRulesTests
         "parameters.start_from",
         "trial.start_from"
     )]
-    [InlineData("""{"metric": {"name": "frechet_distance"}}""", "metric.name", "write evaluation: {} below trial")]
+    [InlineData("""{"metric": {"name": "frechet_distance"}}""", "goal", "write evaluation: {} below trial")]
     [InlineData(
         """{"metric": {"name": "mode_coverage"}, "trial": {"evaluation": {}}}""",
-        "metric.name",
+        "goal",
         "not with fashion-mnist; use coverage"
     )]
     [InlineData(
         """{"metrics": [{"name": "diversity"}, {"name": "mode_hits"}], "trial": {"task": "paired", "evaluation": {}}}""",
-        "metrics[1].name",
+        "goal",
         "modes",
         "fills",
         "edges-to-fashion"
     )]
     [InlineData(
         """{"metric": {"name": "l1_best_of_20"}, "trial": {"evaluation": {}}}""",
-        "metric.name",
+        "goal",
         "l1_best_of_20",
         "task: paired"
     )]

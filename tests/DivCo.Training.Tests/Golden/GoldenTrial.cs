@@ -39,7 +39,9 @@ internal sealed record GoldenTrial(TrainingConfig Config, Dataset Data)
             .WithAttemptingUnquotedStringTypeDeserialization()
             .Build()
             .Deserialize<Dictionary<string, object>>(File.ReadAllText(PathOf(file)));
-        return SweepSpec.Parser.ParseJson(JsonSerializer.Serialize(yaml["spec"]));
+        var spec = JsonSerializer.SerializeToNode(yaml["spec"])!.AsObject();
+        spec.Remove("goal"); // the protocol has other fields for it, and no trial depends on it
+        return SweepSpec.Parser.ParseJson(spec.ToJsonString());
     }
 
     private static GoldenTrial Open(TrialSpec trial, string file)

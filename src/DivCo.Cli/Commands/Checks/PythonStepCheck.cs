@@ -194,7 +194,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     private static IEnumerable<Violation> CheckGoals(SweepSpec complete, IReadOnlyList<string> reported)
     {
-        foreach (var (field, name) in GoalRules.MetricsOf(complete).Where(goal => !reported.Contains(goal.Name)))
+        foreach (var name in SweepGoal.MetricsOf(complete).Select(metric => metric.Name).Except(reported))
         {
             var choice =
                 reported.Count == 0
@@ -210,7 +210,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                     ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on",
                 _ => "",
             };
-            yield return new(field, $"the step doesn't report {name}; {choice}{advice}");
+            yield return new(SweepGoal.Field, $"the step doesn't report {name}; {choice}{advice}");
         }
     }
 
@@ -238,7 +238,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         var remark =
             $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
-            + "to rank by validation rows, name a result of the step's method measure as metric (in Python: goal)";
+            + "to rank by validation rows, name a result of the step's method measure as goal";
         return file.Spec.Metric?.Name == MetricNames.RecentLoss
             ? file with
             {

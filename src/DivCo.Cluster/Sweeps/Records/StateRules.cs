@@ -65,7 +65,7 @@ internal static class StateRules
             : CheckIndex(state, origin.Trial) ?? CheckName(origin.Checkpoint) ?? CheckHash(origin.StateSha256);
 
     private static string? CheckValues(SweepSpec spec, StepValues values) =>
-        values.Values.Count == TrialScores.MetricsOf(spec).Count
+        values.Values.Count == SweepGoal.MetricsOf(spec).Count
             ? null
             : $"it has {values.Values.Count} values at step {values.Step}; expected one for each of the sweep's metrics";
 

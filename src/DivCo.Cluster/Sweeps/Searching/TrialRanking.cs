@@ -52,7 +52,7 @@ internal sealed class TrialRanking
     {
         var standings = ComputeStandings(state, Confirmation.RankSettings(state));
         var lead = standings[best.Index];
-        var metrics = TrialScores.MetricsOf(state.Spec!);
+        var metrics = SweepGoal.MetricsOf(state.Spec!);
         var isConfirmed = lead.Place != Standing.Unconfirmed;
         var rivals = standings
             .Values.Where(other => other.Step == lead.Step && (other.Place != Standing.Unconfirmed) == isConfirmed)
@@ -92,7 +92,7 @@ internal sealed class TrialRanking
     /// </summary>
     public static IEnumerable<(TrialRecord Trial, string Reason)> FindFront(CoordinatorState state)
     {
-        var metrics = TrialScores.MetricsOf(state.Spec!);
+        var metrics = SweepGoal.MetricsOf(state.Spec!);
         var trials = GetComparableTrials(state);
         var scores = trials.Select(trial => TrialScores.ToScores(metrics, ValuesOf(state, trial)!.Values)).ToArray();
         var best = metrics.Select((_, k) => scores.Select(score => score[k]).DefaultIfEmpty(0).Min()).ToArray();
@@ -129,7 +129,7 @@ internal sealed class TrialRanking
     /// <summary>Returns the trial's latest values. Null if the trial failed, collapsed or has no finite values.</summary>
     public static StepValues? ValuesOf(CoordinatorState state, TrialRecord trial)
     {
-        var last = trial.IsLost ? null : TrialScores.GetLatestValues(trial, TrialScores.MetricsOf(state.Spec!));
+        var last = trial.IsLost ? null : TrialScores.GetLatestValues(trial, SweepGoal.MetricsOf(state.Spec!));
         return last?.Values.All(double.IsFinite) == true ? last : null;
     }
 
@@ -152,7 +152,7 @@ internal sealed class TrialRanking
         Func<TrialRecord, bool>? isIncluded = null
     )
     {
-        var metrics = TrialScores.MetricsOf(state.Spec!);
+        var metrics = SweepGoal.MetricsOf(state.Spec!);
         var bySteps = (
             from trial in state.Trials
             where isIncluded?.Invoke(trial) != false

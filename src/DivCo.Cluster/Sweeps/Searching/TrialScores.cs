@@ -1,4 +1,5 @@
 using DivCo.Cluster.Trials;
+using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
@@ -18,7 +19,7 @@ internal static class TrialScores
     /// <param name="draws">Random numbers from which the weights of several metrics are drawn. Null to give all metrics the same weight.</param>
     public static double[] Compute(CoordinatorState state, Draws? draws = null)
     {
-        var metrics = MetricsOf(state.Spec!);
+        var metrics = SweepGoal.MetricsOf(state.Spec!);
         var unknown = metrics.Select(_ => double.NaN).ToArray();
         return Combine(metrics, FinalValues(state).Select(end => end?.Values ?? unknown), draws);
     }
@@ -48,7 +49,7 @@ internal static class TrialScores
     /// </summary>
     public static IReadOnlyList<StepValues?> FinalValues(CoordinatorState state)
     {
-        var metrics = MetricsOf(state.Spec!);
+        var metrics = SweepGoal.MetricsOf(state.Spec!);
         var last = state.Trials.Select(trial => trial.IsLost ? null : GetLatestValues(trial, metrics)).ToList();
         var whole = state
             .Trials.Where(
@@ -79,9 +80,6 @@ internal static class TrialScores
             );
         }
     }
-
-    public static IReadOnlyList<Metric> MetricsOf(SweepSpec spec) =>
-        spec.Metrics.Count > 0 ? spec.Metrics : [spec.Metric];
 
     /// <summary>Returns the value with its sign changed if necessary, so that lower is better. An infinity becomes NaN, so that it's never the best.</summary>
     public static double ToScore(Metric metric, double value)
@@ -134,7 +132,7 @@ internal static class TrialScores
     /// </summary>
     private static Func<TrialRecord, StepValues, double> CreateScorer(CoordinatorState state)
     {
-        var metrics = MetricsOf(state.Spec!);
+        var metrics = SweepGoal.MetricsOf(state.Spec!);
         if (metrics.Count == 1)
         {
             return (trial, values) => trial.Collapse.Found is null ? ToScore(metrics[0], values.Values[0]) : double.NaN;

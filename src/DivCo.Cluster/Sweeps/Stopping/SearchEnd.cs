@@ -27,7 +27,7 @@ internal static class SearchEnd
             return null;
         }
 
-        var metric = TrialScores.MetricsOf(state.Spec)[0];
+        var metric = SweepGoal.MetricsOf(state.Spec)[0];
         var ended = state.Trials.Where(trial => trial.Repeats is null && HasResult(state, trial)).ToList();
         var finished =
             from trial in ended

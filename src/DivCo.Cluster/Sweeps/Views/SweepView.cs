@@ -220,7 +220,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         yield return trial.LastMeasured?.BadRows;
 
         // Commands print a remark whenever it changes, so those with numbers wait for the trial's end.
-        foreach (var metric in trial.Phase.HasEnded() ? TrialScores.MetricsOf(spec) : [])
+        foreach (var metric in trial.Phase.HasEnded() ? SweepGoal.MetricsOf(spec) : [])
         {
             yield return StartComparison.WarnIfWorse(metric, trial.Report.StartMetrics, trial.Checkpoints);
         }

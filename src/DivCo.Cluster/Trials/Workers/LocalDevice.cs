@@ -83,7 +83,10 @@ internal sealed class LocalDevice(
         var isDangerous = failure is TimeoutException || TorchError.IsGpuFault(failure?.Message ?? "");
         if (isDangerous && TrySave(_history))
         {
-            Supervisor.AnnounceRestart($"{Device.Id} is quarantined: {failure!.Message}", ServerExitCode.OrderlyRestart);
+            Supervisor.AnnounceRestart(
+                $"{Device.Id} is quarantined: {failure!.Message}",
+                ServerExitCode.OrderlyRestart
+            );
             Supervisor.Exit(ServerExitCode.OrderlyRestart);
         }
 

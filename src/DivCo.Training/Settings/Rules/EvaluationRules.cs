@@ -15,23 +15,23 @@ internal static class EvaluationRules
         (
             spec.Trial.Evaluation is null
                 ? [CheckNeedsEvaluation(spec)]
-                : GoalRules.MetricsOf(spec).Select(metric => CheckMetric(metric, space)).Prepend(CheckInterval(space))
+                : SweepGoal.MetricsOf(spec).Select(metric => CheckMetric(metric, space)).Prepend(CheckInterval(space))
         ).OfType<Violation>();
 
     private static Violation? CheckNeedsEvaluation(SweepSpec spec) =>
         MetricNames.IsEvaluated(spec.Metric.Name)
             ? new(
-                "metric.name",
+                SweepGoal.Field,
                 $"{spec.Metric.Name} needs evaluation, which the trials don't have; write evaluation: {{}} below trial"
             )
             : null;
 
     /// <summary>Checks that trials have the metric. Some metrics need a data set with known modes.</summary>
-    private static Violation? CheckMetric((string Field, string Name) metric, FieldValues space) =>
+    private static Violation? CheckMetric(Metric metric, FieldValues space) =>
         metric.Name is MetricNames.ModeCoverage or MetricNames.ModeHits
         && space.Corners.Select(KnownDataset.Of).FirstOrDefault(set => set is { HasModes: false }) is { } other
             ? new(
-                metric.Field,
+                SweepGoal.Field,
                 $"{metric.Name} exists only with dataset.name: {string.Join(" and ", KnownDataset.Names(set => set.HasModes))}, not with {other.Name}; use coverage"
             )
             : null;

@@ -104,17 +104,11 @@ public static class GoalRules
         return violations;
     }
 
-    /// <summary>Returns the metrics that trials are compared by, each with the field that names it.</summary>
-    public static IEnumerable<(string Field, string Name)> MetricsOf(SweepSpec spec) =>
-        spec.Metrics.Count > 0
-            ? spec.Metrics.Select((metric, k) => (Field: $"metrics[{k}].name", metric.Name))
-            : [(Field: "metric.name", spec.Metric.Name)];
-
     /// <summary>Refuses a search over a term's weight whose only goal is the weighted loss.</summary>
     /// <param name="spec">A spec with its defaults.</param>
     public static IEnumerable<Violation> CheckSearchedWeights(SweepSpec spec) =>
         from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
-        where MetricsOf(spec).All(metric => metric.Name == MetricNames.RecentLoss)
+        where SweepGoal.MetricsOf(spec).All(metric => metric.Name == MetricNames.RecentLoss)
         where
             PythonStepFields
                 .Shorthands.GetValueOrDefault(path, path)
@@ -123,41 +117,31 @@ public static class GoalRules
         select new Violation(
             $"parameters.{path}",
             $"can't be searched with the goal {MetricNames.RecentLoss}, because a smaller weight lowers a loss without making the model better; "
-                + "give the step a method measure, and name one of its results as metric (in Python: goal)"
+                + "give the step a method measure, and name one of its results as goal"
         );
 
     /// <summary>Checks that a built-in task reports the metrics of its goals.</summary>
     internal static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>
-        from entry in MetricsOf(spec)
+        from entry in SweepGoal.MetricsOf(spec)
         from loss in _reported
         where loss.Metric == entry.Name && !space.Corners.Any(loss.IsIn)
         select new Violation(
-            entry.Field,
+            SweepGoal.Field,
             $"{entry.Name} is only reported by trials with {loss.When}; this sweep has none, so choose another metric, such as {MetricNames.ImageDistance}"
         );
 
     private static IEnumerable<Violation> CheckMetrics(SweepSpec spec)
     {
-        var metrics = spec.Metrics;
-        if (metrics.Count is 1 or > MostMetrics)
+        var metrics = SweepGoal.MetricsOf(spec);
+        if (metrics.Count > MostMetrics)
         {
-            yield return new(
-                "metrics",
-                $"has {metrics.Count}; list 2 to {MostMetrics}, or use metric: {{name: ...}} for a single one"
-            );
+            yield return new(SweepGoal.Field, $"has {metrics.Count} metrics; list at most {MostMetrics}");
         }
 
         for (var k = 0; k < metrics.Count; k++)
         {
             if (
-                (
-                    SearchRules.CheckMetric($"metrics[{k}].name", metrics[k].Name, spec)
-                    ?? SearchRules.OneOf(
-                        $"metrics[{k}].goal",
-                        metrics[k].Goal,
-                        [SweepSpecRules.Minimize, SweepSpecRules.Maximize]
-                    )
-                ) is
+                (SearchRules.CheckMetric(SweepGoal.Field, metrics[k].Name, spec) ?? CheckDirection(metrics[k])) is
                 { } unknown
             )
             {
@@ -165,24 +149,44 @@ public static class GoalRules
             }
             else if (metrics.Take(k).Any(other => other.Name == metrics[k].Name))
             {
-                yield return new($"metrics[{k}].name", $"{metrics[k].Name} is listed twice; remove one");
+                yield return new(SweepGoal.Field, $"{metrics[k].Name} is listed twice; remove one");
             }
             else if (k > 0 && MetricNames.IsEvaluated(metrics[k].Name) && spec.Trial.Evaluation is null)
             {
                 yield return new(
-                    $"metrics[{k}].name",
+                    SweepGoal.Field,
                     $"{metrics[k].Name} needs evaluation, which the trials don't have; write evaluation: {{}} below trial"
                 );
             }
         }
 
-        if (metrics.Count > 0 && !spec.Metric.Equals(metrics[0]))
+        // Only a client of the API can make the following mistakes, so they name the protocol's fields.
+        if (spec.Metrics.Count == 1)
+        {
+            yield return new("metrics", "has one entry; use metric for a single one");
+        }
+
+        if (!spec.Metric.Equals(metrics[0]))
         {
             yield return new(
                 "metric",
                 $"{spec.Metric.Name} ({spec.Metric.Goal}) differs from the first entry of metrics, {metrics[0].Name} ({metrics[0].Goal}); remove metric"
             );
         }
+    }
+
+    private static Violation? CheckDirection(Metric metric)
+    {
+        if (metric.HasGoal)
+        {
+            return SearchRules.OneOf(SweepGoal.Field, metric.Goal, [SweepSpecRules.Minimize, SweepSpecRules.Maximize]);
+        }
+
+        var name = Violation.Shorten(metric.Name);
+        return new(
+            SweepGoal.Field,
+            $"your own metric {name} needs a direction; write goal: {{{name}: minimize}} or goal: {{{name}: maximize}}"
+        );
     }
 
     /// <summary>Checks that trials reach a rung, which is a checkpoint with the metric, before they end.</summary>

@@ -27,14 +27,6 @@ internal static class OwnMetricRules
             }
         }
 
-        if (!spec.Metric.HasGoal && names.Contains(spec.Metric.Name))
-        {
-            yield return new(
-                "metric.goal",
-                "is needed for your own metric; add goal: minimize or goal: maximize, or for divco.run, give the module such an attribute goal"
-            );
-        }
-
         static string? FindError(string name)
         {
             if (!Regex.IsMatch(name, @"^(?!loss_)[a-z][a-z0-9_]{0,31}\z"))

@@ -33,7 +33,6 @@ internal static class SearchRules
         (field.Path, SweepFields.Paths.Get(spec, field.Path)) switch
         {
             ("limits.max_trials", _) when Grid(spec) is { } tooLarge => tooLarge,
-            ("metric.name", string name) => CheckMetric(field.Path, name, spec),
             ("resources.elastic.min", int min) when min < 1 || min > spec.Resources.Workers => new(
                 field.Path,
                 $"{min} is out of range; must be at least 1 and at most resources.workers ({spec.Resources.Workers})"

@@ -21,20 +21,13 @@ public static class SweepDefaults
     {
         var complete = spec.Clone();
         complete.Trial ??= new TrialSpec();
+        CompleteGoal(complete);
         foreach (var field in SweepFields.Own.Where(field => SweepFields.Paths.Get(complete, field.Path) is null))
         {
             var own = field.Default;
             if ((own?.OfSweep?.Invoke(complete) ?? own?.OfTrial?.Invoke(complete.Trial)) is { } value)
             {
                 SweepFields.Paths.Set(complete, field.Path, value);
-            }
-        }
-
-        foreach (var metric in complete.Metrics)
-        {
-            if (SweepFields.GoalOf(complete, metric) is { } goal)
-            {
-                metric.Goal = goal;
             }
         }
 
@@ -50,4 +43,18 @@ public static class SweepDefaults
     /// <param name="drawn">Drawn parameters by path.</param>
     public static TrialSpec Resolve(SweepSpec spec, IEnumerable<KeyValuePair<string, Value>> drawn) =>
         TrialDefaults.Complete(ParameterPath.With(spec.Trial, drawn));
+
+    private static void CompleteGoal(SweepSpec spec)
+    {
+        var given = spec.Metric;
+        spec.Metric = spec.Metrics.FirstOrDefault()?.Clone() ?? new() { Name = MetricNames.ImageDistance };
+        spec.Metric.MergeFrom(given);
+        foreach (var metric in spec.Metrics.Append(spec.Metric))
+        {
+            if (SweepFields.GoalOf(spec, metric) is { } direction)
+            {
+                metric.Goal = direction;
+            }
+        }
+    }
 }

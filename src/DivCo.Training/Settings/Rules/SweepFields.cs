@@ -15,6 +15,9 @@ public static class SweepFields
     /// </summary>
     public const string Parameter = "parameters.<path>";
 
+    /// <summary>The ways to write a goal, for error messages.</summary>
+    public const string GoalForms = "goal: NAME, goal: [NAME, NAME] or goal: {NAME: maximize}";
+
     internal static readonly MessagePaths Paths = new(SweepSpec.Descriptor);
 
     internal static readonly SpecField Name = new(
@@ -37,6 +40,16 @@ public static class SweepFields
         new("metadata.note", new FieldRule.Other("a string"), "Your notes on the sweep."),
     ];
 
+    private static readonly SpecField _goal = new(
+        SweepGoal.Field,
+        new FieldRule.Names([.. KnownMetrics.All]) { Others = "the name of your own metric or loss" },
+        "Metric that ranks trials and checkpoints. List up to 4 to optimise them together: [coverage, density]. Your own metric needs its direction, minimize or maximize: {psnr: maximize}."
+    )
+    {
+        Default = new(MetricNames.ImageDistance),
+        OtherNames = ["metric"],
+    };
+
     internal static readonly IReadOnlyList<SpecField> Own =
     [
         new(
@@ -54,28 +67,6 @@ public static class SweepFields
         )
         {
             Default = SearchMethods.Auto,
-        },
-        new(
-            "metric.name",
-            new FieldRule.Names([.. KnownMetrics.All]) { Others = "the name of your own metric or loss" },
-            "Metric that trials and checkpoints are compared by."
-        )
-        {
-            Default = new($"{MetricNames.ImageDistance}; the first of metrics")
-            {
-                OfSweep = spec => spec.Metrics.Count > 0 ? spec.Metrics[0].Name : MetricNames.ImageDistance,
-            },
-        },
-        new(
-            "metric.goal",
-            new FieldRule.Names(SweepSpecRules.Minimize, SweepSpecRules.Maximize),
-            "Whether lower or higher values of the metric are better."
-        )
-        {
-            Default = new("the better direction for the metric")
-            {
-                OfSweep = spec => GoalOf(spec, spec.Metrics.FirstOrDefault() ?? spec.Metric),
-            },
         },
         new("limits.max_trials", new FieldRule.Range(1, SweepLimits.MaxTrials), "Maximum number of trials in a sweep.")
         {
@@ -290,11 +281,6 @@ public static class SweepFields
     private static readonly IReadOnlyList<SpecField> _ofParameter =
     [
         new(
-            "metrics",
-            new FieldRule.Other("a list of 2 to 4 metrics, such as [{name: coverage}, {name: density}]"),
-            "Several metrics to optimise together. The sweep shows the trials that no other trial beats in all of them."
-        ),
-        new(
             $"{Parameter}.values",
             new FieldRule.Other($"a list of at most {SweepLimits.MaxValues} values that the field allows"),
             "Values to try. A grid needs them."
@@ -320,6 +306,7 @@ public static class SweepFields
     public static IReadOnlyList<SpecField> All { get; } =
     [
         .. _ofMetadata,
+        _goal,
         .. Own,
         .. _ofParameter,
         .. TrialFields.All.Select(field => field with { Path = $"trial.{field.Path}" }),
@@ -369,6 +356,8 @@ public static class SweepFields
                 "the learning rate of the discriminator is optimizers.D.lr",
             [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
                 "your own networks train in Python: call divco.run(folder, step=divco.recipes.Classes(G, D, classes)), or name a step in trial.step; see docs/networks.md",
+            ["", "metric" or "metrics"] or ["trial", "metric" or SweepGoal.Field] =>
+                $"to rank trials, write {GoalForms} below spec; your own modules belong in trial.metrics",
             ["trial", "validation" or "held_out"] =>
                 "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
             _ => AdviseStep(name),

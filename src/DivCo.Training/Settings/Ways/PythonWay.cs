@@ -38,7 +38,8 @@ internal sealed class PythonWay : TrainingWay
 
     public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Step).Name);
 
-    public override string DescribeRetry(string cause) => $"continues in a new Python after running out of memory ({cause})";
+    public override string DescribeRetry(string cause) =>
+        $"continues in a new Python after running out of memory ({cause})";
 
     /// <remarks>It suggests one shard for each worker, because further ones need copies of the gradient, and micro-batches of half the size.</remarks>
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers)
@@ -77,14 +78,6 @@ internal sealed class PythonWay : TrainingWay
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space)
     {
-        if (!complete.Metric.HasGoal && !OwnMetricRules.NamesIn(complete).Contains(complete.Metric.Name))
-        {
-            yield return new(
-                "metric.goal",
-                $"is needed for the step's own metric {Violation.Shorten(complete.Metric.Name)}; add goal: minimize or goal: maximize"
-            );
-        }
-
         foreach (
             var (shorthand, path) in PythonStepFields.Shorthands.Where(pair =>
                 space.IsSet(pair.Key) && space.IsSet(pair.Value)

@@ -59,7 +59,7 @@ def run(
     metrics: Mapping[str, Module | str] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
-    goal: str | Sequence[str] | None = None,
+    goal: str | Sequence[str] | Mapping[str, str] | None = None,
     name: str | None = None,
     id: str | None = None,
     resume: bool | None = None,
@@ -91,8 +91,8 @@ def run(
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`.
         trials: The most trials to train.
-        goal: The metric that decides which trial is the best, or several. Your own one needs an attribute `goal`,
-            "maximize" or "minimize".
+        goal: The metric that decides which trial is the best, or several. Your own one needs a direction, as in
+            {"edges": "minimize"}, unless its module has an attribute `goal`, "maximize" or "minimize".
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
@@ -229,12 +229,15 @@ def _pack(request: Request, field: str = "trial.step") -> str:
     return packed.value
 
 
-def _describe_goal(goal: str | Sequence[str] | None, directions: Mapping[str, str | None]) -> list[tuple[str, object]]:
-    names = [goal] if isinstance(goal, str) else goal or []
-    goals = [{"name": name, "goal": directions.get(name)} for name in names]
-    if len(goals) > 1:
-        return [("metric", None), ("metrics", goals)]
-    return [("metric", goals[0]), ("metrics", None)] if goals else []
+def _describe_goal(
+    goal: str | Sequence[str] | Mapping[str, str] | None, directions: Mapping[str, str | None]
+) -> list[tuple[str, object]]:
+    if not goal:
+        return []
+    if isinstance(goal, Mapping):
+        return [("goal", goal)]
+    names = [goal] if isinstance(goal, str) else goal
+    return [("goal", [{name: directions[name]} if directions.get(name) else name for name in names])]
 
 
 def _drop_none(fields: Json) -> Json:
