@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import enum
 import json
 import pathlib
 import types
@@ -11,7 +12,9 @@ import pytest
 import quantized_steps
 import safetensors.torch
 import torch
+from divco._child.training.serialization import check_attributes
 from divco._core.errors import ChangedError, StepError
+from divco._core.tensors import arrange
 from divco._state.captured import format_tree, parse_tree
 from divco._state.declared import DeclaredState
 from hypothesis import HealthCheck, given, settings
@@ -219,6 +222,97 @@ class TestCheckpoints:
         for depth in (200, 100_000):
             with pytest.raises(ChangedError):
                 parse_tree(b'{"x":' + b"[" * depth + b"]" * depth + b"}")
+
+
+class Action(enum.Enum):
+    KEEP = 0
+    ERASE = 1
+    __call__ = trip
+
+
+class Phase(enum.Enum):
+    EARLY = 0
+    LATE = 1
+
+
+class Hooks(dict):
+    pass
+
+
+class Config(dict):
+    def __init__(self):
+        self.__dict__ = self
+
+    check = trip
+
+
+class Nested(Base):
+    replicated = ("notes", "box", "by_phase", "by_hook", "hooks", "action", "config")
+    per_shard = ("box.ema", "box.data")
+
+    def setup(self):
+        self.notes = None
+        self.box = types.SimpleNamespace(ema=torch.nn.Linear(1, 1), data=torch.ones(1))
+        self.by_phase = {Phase.EARLY: abs, Phase.LATE: trip}
+        self.by_hook = {trip: 0}
+        self.hooks = Hooks(each=abs)
+        self.hooks.last = trip
+        self.action = Action.KEEP
+        self.config = Config()
+
+
+def refill(origin, kind, keys, *items):
+    return {origin: new(kind, *items, keys=keys, origin=origin)}
+
+
+PHASES = [{"link": "member Phase.LATE"}, {"link": "member Phase.EARLY"}]
+TRIP = {"link": "by_hook.keys.0"}
+ABS = {"link": "by_phase.0"}
+BOX = {"origin": "box", "class": "types.SimpleNamespace"}
+MOVES = {
+    "moves a holder": ({"notes": new("dict", BOX, keys=["/elsewhere"])}, {}),
+    "replaces a holder": (
+        {"notes": new("dict", keys=[], id=1), "box": {"same": 1}},
+        {"box.ema": {"origin": "box.ema", "class": "torch.nn.modules.linear.Linear"}},
+    ),
+    "makes a weight a holder": ({"box": {"link": "G.0.weight"}}, {"box.data": STACK | {"origin": None}}),
+    "makes a constant a holder": ({"box": PHASES[0]}, {"box.data": 1}),
+    "swaps the keys of functions": (refill("by_phase", "dict", PHASES, ABS, TRIP), {}),
+    "makes a key an item": (refill("by_hook", "dict", ["keys.0"], TRIP), {}),
+    "makes an attribute an item": (refill("hooks", "Hooks", ["last"], TRIP), {}),
+    "makes a member a hook": (refill("hooks", "Hooks", ["each"], {"link": "member Action.ERASE"}), {}),
+    "hides a method with an item": (refill("config", "Config", ["check"], 0), {}),
+}
+
+
+@pytest.mark.parametrize("attack", MOVES)
+def test_neither_holders_nor_keys_lead_to_another_place(attack):
+    declared = DeclaredState(Nested())
+    before = declared.capture().copy()
+    replicated, per_shard = MOVES[attack]
+    with pytest.raises(ChangedError, match="hasn't put|would replace"):
+        declared.install({"replicated": replicated, "per_shard": per_shard}, lambda _: torch.ones(999))
+    declared.install(before.tree, before.tensors.__getitem__)
+    assert declared.capture().is_same(before)
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+def test_a_wrapped_scheduler_keeps_its_methods(is_renamed):
+    inner = lr_scheduler.StepLR(torch.optim.Adam(Base().parameters()), 5)
+    wrapper = types.SimpleNamespace(_inner=inner, by_name={"G": inner})
+
+    def wrap(state):
+        return {"inner": state} if is_renamed else {"by_name": {"G": state}}
+
+    own = wrap(inner.state_dict())
+    check_attributes(wrapper, own, own)
+    with pytest.raises(ValueError, match="step"):
+        check_attributes(wrapper, own, wrap({"step": 0}))
+
+
+def test_strides_leave_no_memory_unwritten():
+    with pytest.raises(ValueError, match="strides"):
+        arrange(torch.ones(3, 3), "cpu", [2, 2])
 
 
 def list_slots(node):

@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using System.Text;
 using System.Text.Json.Nodes;
 using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;

@@ -148,7 +148,8 @@ def arrange(tensor: Tensor, device: str, strides: list[int] | None) -> Tensor:
     """Returns a tensor on a device, in an order of `read_order`. Copies it only if it must move."""
     if strides is None or list(tensor.stride()) == strides:
         return tensor.to(device)
-    if sum((size - 1) * stride for size, stride in zip(tensor.shape, strides, strict=True)) != tensor.numel() - 1:
+    order = sorted(range(len(strides)), key=strides.__getitem__, reverse=True)
+    if not torch.empty_strided(tensor.shape, strides, device="meta").permute(order).is_contiguous():
         raise ValueError(f"the strides {strides} don't fit the shape {list(tensor.shape)}")
     return torch.empty_strided(tensor.shape, strides, dtype=tensor.dtype, device=device).copy_(tensor)
 

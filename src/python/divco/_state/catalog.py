@@ -96,7 +96,9 @@ class Catalog:
         kind = type(value)
         if kind in objects.DATA_CLASSES:
             return id(value) in self._fixed
-        return kind not in objects.ATOMS and kind not in values.TYPES and not issubclass(kind, _MOVABLE)
+        if issubclass(kind, _MOVABLE):
+            return callable(value)
+        return kind not in objects.ATOMS and kind not in values.TYPES
 
     def has_fixed_container(self, items: list[Any]) -> bool:
         return not self._fixed.isdisjoint(map(id, items))
@@ -117,9 +119,10 @@ class Catalog:
             self.hide(value, _HOOKS | {PER_SHARD, REPLICATED})
         attributes = objects.read_attributes(value, self.get_hidden(value))
         self._first_names[id(value)] = frozenset(attributes)
-        parts: list[tuple[object, Any]] = list(attributes.items())
+        parts: list[tuple[object, Any]] = [(objects.Label(name), part) for name, part in attributes.items()]
         if isinstance(value, objects.CONTAINERS):
             keys, items = objects.read_items(value)
+            self._first_names[id(value)] |= set(objects.list_attribute_keys(value, keys))
             parts += zip(objects.label_items(keys), items)
             parts += zip(objects.label_keys(), keys or ())
         for label, part in parts:
@@ -163,7 +166,7 @@ class Catalog:
 
 
 def _is_factory(holder: object, label: object, value: object) -> bool:
-    is_place = type(holder) is collections.defaultdict and label == "default_factory"
+    is_place = type(holder) is collections.defaultdict and label == objects.Label("default_factory")
     return is_place and any(value is one for one in objects.FACTORIES)
 
 

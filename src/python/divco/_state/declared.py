@@ -20,24 +20,34 @@ _RULES = (REPLICATED, PER_SHARD)
 _ABSENT_NODE = {"absent": True}
 
 
-@dataclasses.dataclass
 class _Attribute:
-    place: Place
+    """If the holder is declared too, a file can replace it. So a value's home is the first holder, not the path."""
+
+    def __init__(self, place: Place):
+        self.place = place
+        self._label = objects.Label(place.keys[-1], "declared")
+        self._holder_class = type(place.holder)
 
     def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
         value = self.place.read()
         if value is ABSENT:
             return {}
-        catalog.add_home(self.place, None, value)
+        catalog.add_home(self.place.holder, self._label, value)
         return {path: value}
 
     def encode(self, encoder: Encoder, path: str) -> Any:
         value = self.place.read()
-        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path, self.place)
+        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path, self.place.holder, self._label)
 
     def decode(self, decoder: Decoder, node: Any) -> None:
-        if not decoder.is_kept(node):
-            self.place.write(ABSENT if node == _ABSENT_NODE else decoder.decode(node, self.place))
+        if decoder.is_kept(node):
+            return
+        holder = self.place.holder
+        value = ABSENT if node == _ABSENT_NODE else decoder.decode(node, holder, self._label)
+        is_alike = type(holder) is self._holder_class or type(holder) in objects.DATA_CLASSES
+        if not is_alike or self.place.holder is not holder:  # decoding can change the objects on the path
+            raise ValueError(f"it would replace the object that has {join(*self.place.keys)}")
+        self.place.write(value)
 
 
 @dataclasses.dataclass

@@ -65,7 +65,7 @@ class Decoder:
             if not self._catalog.may_assign(value, name):
                 raise ValueError(f"it would replace {name!r:.100} of {objects.name_class(type(value))}")
             if not self.is_kept(part):
-                attributes[name] = self.decode(part, value, name)
+                attributes[name] = self.decode(part, value, objects.Label(name))
             elif name in present:
                 attributes[name] = present[name]
         objects.write_attributes(value, attributes, self._catalog.get_hidden(value))
@@ -110,6 +110,9 @@ class Decoder:
         items = self._decode_items(node["items"], container, objects.label_items(keys))
         if not objects.has_plain_keys(kind, keys, items):
             raise ValueError("it has keys with their own __hash__ or __eq__")
+        for name in objects.list_attribute_keys(container, keys):
+            if not self._catalog.may_assign(container, name):
+                raise ValueError(f"it would replace {name!r:.100} of {objects.name_class(kind)}")
         return keys and respell(keys, dict.keys(container)), items
 
     def _decode_items(self, items: Any, holder: object, labels: Iterable[object]) -> list[Any]:

@@ -118,7 +118,10 @@ class Encoder:
         for name in attributes:
             if not self._catalog.may_assign(value, name):
                 raise UnstorableError(f"{path}.{name}", "a new attribute with the name of a method or a layer")
-        return {f".{name}": self.encode(part, f"{path}.{name}", value, name) for name, part in attributes.items()}
+        return {
+            f".{name}": self.encode(part, f"{path}.{name}", value, objects.Label(name))
+            for name, part in attributes.items()
+        }
 
     def encode_copy(self, value: Any, path: str) -> Any:
         """Encodes the result of `get_extra_state`. Even its live objects are decoded to new ones."""
@@ -156,6 +159,9 @@ class Encoder:
             keys, items = objects.read_items(value)
             if not objects.has_plain_keys(kind, keys, items):
                 raise UnstorableError(path, f"a {name} whose keys have their own __hash__ or __eq__")
+            for key in objects.list_attribute_keys(value, keys):
+                if not self._catalog.may_assign(value, key):
+                    raise UnstorableError(f"{path}.{key}", "a new attribute with the name of a method")
             if keys is not None:
                 node["keys"] = self._encode_items(keys, path, value, objects.label_keys())
             node["items"] = self._encode_items(items, path, value, objects.label_items(keys))

@@ -14,13 +14,14 @@ import sys
 import types
 import weakref
 from collections.abc import Collection, Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy
 import torch
 from torch.utils.data import DataLoader, Dataset
 
 from divco._core.compiled import strip_key
+from divco._state import values
 
 ATOMS = frozenset({type(None), bool, int, float, str})
 GENERATORS = (random.Random, torch.Generator, numpy.random.Generator, numpy.random.RandomState)
@@ -142,16 +143,40 @@ def write_items(value: Any, keys: list[Any] | None, items: list[Any]) -> None:
         base.extend(value, items)
 
 
+class Label(NamedTuple):
+    """A place in an object. Paths show only its name, which an attribute, a key and an item may share."""
+
+    name: object
+    identity: object = "attribute"
+
+    def __str__(self) -> str:
+        return str(self.name)
+
+
+def _identify_key(key: Any) -> object:
+    if type(key) in (tuple, torch.Size):
+        return tuple(map(_identify_key, key))
+    if type(key) is frozenset:
+        return frozenset(map(_identify_key, key))
+    return type(key), (key if type(key) in ATOMS or type(key) in values.TYPES else id(key))
+
+
 def label_items(keys: list[Any] | None) -> Iterable[object]:
     """Returns a name for each item that's the same in all processes."""
     if keys is None:
         return itertools.count()
-    return (strip_key(key) if type(key) in ATOMS else at for at, key in enumerate(keys))
+    return (strip_key(key) if type(key) in ATOMS else Label(at, _identify_key(key)) for at, key in enumerate(keys))
 
 
-def label_keys() -> Iterable[str]:
+def label_keys() -> Iterable[Label]:
     """Like `label_items`, for the keys of a dictionary."""
-    return (f"keys.{at}" for at in itertools.count())
+    return (Label(f"keys.{at}", "key") for at in itertools.count())
+
+
+def list_attribute_keys(value: object, keys: list[Any] | None) -> list[str]:
+    """Returns the keys that are attributes too, because a config is its own __dict__."""
+    is_own = type(value).__dictoffset__ and object.__getattribute__(value, "__dict__") is value
+    return [key for key in keys or () if type(key) is str] if is_own else []
 
 
 def read_attributes(value: object, hidden: Collection[str] = ()) -> dict[str, Any]:

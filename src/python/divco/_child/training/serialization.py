@@ -180,15 +180,25 @@ def check_attributes(live: Any, own: Any, stored: Any) -> None:
     if isinstance(live, (list, tuple)) and isinstance(own, (list, tuple)) and any(map(_has_attributes, live)):
         for parts in zip(live, own, stored, strict=True):
             check_attributes(*parts)
+    elif isinstance(live, dict) and isinstance(own, dict) and any(map(_has_attributes, live.values())):
+        for key in live.keys() & own.keys() & stored.keys():
+            check_attributes(live[key], own[key], stored[key])
     elif _has_attributes(live) and own is None and stored is not None:
         raise ValueError(f"it would change a {type(live).__name__} that has no state")
     elif _has_attributes(live) and isinstance(own, dict):
         attributes = objects.read_attributes(live)
         for key, part in stored.items():
             if key in own:
-                check_attributes(attributes.get(key), own[key], part)
+                for inner in [attributes[key]] if key in attributes else _list_owners(attributes, own[key]):
+                    check_attributes(inner, own[key], part)
             elif attributes.get(key) is not None or not objects.may_add(live, str(key)):
                 raise ValueError(f"it would replace {key!r:.100} of {type(live).__name__}")
+
+
+def _list_owners(attributes: Mapping[str, Any], state: object) -> list[Any]:
+    """Returns the inner objects that have such a `state_dict`. A wrapper may save it under any name."""
+    saving = [one for one in attributes.values() if objects.find_member(type(one), "state_dict")]
+    return [one for one in saving if isinstance(state, dict) and one.state_dict().keys() == state.keys()]
 
 
 def _has_attributes(value: object) -> bool:
