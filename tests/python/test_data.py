@@ -46,7 +46,7 @@ class TestData:
         settings = dict(step=step, steps=100, report_every=10, batch_size=4, shards={"data": 2}, progress=False)
         here = divco.run(source, results="here", devices="cpu:2", resources={"workers": 2}, **settings)
         sent = divco.run(source, server=server, **settings)
-        assert divco.run(source, server=server, **settings).id == sent.id
+        assert divco.run(source, server=server, resume=True, **settings).id == sent.id
 
         [one] = _program.call("get", here.id, "--results", "here")["status"]["trials"]
         sweep = _program.call("get", sent.id, "--server", server)

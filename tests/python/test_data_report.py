@@ -149,7 +149,7 @@ class TestReport:
 
     def test_a_dataset_with_its_own_generator_gets_new_crops_and_finds_its_sweep(self):
         first, _ = run(data_steps.Patches(), step=data_steps.Filter)
-        again, _ = run(data_steps.Patches(), step=data_steps.Filter)
+        again, _ = run(data_steps.Patches(), step=data_steps.Filter, resume=True)
         assert first.id == again.id
         crops = {start for step in (1, 2) for start in first.best.batch(step)["wave"][:, 0, 0].tolist()}
         assert len(crops) > 4

@@ -359,7 +359,8 @@ class Inputs:
     def assert_refused(self, field, project, id=None):
         name = STEP.file if field == STEP.field else field.rpartition(".")[2]
         with pytest.raises((divco.InputError, RuntimeError), match=name):
-            self.train(project, id)
+            # Only a server compares the weights from which a sweep with an id has started.
+            self.train(project, id, resume=True if id and field == "start_from" else None)
 
     def check(self, field, project, change, is_damage):
         first = self.train(project)
@@ -402,7 +403,7 @@ class Inputs:
         project, _, source = self.train_source()
         for one in (source, project):
             first = self.train(one)
-            assert self.train(one, first) == first
+            assert self.train(one, first, resume=True) == first
 
     def test_weights_to_start_from(self):
         project, checkpoint, source = self.train_source()
@@ -459,9 +460,9 @@ class TestCompleteness:
 class TestRun(Inputs):
     cases = ("image", "damaged_pack", "step")
 
-    def train(self, project, id=None):
+    def train(self, project, id=None, resume=None):
         changes = to_changes(project.changes.items())
-        options = _program.to_options(id=id, devices="cpu:1")
+        options = _program.to_options(id=id, resume=resume, devices="cpu:1")
         return _program.call("run", project.source, *changes, *options)["id"]
 
 
@@ -469,9 +470,11 @@ class TestSubmit(Inputs):
     turn = 1
     server_fixture = "server"
 
-    def train(self, project, id=None):
+    def train(self, project, id=None, resume=None):
         changes = to_changes(project.changes.items())
-        id = _program.call("submit", project.source, *changes, *_program.to_options(id=id, server=self.server))["id"]
+        id = _program.call(
+            "submit", project.source, *changes, *_program.to_options(id=id, resume=resume, server=self.server)
+        )["id"]
         return _program.call("watch", id, "--server", self.server)["id"]
 
 
@@ -488,8 +491,8 @@ class TestPython(Inputs):
         devices = None if self.server else "cpu:1"
         return divco.run(source, server=self.server, devices=devices, progress=False, **arguments).id
 
-    def train(self, project, id=None):
-        return self.call(project.source, trial=nest(project.changes))
+    def train(self, project, id=None, resume=None):
+        return self.call(project.source, trial=nest(project.changes), resume=resume)
 
     def check(self, field, project, change, is_damage):
         first = self.train(project)
@@ -511,7 +514,7 @@ class TestPython(Inputs):
         step = recipes.Classes(generator, models.ProjectionDiscriminator(4, SIDE, 1, 2), 4, latent_dim=4)
         metric = Distance()
         first = train(step=step, metrics={"mine": metric})
-        assert train(step=step, metrics={"mine": metric}) == first
+        assert train(step=step, metrics={"mine": metric}, resume=True) == first
         metric.target += 1
         second = train(step=step, metrics={"mine": metric})
         assert self.read_results(second) != self.read_results(first)

@@ -211,6 +211,7 @@ class TestTasks:
                 devices="cpu:1",
                 parameters={"lambda_contra": divco.uniform(0, 1), "tau": np.array([0.1, 1])},
                 trials=1,
+                resume=True,
                 **SIZED,
             )
 

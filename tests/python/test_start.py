@@ -87,7 +87,7 @@ def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
 
     log = pathlib.Path("results/.divco/logs/silo-0.log")
     log.unlink()
-    assert run().id == sweep.id
+    assert run(resume=True).id == sweep.id
     assert not log.exists()
 
     shutil.rmtree(f"results/{sweep.id}/trials/0/checkpoints")

@@ -144,8 +144,8 @@ public sealed class BadInputTests
         var spec = scenario.Write("tiny.yaml", Specs.Tiny());
         (await scenario.Run("get", "nobody")).MustEndWith(3);
         (await scenario.Run("checkpoints", "nobody/0")).MustEndWith(3);
-        (await scenario.Run("submit", spec, "--id", "taken")).MustSucceed();
-        (await scenario.Run("submit", spec, "--id", "taken")).MustSucceed();
+        (await scenario.Run("submit", spec, "--id", "taken", "--resume")).MustSucceed();
+        (await scenario.Run("submit", spec, "--id", "taken", "--resume")).MustSucceed();
         (
             await scenario.Run("submit", scenario.Write("other.yaml", Specs.Tiny(steps: 13)), "--id", "taken")
         ).MustEndWith(2);

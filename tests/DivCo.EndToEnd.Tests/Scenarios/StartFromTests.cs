@@ -113,10 +113,10 @@ public sealed class StartFromTests
         (await scenario.Run("generate", ranked[2].Id)).MustEndWith(3);
 
         AssertOneIsLeft(await scenario.Run("get", "s", "--output", "json"));
-        AssertOneIsLeft(await scenario.Run([.. run, "--id", "s"]));
+        AssertOneIsLeft(await scenario.Run([.. run, "--id", "s", "--resume"]));
 
         var again = Read(await scenario.Run(run)).Trials;
-        Assert.Equal(3, again.Count(trial => trial.Remark.Contains("deleted", StringComparison.Ordinal)));
+        Assert.All(again, trial => Assert.NotNull(trial.Checkpoint));
 
         void AssertOneIsLeft(CommandResult result)
         {
