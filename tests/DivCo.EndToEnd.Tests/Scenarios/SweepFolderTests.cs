@@ -25,18 +25,18 @@ public sealed class SweepFolderTests
     {
         await using var scenario = new Scenario();
         scenario.Environment["SLURM_JOB_ID"] = "1";
-        var first = Hashes.From(await scenario.Run(Run(scenario, Spec(steps: 8))));
+        var first = Hashes.From(await scenario.Run([.. Run(scenario, Spec(steps: 8)), "--id", "tiny"]));
         await Shell(scenario, "rm -r results/tiny");
         (await scenario.Run("delete", "tiny", "--yes")).MustEndWith(3);
 
         scenario.Environment["SLURM_JOB_ID"] = "2";
-        var again = await scenario.Run(Run(scenario, Spec(steps: 8)));
+        var again = await scenario.Run([.. Run(scenario, Spec(steps: 8)), "--id", "tiny"]);
         Assert.Equal(first, Hashes.From(again));
         Assert.Equal(2, CheckpointFiles.Names(scenario, "tiny").Count());
 
         // A changed file is no longer refused either.
         await Shell(scenario, "rm -r results/tiny");
-        Assert.NotEqual(first, Hashes.From(await scenario.Run(Run(scenario, Spec(steps: 4)))));
+        Assert.NotEqual(first, Hashes.From(await scenario.Run([.. Run(scenario, Spec(steps: 4)), "--id", "tiny"])));
     }
 
     [Fact]
@@ -159,7 +159,7 @@ public sealed class SweepFolderTests
     {
         await using var scenario = new Scenario();
         scenario.Environment["SLURM_JOB_ID"] = "1";
-        var job = scenario.Divco(Run(scenario, Spec(Endless)));
+        var job = scenario.Divco([.. Run(scenario, Spec(Endless)), "--id", "tiny"]);
         await WaitForStep(scenario, "tiny", 4);
 
         // The job's server only answers on its own node.
