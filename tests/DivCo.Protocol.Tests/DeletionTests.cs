@@ -85,7 +85,7 @@ public sealed class DeletionTests : IDisposable
         string[] checkpoints =
         [
             Create("s/trials/0/checkpoints/step-000010-e1/weights.safetensors"),
-            Create("s/trials/1/checkpoints/step-000010-e1/manifest.json"),
+            Create("s/trials/0/checkpoints/step-000020-e1/manifest.json"),
         ];
         string[] history = [Create("s/trials/0/metrics.jsonl"), Create("s/trials/1/samples/step-000010.png")];
         string[] gone = onlyCheckpoints ? checkpoints : [.. checkpoints, .. history];
