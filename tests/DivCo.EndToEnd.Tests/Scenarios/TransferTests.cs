@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using System.Text.Json.Nodes;
 using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
