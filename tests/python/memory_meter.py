@@ -14,7 +14,7 @@ import threading
 import divco
 import torch
 from divco._child.process import forks
-from divco._child.training.direct_route import Route
+from divco._child.training.exchange.direct_route import Route
 from torch import nn
 
 WIDTH = 2048

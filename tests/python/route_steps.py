@@ -61,7 +61,7 @@ class Struck(FourUpdates):
     def __init__(self, proof="none", exchange="none", leaves_route=False):
         super().__init__()
         self.leaves_route = leaves_route
-        module = importlib.import_module("divco._child.training.direct_route")
+        module = importlib.import_module("divco._child.training.exchange.direct_route")
         swapping = module.Route._swapping
         calls = collections.Counter()
 

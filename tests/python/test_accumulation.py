@@ -27,7 +27,7 @@ NOTICE_EARLIER_CALLS = (deferred_steps.StepsInTurns, deferred_steps.FreezesOnce)
 
 @pytest.fixture(autouse=True)
 def views_for_small_weights(monkeypatch):
-    monkeypatch.setattr("divco._child.training.updates._SMALLEST_VIEWED", 4)
+    monkeypatch.setattr("divco._child.training.updates.updates._SMALLEST_VIEWED", 4)
 
 
 class Network(nn.Module):

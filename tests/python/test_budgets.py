@@ -12,7 +12,8 @@ import iteration_steps
 import pytest
 import torch
 from deferred_steps import Gan
-from divco._child.training import direct_route, optimizers
+from divco._child.training import optimizers
+from divco._child.training.exchange import direct_route
 from ordinary_steps import Base
 from stand_in import Trial, send
 from test_child import assert_as_in_pytorch

@@ -276,7 +276,7 @@ def train(create, **settings):
 
 @pytest.fixture
 def huge_tensors(monkeypatch):
-    monkeypatch.setattr("divco._child.training.object_graph._MOST_COPIED_BYTES", 0)
+    monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
 
 
 class TestRemarks:

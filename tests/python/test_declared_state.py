@@ -18,10 +18,10 @@ import pytest
 import torch
 from assertions import assert_mentions
 from divco import recipes
-from divco._child.training.buffers import BufferChanges
-from divco._child.training.shard_states import ShardStates
+from divco._child.training.state.shard_states import ShardStates
 from divco._child.training.step import Step
-from divco._child.training.updates import Places
+from divco._child.training.updates.buffers import BufferChanges
+from divco._child.training.updates.updates import Places
 from divco._core.errors import ChangedError, StepError
 from divco._state import patches
 from divco._state.captured import Captured

@@ -12,7 +12,7 @@ import pytest
 import quantized_steps
 import safetensors.torch
 import torch
-from divco._child.training.serialization import check_attributes
+from divco._child.training.state.serialization import check_attributes
 from divco._core.errors import ChangedError, StepError
 from divco._core.tensors import arrange
 from divco._state.captured import format_tree, parse_tree

@@ -13,7 +13,7 @@ import divco
 import numpy
 import pytest
 import torch
-from divco._child.training import state
+from divco._child.training.state import state
 from divco._core import tensors
 from divco._core.errors import ChangedError
 from divco._state import descriptions

@@ -8,7 +8,7 @@ from operator import methodcaller
 import divco
 import pytest
 import torch
-from divco._child.training import object_graph
+from divco._child.training.state import object_graph
 from divco._core.errors import StepError
 from divco._program import call
 from observed_project import Project, read_bundle, write_step

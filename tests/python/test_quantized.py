@@ -8,7 +8,7 @@ import iteration_steps
 import pytest
 import torch
 from assertions import assert_mentions
-from divco._child.training import gradient_sums
+from divco._child.training.exchange import gradient_sums
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
 from quantized_steps import Merging, ScaledLinear, WithIteration, WithUpdate

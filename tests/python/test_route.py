@@ -12,7 +12,7 @@ import uuid
 import pytest
 import torch
 from divco._child.process.device import Device
-from divco._child.training import direct_route, route_libraries
+from divco._child.training.exchange import direct_route, route_libraries
 from divco._core.messages import RouteMembership
 from route_steps import join_route_threads
 

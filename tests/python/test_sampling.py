@@ -134,7 +134,7 @@ class TestSessions:
                 assert samples[0] == expected
 
     def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self, monkeypatch):
-        monkeypatch.setattr("divco._child.training.state.FROZEN_BYTES", 0)
+        monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)
         trial = stand_in.Trial(Plain).train(2)
         weights, frozen = save(trial)
         assert "late.running_mean" in frozen
@@ -172,7 +172,7 @@ class TestSessions:
                 assert messages.sample()[1] == expected
 
     def test_large_frozen_tensors_must_be_those_of_the_training_and_stay_so(self, monkeypatch):
-        monkeypatch.setattr("divco._child.training.state.FROZEN_BYTES", 0)
+        monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)
 
         class Merging(Plain):
             def sample(self, batch):

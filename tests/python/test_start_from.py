@@ -8,7 +8,7 @@ import numpy
 import pytest
 import torch
 from assertions import assert_mentions
-from divco._child.training import state
+from divco._child.training.state import state
 from divco._core import messages
 from divco._core.errors import ChangedError
 from stand_in import Trial, create_files, send, write_file

@@ -9,7 +9,7 @@ import signal
 import divco
 import pytest
 import torch
-from divco._child.training.state import FROZEN_BYTES
+from divco._child.training.state.state import FROZEN_BYTES
 from killed_steps import claim
 from torch import nn
 

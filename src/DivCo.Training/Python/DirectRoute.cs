@@ -10,7 +10,7 @@ using DivCo.Training.Loop;
 namespace DivCo.Training.Python;
 
 /// <summary>
-/// The route on which the children of one quorum add up their sums themselves, with <c>divco/_child/training/direct_route.py</c>. After each task, the ranks share
+/// The route on which the children of one quorum add up their sums themselves, with <c>divco/_child/training/exchange/direct_route.py</c>. After each task, the ranks share
 /// its outcome over gRPC. So all of them leave the route together, and a lost server never counts as a fault of the route.
 /// </summary>
 /// <remarks>The caller must have borrowed the child. All ranks must make the same calls.</remarks>

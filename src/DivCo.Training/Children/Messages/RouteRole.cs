@@ -4,7 +4,7 @@ namespace DivCo.Training.Children;
 
 /// <summary>
 /// The messages of the direct route. A call of its library may never return, so they only start a task, and the server polls.
-/// <c>divco/_child/training/direct_route.py</c> answers them.
+/// <c>divco/_child/training/exchange/direct_route.py</c> answers them.
 /// </summary>
 internal static class RouteRole
 {

@@ -27,19 +27,19 @@ from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
 from divco._child.training import construction
-from divco._child.training.buffers import BufferChanges
-from divco._child.training.carried import Carried
 from divco._child.training.deferred import DeferredIteration
-from divco._child.training.direct_route import Route
-from divco._child.training.gradient_sums import Slots
-from divco._child.training.iteration import DirectIteration
-from divco._child.training.losses import Losses
+from divco._child.training.exchange.direct_route import Route
+from divco._child.training.exchange.gradient_sums import Slots
+from divco._child.training.iterations.iteration import DirectIteration
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
-from divco._child.training.shard_states import ShardStates
-from divco._child.training.state import State, StoredFile
+from divco._child.training.state.carried import Carried
+from divco._child.training.state.shard_states import ShardStates
+from divco._child.training.state.state import State, StoredFile
 from divco._child.training.step import Step
-from divco._child.training.updates import Places, Training
+from divco._child.training.updates.buffers import BufferChanges
+from divco._child.training.updates.losses import Losses
+from divco._child.training.updates.updates import Places, Training
 from divco._core import messages, tensors
 from divco._core.errors import (
     HangError,

@@ -10,7 +10,7 @@ from torch import nn
 from divco._bundle import bundle
 from divco._child.evaluation.sampling import Checkpoint
 from divco._child.training.optimizers import Optimizers
-from divco._child.training.state import StoredFile, read_tree
+from divco._child.training.state.state import StoredFile, read_tree
 from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker

@@ -15,11 +15,11 @@ from torch import Tensor
 
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
 from divco._child.process.device import Device
-from divco._child.training import object_graph
-from divco._child.training.attributes import Attribute, Content, create_attribute
-from divco._child.training.carried import find_needed
-from divco._child.training.losses import Outcome
-from divco._child.training.updates import Record, download_records
+from divco._child.training.state import object_graph
+from divco._child.training.state.attributes import Attribute, Content, create_attribute
+from divco._child.training.state.carried import find_needed
+from divco._child.training.updates.losses import Outcome
+from divco._child.training.updates.updates import Record, download_records
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 

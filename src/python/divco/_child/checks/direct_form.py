@@ -10,11 +10,11 @@ from divco._child.process.device import Device
 from divco._child.training import guards
 from divco._child.training.deferred import DeferredIteration, call_closure
 from divco._child.training.held_gradients import Pending
-from divco._child.training.loop_objects import list_weights
-from divco._child.training.object_graph import Snapshot
-from divco._child.training.state import ITERATION, State
+from divco._child.training.iterations.loop_objects import list_weights
+from divco._child.training.iterations.step_calls import StepCall
+from divco._child.training.state.object_graph import Snapshot
+from divco._child.training.state.state import ITERATION, State
 from divco._child.training.step import SUMMED
-from divco._child.training.step_calls import StepCall
 from divco._core import tensors
 from divco._core.errors import StepError, format_names, format_traceback, require, summarize
 

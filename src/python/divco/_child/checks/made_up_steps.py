@@ -12,8 +12,8 @@ from torch import Tensor
 
 from divco._child.checks.rehearsals import Rehearsals, muting
 from divco._child.process.device import Device
-from divco._child.training import object_graph
 from divco._child.training.optimizers import Entry
+from divco._child.training.state import object_graph
 from divco._core import tensors
 from divco._core.errors import StepError, format_names
 

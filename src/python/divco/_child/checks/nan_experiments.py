@@ -11,15 +11,15 @@ from torch.utils._python_dispatch import _disable_current_modes
 from divco._child.checks.nan_tracing import HUGE, Origin, Tracer
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.training import finite
-from divco._child.training.gradient_sums import as_real
-from divco._child.training.guarded_steps import GuardedSteps
-from divco._child.training.iteration import DirectIteration, Prepared
-from divco._child.training.losses import Outcome
+from divco._child.training.exchange.gradient_sums import as_real
+from divco._child.training.iterations.guarded_steps import GuardedSteps
+from divco._child.training.iterations.iteration import DirectIteration, Prepared
+from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import AVERAGE
-from divco._child.training.state import State
+from divco._child.training.state.state import State
 from divco._child.training.step import CONSTANT, FIRST
-from divco._child.training.step_calls import StepCall
-from divco._child.training.updates import Computed, Record, Training
+from divco._child.training.updates.losses import Outcome
+from divco._child.training.updates.updates import Computed, Record, Training
 from divco._core import messages
 from divco._state.encoding import PREFIX
 

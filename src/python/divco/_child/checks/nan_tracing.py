@@ -27,7 +27,7 @@ from torch.utils.weak import WeakIdKeyDictionary
 
 from divco._bundle.sources import is_own
 from divco._child.training import finite
-from divco._child.training.gradient_sums import as_real
+from divco._child.training.exchange.gradient_sums import as_real
 from divco._core import messages
 from divco._core.compiled import name_layers
 from divco._core.errors import PRIVATE_FILES

@@ -15,12 +15,12 @@ from typing import Any
 from torch import Tensor
 
 from divco._child.data.rows import checksum_batch
-from divco._child.training.carried import Carried
-from divco._child.training.losses import Outcome
-from divco._child.training.object_graph import TensorCopy, is_writable
-from divco._child.training.savepoint import Savepoint
-from divco._child.training.state import StoredFile
-from divco._child.training.updates import Computed, Record, Training, refuse_write
+from divco._child.training.state.carried import Carried
+from divco._child.training.state.object_graph import TensorCopy, is_writable
+from divco._child.training.state.savepoint import Savepoint
+from divco._child.training.state.state import StoredFile
+from divco._child.training.updates.losses import Outcome
+from divco._child.training.updates.updates import Computed, Record, Training, refuse_write
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError
 

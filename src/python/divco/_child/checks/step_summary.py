@@ -8,9 +8,9 @@ import torch
 from torch import Tensor, nn
 from torch.optim.lr_scheduler import OneCycleLR
 
-from divco._child.training.losses import Outcome
 from divco._child.training.step import CONSTANT, FIRST, SUMMED, Step, find_attribute, is_inside
-from divco._child.training.updates import Training
+from divco._child.training.updates.losses import Outcome
+from divco._child.training.updates.updates import Training
 from divco._core.compiled import name_layers
 from divco._core.errors import format_names
 from divco._core.frozen import Frozen

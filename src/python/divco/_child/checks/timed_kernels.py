@@ -15,7 +15,7 @@ from unittest import mock
 
 import torch
 
-from divco._child.training.object_graph import is_own_file
+from divco._child.training.state.object_graph import is_own_file
 from divco._core import messages
 from divco._core.errors import StepError, format_names
 

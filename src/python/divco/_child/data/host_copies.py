@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import torch
 from torch import Tensor
 
-from divco._child.training import object_graph
+from divco._child.training.state import object_graph
 from divco._core import switches
 from divco._core.placement import Redirection
 

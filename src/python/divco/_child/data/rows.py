@@ -27,8 +27,8 @@ from divco._child.data.host_copies import HostCopies
 from divco._child.data.loaders import Loaders, note_row
 from divco._child.process import forks
 from divco._child.process.device import Device
-from divco._child.training import object_graph
 from divco._child.training.seeds import Generators
+from divco._child.training.state import object_graph
 from divco._core import tensors
 from divco._core.errors import (
     CollateError,

@@ -12,8 +12,8 @@ import torch
 from torch import Tensor
 
 from divco._child.process.device import Device
-from divco._child.training import object_graph, serialization
 from divco._child.training.seeds import Generators
+from divco._child.training.state import object_graph, serialization
 from divco._child.training.step import Step
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, summarize

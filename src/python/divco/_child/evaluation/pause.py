@@ -3,10 +3,10 @@
 import functools
 from collections.abc import Callable, Collection, Mapping
 
-from divco._child.training import attributes, object_graph
-from divco._child.training.attributes import Attribute
-from divco._child.training.carried import Carried, find_needed
-from divco._child.training.savepoint import Savepoint
+from divco._child.training.state import attributes, object_graph
+from divco._child.training.state.attributes import Attribute
+from divco._child.training.state.carried import Carried, find_needed
+from divco._child.training.state.savepoint import Savepoint
 from divco._child.training.step import CONSTANT, Step
 from divco._core import tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize

@@ -24,12 +24,12 @@ from divco._child.evaluation.tiling import read_tiling
 from divco._child.process import compilations, interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
-from divco._child.training import object_graph
-from divco._child.training.attributes import Attribute
-from divco._child.training.carried import Carried
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.seeds import Generators
-from divco._child.training.state import StoredFile, read_tree
+from divco._child.training.state import object_graph
+from divco._child.training.state.attributes import Attribute
+from divco._child.training.state.carried import Carried
+from divco._child.training.state.state import StoredFile, read_tree
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, switches, tensors
 from divco._core.batch import Batch, create_batch

@@ -22,9 +22,9 @@ from divco._child.process import forks, host_memory
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
 from divco._child.training.deferred import DeferredIteration
-from divco._child.training.object_graph import find_view
 from divco._child.training.optimizers import Entry
-from divco._child.training.state import State, StoredFile
+from divco._child.training.state.object_graph import find_view
+from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError, require, summarize
 

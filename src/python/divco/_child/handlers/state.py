@@ -6,9 +6,9 @@ from torch import Tensor
 
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
-from divco._child.training.carried import Carried
-from divco._child.training.start_from import Source, compare, start_from
-from divco._child.training.state import State, StoredFile
+from divco._child.training.state.carried import Carried
+from divco._child.training.state.start_from import Source, compare, start_from
+from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import require
 

@@ -10,10 +10,10 @@ from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
-from divco._child.training.carried import Carried
-from divco._child.training.direct_route import Route
-from divco._child.training.gradient_sums import count_slots
-from divco._child.training.updates import Computed, Record, Training, download_records
+from divco._child.training.exchange.direct_route import Route
+from divco._child.training.exchange.gradient_sums import count_slots
+from divco._child.training.state.carried import Carried
+from divco._child.training.updates.updates import Computed, Record, Training, download_records
 from divco._core import messages, tensors
 from divco._core.errors import require
 

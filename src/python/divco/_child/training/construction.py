@@ -13,8 +13,8 @@ from divco import steps
 from divco._bundle import bundle
 from divco._child.process import remarks
 from divco._child.process.backend_flags import Switches
-from divco._child.training import object_graph
 from divco._child.training.seeds import seed_construction, seed_data
+from divco._child.training.state import object_graph
 from divco._core import messages, switches
 from divco._core.compiled import unwrap
 from divco._core.errors import (

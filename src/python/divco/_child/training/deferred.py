@@ -11,17 +11,17 @@ import torch
 from torch import Tensor
 
 from divco._child.training import guards, optimizer_settings
-from divco._child.training.accumulation import Accumulation
 from divco._child.training.guards import Fix, Guard
 from divco._child.training.held_gradients import HeldGradients, Pending
-from divco._child.training.iteration import Iteration
-from divco._child.training.leftovers import DROPPED, GRADIENTS
-from divco._child.training.loop_objects import list_weights
-from divco._child.training.losses import Outcome
+from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.iterations.loop_objects import list_weights
+from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizer_settings import Changes, OptimizerSettings
 from divco._child.training.optimizers import Entry, skipping
-from divco._child.training.step_calls import StepCall
-from divco._child.training.updates import Computed, ReadRows, Record
+from divco._child.training.state.leftovers import DROPPED, GRADIENTS
+from divco._child.training.updates.accumulation import Accumulation
+from divco._child.training.updates.losses import Outcome
+from divco._child.training.updates.updates import Computed, ReadRows, Record
 from divco._core import messages
 from divco._core.errors import require
 

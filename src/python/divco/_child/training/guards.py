@@ -16,9 +16,9 @@ import torch
 from torch import Tensor
 from torch.overrides import TorchFunctionMode
 
-from divco._child.training.object_graph import is_own_file
 from divco._child.training.optimizer_settings import is_followed
 from divco._child.training.optimizers import Entry
+from divco._child.training.state.object_graph import is_own_file
 from divco._child.training.step import Step
 from divco._core.errors import PRIVATE_FILES, StepError
 from divco._core.placement import prevent_compiling

@@ -7,8 +7,8 @@ from typing import Any
 
 from torch import Tensor
 
-from divco._child.training.object_graph import ABSENT
 from divco._child.training.optimizers import Entry
+from divco._child.training.state.object_graph import ABSENT
 
 Changes = dict[tuple[int, str], object]
 """New values, by the position of their group or scheduler, and their key there."""

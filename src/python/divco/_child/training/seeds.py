@@ -8,8 +8,8 @@ from typing import Any
 
 import torch
 
-from divco._child.training import object_graph
-from divco._child.training.object_graph import numpy
+from divco._child.training.state import object_graph
+from divco._child.training.state.object_graph import numpy
 
 _UNSEEDED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy", "torch"}
 """PyTorch has only its default generators. Reading all its variables would copy 30 MB of the fork server's memory."""

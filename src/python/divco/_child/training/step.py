@@ -8,7 +8,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from divco._child.training.leftovers import Leftovers
+from divco._child.training.state.leftovers import Leftovers
 from divco._core import messages, tensors
 from divco._core.compiled import join, name_buffers, name_parameters
 from divco._core.errors import StepError, format_names

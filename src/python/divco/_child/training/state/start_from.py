@@ -9,11 +9,11 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.training import constants
-from divco._child.training.continued_schedules import SourceSchedule, count_on, restart
-from divco._child.training.leftovers import GRADIENTS
 from divco._child.training.optimizers import AVERAGE, Entry
-from divco._child.training.state import (
+from divco._child.training.state import constants
+from divco._child.training.state.continued_schedules import SourceSchedule, count_on, restart
+from divco._child.training.state.leftovers import GRADIENTS
+from divco._child.training.state.state import (
     ITERATION,
     TREE,
     State,

@@ -16,8 +16,8 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from divco._child.training import object_graph
-from divco._child.training.object_graph import ABSENT, ARRAYS, GENERATORS
+from divco._child.training.state import object_graph
+from divco._child.training.state.object_graph import ABSENT, ARRAYS, GENERATORS
 from divco._child.training.step import Step, is_inside
 from divco._core.compiled import unwrap
 

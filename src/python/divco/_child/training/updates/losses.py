@@ -10,8 +10,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.training.accumulation import Accumulation
 from divco._child.training.step import Step
+from divco._child.training.updates.accumulation import Accumulation
 from divco._core.errors import StepError, format_names
 
 

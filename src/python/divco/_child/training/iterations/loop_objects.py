@@ -9,8 +9,8 @@ from torch.amp import GradScaler
 from torch.optim import Optimizer
 from torch.optim.lr_scheduler import LRScheduler
 
-from divco._child.training import object_graph
 from divco._child.training.schedulers import Returned
+from divco._child.training.state import object_graph
 from divco._child.training.step import Step, is_inside
 from divco._core.errors import StepError
 

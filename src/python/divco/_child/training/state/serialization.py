@@ -11,7 +11,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.training.object_graph import numpy
+from divco._child.training.state.object_graph import numpy
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
 from divco._state import objects

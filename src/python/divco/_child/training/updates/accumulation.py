@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 import torch
 from torch import Tensor
 
-from divco._child.training.gradient_sums import view_alone
+from divco._child.training.exchange.gradient_sums import view_alone
 from divco._child.training.step import Step
 from divco._core.errors import StepError
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterable
 import torch
 from torch import Tensor
 
-from divco._child.training.object_graph import Snapshot, TensorCopy, is_writable
+from divco._child.training.state.object_graph import Snapshot, TensorCopy, is_writable
 from divco._child.training.step import Step
 from divco._core import tensors
 from divco._core.errors import LostStateError

@@ -9,10 +9,10 @@ import torch
 from torch import Tensor
 from torch.amp.grad_scaler import GradScaler, OptState
 
-from divco._child.training.loop_objects import list_weights
+from divco._child.training.iterations.loop_objects import list_weights
+from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import Entry, skipping
-from divco._child.training.step_calls import StepCall
-from divco._child.training.updates import Record
+from divco._child.training.updates.updates import Record
 from divco._core.errors import StepError
 
 

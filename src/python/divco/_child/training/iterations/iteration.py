@@ -7,11 +7,11 @@ from typing import Any
 import torch
 
 from divco._child.process import interruption
-from divco._child.training.guarded_steps import GuardedSteps
-from divco._child.training.losses import Outcome, read_reported
-from divco._child.training.shard_states import StateChanges
-from divco._child.training.step_calls import OnStep, StepCalls
-from divco._child.training.updates import Computed, ReadRows, Record, Training
+from divco._child.training.iterations.guarded_steps import GuardedSteps
+from divco._child.training.iterations.step_calls import OnStep, StepCalls
+from divco._child.training.state.shard_states import StateChanges
+from divco._child.training.updates.losses import Outcome, read_reported
+from divco._child.training.updates.updates import Computed, ReadRows, Record, Training
 from divco._core import messages
 from divco._core.batch import create_batch
 

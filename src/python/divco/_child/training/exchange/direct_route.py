@@ -13,7 +13,7 @@ import torch
 from torch import Tensor, distributed
 
 from divco._child.process.device import Device
-from divco._child.training.route_libraries import Gloo, Nccl
+from divco._child.training.exchange.route_libraries import Gloo, Nccl
 from divco._core import messages
 from divco._core.errors import summarize
 

@@ -4,7 +4,7 @@ import torch
 from torch import Tensor
 
 from divco._child.training import finite
-from divco._child.training.gradient_sums import Layout, as_real
+from divco._child.training.exchange.gradient_sums import Layout, as_real
 from divco._child.training.step import FIRST, SUMMED, Buffer, Step
 from divco._core import tensors
 

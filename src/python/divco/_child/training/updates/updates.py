@@ -11,14 +11,14 @@ from torch.multiprocessing.reductions import StorageWeakRef
 
 from divco._child.process import interruption
 from divco._child.process.backend_flags import Switches
-from divco._child.training.accumulation import Accumulation
-from divco._child.training.buffers import BufferChanges
-from divco._child.training.gradient_sums import Layout, Slots, as_real, measure_norm, view_alone
-from divco._child.training.losses import Losses, Outcome, watch_backward
+from divco._child.training.exchange.gradient_sums import Layout, Slots, as_real, measure_norm, view_alone
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
-from divco._child.training.shard_states import ShardStates, StateChanges
+from divco._child.training.state.shard_states import ShardStates, StateChanges
 from divco._child.training.step import Step
+from divco._child.training.updates.accumulation import Accumulation
+from divco._child.training.updates.buffers import BufferChanges
+from divco._child.training.updates.losses import Losses, Outcome, watch_backward
 from divco._core import messages
 from divco._core.batch import create_batch, create_number
 from divco._core.errors import StepError

@@ -11,12 +11,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from torch import Tensor, nn
 
-from divco._child.training import attributes, object_graph
-from divco._child.training.attributes import ROOT, Attribute, Content, WriteWatch
-from divco._child.training.object_graph import Change, Snapshot
-from divco._child.training.state import State
+from divco._child.training.state import attributes, object_graph
+from divco._child.training.state.attributes import ROOT, Attribute, Content, WriteWatch
+from divco._child.training.state.object_graph import Change, Snapshot
+from divco._child.training.state.state import State
 from divco._child.training.step import is_inside
-from divco._child.training.updates import Training
+from divco._child.training.updates.updates import Training
 from divco._core import messages
 from divco._core.compiled import name_layers
 from divco._core.errors import StepError, format_names

@@ -15,12 +15,13 @@ import torch
 from torch import Tensor
 
 from divco._child.process import host_memory
-from divco._child.training import finite, serialization
+from divco._child.training import finite
 from divco._child.training.construction import Constructor
-from divco._child.training.leftovers import GRADIENTS
-from divco._child.training.object_graph import TensorCopy, find_view
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
-from divco._child.training.shard_states import ShardStates
+from divco._child.training.state import serialization
+from divco._child.training.state.leftovers import GRADIENTS
+from divco._child.training.state.object_graph import TensorCopy, find_view
+from divco._child.training.state.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, tensors
 from divco._core.compiled import join

@@ -10,9 +10,9 @@ import torch
 from torch import Tensor
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
-from divco._child.training import object_graph
 from divco._child.training.optimizers import Entry, sum_factors
-from divco._child.training.state import load_schedulers
+from divco._child.training.state import object_graph
+from divco._child.training.state.state import load_schedulers
 from divco._child.training.step import Step
 
 _MOST_CALLS_PER_STEP = 1000

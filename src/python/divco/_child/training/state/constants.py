@@ -12,10 +12,10 @@ import torch
 from torch import Tensor
 
 from divco._child.training.construction import Constructor
-from divco._child.training.gradient_sums import as_real
+from divco._child.training.exchange.gradient_sums import as_real
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
-from divco._child.training.state import StoredFile
+from divco._child.training.state.state import StoredFile
 from divco._child.training.step import Step, find_attribute
 from divco._core import tensors
 from divco._core.compiled import name_buffers, name_parameters

@@ -1,0 +1,1 @@
+"""The sums and collectives between shards."""

@@ -1,0 +1,1 @@
+"""Methods with @divco.update: the shards of a worker take turns on one model."""
