@@ -207,6 +207,12 @@ public sealed partial class Communicator : IDisposable
         }
     }
 
+    /// <summary>Checks the peers between two collectives. A peer that has left counts as lost, so another collective must follow.</summary>
+    /// <exception cref="PeerLostException">A peer left or went silent.</exception>
+    /// <exception cref="OperationCanceledException">The communicator was cancelled.</exception>
+    public void ThrowIfPeerIsLost() =>
+        _mailbox.CheckPeers(LastOperation, due: [.. Enumerable.Repeat(1, Size)], Stopwatch.GetTimestamp());
+
     /// <summary>
     /// Leaves the quorum, and waits until peers have received all sent messages, for at most <see cref="ExchangeTimeouts.Flush"/>.
     /// After a failed or cancelled call, unsent messages are dropped and the peers receive the reason immediately.

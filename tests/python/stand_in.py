@@ -60,9 +60,13 @@ def run_loop(
 
 
 def imitate_bundle(create: Create) -> Any:
+    def construct(given: dict[str, Any], device: str, prepare: Callable[[object], None]) -> nn.Module:
+        prepare(create)
+        return create(**given)
+
     reads = Reads(os.getcwd())
     return types.SimpleNamespace(
-        create=lambda given, *_: create(**given),
+        create=construct,
         names_other_gpu=False,
         data=None,
         list_warnings=list,

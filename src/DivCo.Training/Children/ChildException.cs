@@ -18,6 +18,9 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is fixed.</summary>
     public bool IsBadRow { get; init; }
 
+    /// <summary>True if a shard that runs without the others has raised it, perhaps only because their parts of a collective were made up.</summary>
+    internal bool NeedsShards { get; init; }
+
     /// <summary>The step whose samples or metrics have failed. Null if the training has failed.</summary>
     public int? MeasuredStep { get; } = inner is ChildException cause ? cause.MeasuredStep : MeasuringScope.Step;
 
@@ -46,6 +49,15 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
         string[] lines = [$"{title} {cause}", .. exitCode == Killed ? [] : printed];
         return new(ChildFault.Crash, Shorten(string.Join('\n', lines)), inner);
     }
+
+    /// <summary>Returns this exception with the name of the shard that it comes from.</summary>
+    internal ChildException InShard(int shard) =>
+        new(Fault, $"shard {shard}: {Message}", this)
+        {
+            IsMissing = IsMissing,
+            IsBadRow = IsBadRow,
+            IsFailedAudit = IsFailedAudit,
+        };
 
     /// <summary>Keeps the start of a message, and the end of its traceback.</summary>
     internal static string Shorten(string message) =>

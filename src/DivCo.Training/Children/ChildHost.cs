@@ -46,6 +46,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Null if the child shares no copies with other workers.</summary>
     public SharedCopies? Copies { get; init; }
 
+    /// <summary>True if no other device takes part, so that all shards of an iteration can start at once.</summary>
+    public bool HasAllShards { get; init; }
+
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 
     /// <summary>Returns <c>resources.dataloader_workers</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>

@@ -72,6 +72,9 @@ internal sealed partial class ChildSocket(Socket socket) : IDisposable
         return _buffer.AsSpan(0, length);
     }
 
+    /// <summary>Waits until a line begins, or the socket closes. Returns false after the timeout.</summary>
+    public bool Poll(TimeSpan timeout) => socket.Poll(timeout, SelectMode.SelectRead);
+
     /// <summary>Ends all waits. Any thread may call it.</summary>
     public void Interrupt()
     {

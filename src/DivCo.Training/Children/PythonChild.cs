@@ -14,6 +14,7 @@ internal sealed class PythonChild : IDisposable
     private const int MaxRemarks = 8;
 
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _pollPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly string _title;
     private readonly Action<string> _remarked;
@@ -26,6 +27,7 @@ internal sealed class PythonChild : IDisposable
     private readonly CancellationTokenRegistration _onKill;
     private readonly IDisposable? _occupation;
     private ChildException? _failure;
+    private bool _isInCollective;
     private bool _isDisposed;
 
     public PythonChild(ChildHost host, ForkedProcess process)
@@ -107,7 +109,10 @@ internal sealed class PythonChild : IDisposable
         _process.Dispose();
     }
 
-    private T? SendAndReceive<T>(ChildRequest request)
+    /// <summary>Sends a message, or continues it after a collective. Waits for its result or its next collective.</summary>
+    /// <param name="waiting">Called regularly during the wait. If it throws, the child must be killed.</param>
+    /// <inheritdoc cref="Call{T}" path="/exception"/>
+    public Reply<T> Advance<T>(ChildRequest request, Action? waiting)
         where T : class
     {
         if (_failure is not null)
@@ -115,15 +120,21 @@ internal sealed class PythonChild : IDisposable
             throw _failure;
         }
 
-        _recording?.Add(request);
-        var files = request.ListFiles();
-        var envelope = new Envelope(request.MessageName, request, [.. files.Keys]);
-        var line = JsonSerializer.SerializeToUtf8Bytes(envelope, ChildRequest.Json);
+        if (!_isInCollective)
+        {
+            _recording?.Add(request);
+        }
+
         Reply<T> answer;
         _monitor?.Begin(_process, request);
         try
         {
-            _process.Channel.Send([.. line, (byte)'\n'], [.. files.Values]);
+            Send(request);
+            while (waiting is not null && !_process.Channel.Poll(_pollPeriod))
+            {
+                waiting();
+            }
+
             answer = UntrustedJson.Parse<Reply<T>>(_process.Channel.Receive(), ChildRequest.Json);
         }
         catch (InvalidDataException e)
@@ -154,10 +165,32 @@ internal sealed class PythonChild : IDisposable
             {
                 IsMissing = error.IsMissing,
                 IsBadRow = error.IsBadRow,
+                NeedsShards = error.NeedsShards,
             };
         }
 
-        return answer.Result;
+        _isInCollective = answer.Collective is not null;
+        return answer;
+    }
+
+    private T? SendAndReceive<T>(ChildRequest request)
+        where T : class =>
+        Advance<T>(request, waiting: null) is { Collective: null } answer
+            ? answer.Result
+            : throw Reject($"it calls a collective in {request.MessageName}");
+
+    private void Send(ChildRequest request)
+    {
+        if (_isInCollective)
+        {
+            _process.Channel.Send("\n"u8, []);
+            return;
+        }
+
+        var files = request.ListFiles();
+        var envelope = new Envelope(request.MessageName, request, [.. files.Keys]);
+        var line = JsonSerializer.SerializeToUtf8Bytes(envelope, ChildRequest.Json);
+        _process.Channel.Send([.. line, (byte)'\n'], [.. files.Values]);
     }
 
     private ChildException DescribeEnd(Exception? inner)

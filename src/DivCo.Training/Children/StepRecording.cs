@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using DivCo.Training.Hardware;
 using Microsoft.Win32.SafeHandles;
@@ -35,6 +36,8 @@ public sealed class StepRecording(string folder)
 
     private string BatchesPath => Path.Combine(folder, "batches");
 
+    private string CollectivesPath => Path.Combine(folder, "collectives");
+
     /// <summary>Keeps a message that a child is about to get. Leaves out rehearsals, which the child undoes.</summary>
     internal void Add(ChildRequest request)
     {
@@ -48,6 +51,12 @@ public sealed class StepRecording(string folder)
             case SetupRole.Expect:
                 _messages.Clear(); // a new child replaces the one before
                 _hasComputed = false;
+                break;
+            case SetupRole.Join join:
+                File.WriteAllBytes(
+                    CollectivesPath,
+                    BitConverter.GetBytes((int)RandomAccess.GetLength(join.WindowFile))
+                );
                 break;
             case SetupRole.Configure configure:
                 _batches = configure.BatchesFile;
@@ -69,8 +78,24 @@ public sealed class StepRecording(string folder)
                     RandomAccess.GetLength(file)
                 ),
                 SetupRole.Configure configure when file == configure.BatchesFile => BatchesPath,
+                SetupRole.Join => CollectivesPath,
                 _ => Copy(file),
             };
+    }
+
+    /// <summary>Keeps the name and the result of a collective, each after its length. So any one shard can be replayed alone.</summary>
+    internal void AddCollective(ChildRequest request, string name, ReadOnlySpan<byte> result)
+    {
+        if (_hasEnded || request is not IReplayed)
+        {
+            return;
+        }
+
+        using var file = new BinaryWriter(File.Open(CollectivesPath, FileMode.Append));
+        file.Write(Encoding.UTF8.GetByteCount(name));
+        file.Write(Encoding.UTF8.GetBytes(name));
+        file.Write(result.Length);
+        file.Write(result);
     }
 
     /// <summary>Ends the recording, before the next step's rows replace those of this one.</summary>

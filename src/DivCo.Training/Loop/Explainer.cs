@@ -23,7 +23,6 @@ internal sealed class Explainer
     private readonly List<Finding> _findings = [];
     private readonly HashSet<string> _badRows = [];
     private readonly HashSet<SkippedUpdate> _reported = [];
-    private SkipHistory? _seen;
     private TimeSpan _spent;
 
     /// <summary>Earlier runs, or the trial's source, have reported all skips up to this step.</summary>
@@ -36,7 +35,6 @@ internal sealed class Explainer
         var checkpoint = passed - (passed % replica.Config.CheckpointEvery);
         _settledStep = Math.Max(checkpoint, StartFields.GetFirstStep(replica.Config.Spec));
         _reported.RemoveWhere(skip => skip.Step > replica.Step);
-        _seen = null;
     }
 
     /// <summary>Calls <see cref="TrainingRun.Skipped"/> for each new one of the <see cref="Replica.KnownSkips"/>.</summary>
@@ -45,12 +43,6 @@ internal sealed class Explainer
     public void ReportSkips(TrainingRun run, CancellationToken abort)
     {
         var skips = run.Replica.KnownSkips;
-        if (ReferenceEquals(skips, _seen))
-        {
-            return;
-        }
-
-        _seen = skips;
         _reported.IntersectWith(skips.Recent);
         var deadline = new Deadline(run.ExplanationTime, abort);
         foreach (var skip in skips.Recent.Where(skip => skip.Step > _settledStep && !_reported.Contains(skip)))
@@ -116,7 +108,7 @@ internal sealed class Explainer
 
     /// <summary>Returns false if the replica can't go on as it is after an exception.</summary>
     private static bool IsHarmless(Exception failure) =>
-        failure is not (OperationCanceledException or MemoryShortageException or ChildException);
+        failure is not (OperationCanceledException or MemoryShortageException or ChildException or PeerLostException);
 
     private static IReadOnlyList<string> NameRows(TrainingRun run, int step, Deadline deadline)
     {
@@ -164,6 +156,7 @@ internal sealed class Explainer
                 Communicator = communicator,
                 ActivationMemory = memory,
                 UsesGraphs = false,
+                Halt = null,
             }
         );
         while (replica.Step < end)
@@ -219,7 +212,7 @@ internal sealed class Explainer
         {
             finding = finding with { Obstacle = TorchError.Describe(e).Split('\n')[0] };
         }
-        catch (Exception e) when (e is not OperationCanceledException)
+        catch (Exception e) when (e is not (OperationCanceledException or PeerLostException))
         {
             _fragileTrials[run.TrialHash] = true;
             throw;

@@ -52,12 +52,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>
     /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, has failed an audit, or has resumed from a checkpoint of a
-    /// release or hardware class whose results differ in the last bits.
+    /// release or hardware class whose results differ in the last bits, or from one that lacks state which an audit has named.
     /// </summary>
     public bool IsInexact
     {
         get => field || !PromisesEqualBits || HasFailedAudit;
-        private set;
+        private protected set;
     }
 
     /// <summary>False if the user has given up the promise, so that even the workers' states may differ.</summary>
@@ -94,6 +94,22 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
     internal Explainer Explainer { get; } = new();
+
+    /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
+    public virtual bool HasWholeState => true;
+
+    /// <summary>False if only rank 0 can make samples.</summary>
+    internal virtual bool SamplesOnAllRanks => true;
+
+    /// <summary>The arguments with which the current state was loaded. Null unless it <see cref="IsLoaded"/>.</summary>
+    private protected LoadedCheckpoint? Loaded
+    {
+        get => IsLoaded ? field : null;
+        private set;
+    }
+
+    /// <summary>True if the training is known to carry state that checkpoints don't hold.</summary>
+    private protected virtual bool HasUndeclaredState => false;
 
     /// <summary>True if an audit has shown that the state depends on more than checkpoints hold.</summary>
     private protected virtual bool HasFailedAudit => false;
@@ -142,7 +158,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         }
 
         _loadedUpdates = Updates;
-        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest) || change is not null;
+        Loaded = new(path, acceptsInexact);
+        var hasLostState = HasUndeclaredState && Step < config.Steps;
+        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest) || change is not null || hasLostState;
         RecentReports = [];
         UnsavedTime = TimeSpan.Zero;
         return CheckpointManifest.StateHash(
@@ -242,6 +260,18 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
     internal virtual void Audit(CancellationToken abort) { }
+
+    /// <summary>Lets rank 0 save the current state. Every rank calls it before a checkpoint.</summary>
+    internal virtual void PrepareCheckpoint() { }
+
+    /// <summary>Runs an action of rank 0 that may call <see cref="Examine"/>. Every rank calls it, because the others may have to compute too.</summary>
+    internal virtual void ExamineTogether(bool isFirstRank, Action examine)
+    {
+        if (isFirstRank)
+        {
+            examine();
+        }
+    }
 
     /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
     /// <param name="step">Counted from 1.</param>
@@ -360,4 +390,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private protected abstract void FreeDevice();
 
     private byte[] EncodeTrailer() => new StateTrailer(ReadHistory(), RecentReports, IsInexact).Encode();
+
+    private protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact);
 }

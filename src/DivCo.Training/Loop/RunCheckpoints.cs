@@ -60,10 +60,10 @@ internal sealed class RunCheckpoints(
         }
     }
 
-    /// <summary>Returns the evaluation, which the first call opens. Null if the trial has none.</summary>
+    /// <summary>Returns the evaluation, which the first call opens. Null if the trial has none, or if this rank has no part in it.</summary>
     public ShardedEvaluation? OpenEvaluation()
     {
-        if (!_isEvaluationOpen)
+        if (!_isEvaluationOpen && (run.IsFirstRank || Replica.SamplesOnAllRanks))
         {
             using var measuring = new MeasuringScope(Replica.Step);
             _evaluation = ShardedEvaluation.Open(run, results, exchange, abort);
@@ -104,6 +104,7 @@ internal sealed class RunCheckpoints(
     {
         if (due.Checkpoint)
         {
+            Prepare();
             var saved = recorder?.Save(metrics.ReadLatest(), abort);
             Replica.UnsavedTime = TimeSpan.Zero;
             Measure(saved, due.IsLast);
@@ -149,6 +150,13 @@ internal sealed class RunCheckpoints(
         using var measuring = new MeasuringScope(Replica.Step);
         var evaluation = FindDueEvaluation(Replica.Step, isLast);
 
+        if (!Replica.SamplesOnAllRanks)
+        {
+            var measured = results?.AddSamples(saved!);
+            evaluation?.EvaluateAlone(measured!);
+            return;
+        }
+
         // A single rank makes its samples in the background, from another copy of the weights.
         var made = run.Communicator.Size > 1 || Replica.KeepsOneCopy ? Samples.MakeTogether(exchange) : null;
         var sampled = results?.AddSamples(saved!, made);
@@ -161,10 +169,17 @@ internal sealed class RunCheckpoints(
         var hasDiverged = Divergence.Find(Replica, checksState: true) is not null;
         RankComparison.Check(run, exchange, hasDiverged, comparesStates: true);
         Replica.UnsavedTime = TimeSpan.Zero;
-        if (run.IsFirstRank && !hasDiverged)
+        if (!hasDiverged)
         {
-            results!.ReportWithoutSamples(recorder!.Save(metrics.ReadLatest(), abort));
+            Prepare();
+            results?.ReportWithoutSamples(recorder!.Save(metrics.ReadLatest(), abort));
         }
+    }
+
+    private void Prepare()
+    {
+        Replica.PrepareCheckpoint();
+        run.Halt?.Release();
     }
 
     private void CompleteAll(List<WrittenCheckpoint> found)

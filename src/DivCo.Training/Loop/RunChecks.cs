@@ -8,6 +8,8 @@ internal sealed class RunChecks(
     CancellationToken abort
 )
 {
+    private long? _reportedSkips;
+
     private Replica Replica => run.Replica;
 
     public void Begin()
@@ -20,9 +22,10 @@ internal sealed class RunChecks(
 
     public void ReportSkips()
     {
-        if (run.IsFirstRank)
+        if (Replica.KnownSkips.Total != _reportedSkips)
         {
-            Replica.Explainer.ReportSkips(run, abort);
+            _reportedSkips = Replica.KnownSkips.Total;
+            Replica.ExamineTogether(run.IsFirstRank, () => Replica.Explainer.ReportSkips(run, abort));
         }
     }
 
@@ -52,13 +55,23 @@ internal sealed class RunChecks(
             return;
         }
 
-        if (!run.IsFirstRank)
+        var failure = Explainer.Summarize(run, divergence);
+        if (divergence.FirstSkip is not null)
         {
-            throw Explainer.Summarize(run, divergence);
+            Replica.ExamineTogether(run.IsFirstRank, Explain);
+        }
+        else if (run.IsFirstRank)
+        {
+            Explain();
         }
 
-        // The explanation may replace the replica's state.
-        checkpoints.Flush();
-        throw Replica.Explainer.Explain(run, divergence, abort);
+        throw failure;
+
+        void Explain()
+        {
+            // The explanation may replace the replica's state.
+            checkpoints.Flush();
+            failure = Replica.Explainer.Explain(run, divergence, abort);
+        }
     }
 }

@@ -107,18 +107,20 @@ internal sealed class ShardedEvaluation
         return leaving => ComputeMetrics(outcome, leaving);
     }
 
-    /// <summary>Evaluates a checkpoint of an earlier run on rank 0 alone, on the thread of the results.</summary>
-    public void EvaluateAlone(Task<WrittenCheckpoint?> checkpoint) =>
-        _results!.AddEvaluation(checkpoint, (saved, leaving) =>
-        {
-            var outcome = _run.Replica.UseSampler(
-                saved,
-                _example,
-                sampler => Compute(Images.Calls, sampler, leaving),
-                leaving
-            );
-            return ComputeMetrics(outcome, leaving);
-        });
+    /// <summary>Evaluates a checkpoint on rank 0 alone, on the thread of the results.</summary>
+    public void EvaluateAlone(Task<WrittenCheckpoint?> checkpoint) => _results!.AddEvaluation(checkpoint, ComputeAlone);
+
+    /// <summary>Returns the metrics of a checkpoint, or with null those of the current state, without the other ranks.</summary>
+    public Figures ComputeAlone(WrittenCheckpoint? saved, CancellationToken leaving)
+    {
+        var outcome = _run.Replica.UseSampler(
+            saved,
+            _example,
+            sampler => Compute(Images.Calls, sampler, leaving),
+            leaving
+        );
+        return ComputeMetrics(outcome, leaving);
+    }
 
     /// <summary>Returns true if the same computation would fail again, and the training can continue without it.</summary>
     private static bool IsFinal(Exception failure) =>

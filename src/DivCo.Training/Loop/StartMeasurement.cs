@@ -110,15 +110,22 @@ internal sealed class StartMeasurement(
     /// <summary>Makes the samples on all ranks. Returns a function with which rank 0 computes the rest.</summary>
     private Func<CancellationToken, StartResult> Prepare(ShardedEvaluation? evaluation)
     {
+        if (!run.Replica.SamplesOnAllRanks)
+        {
+            return leaving =>
+                Combine(samples.MakeStartAlone(_step), evaluation?.ComputeAlone(saved: null, leaving).Metrics);
+        }
+
         var finish = samples.MakeStartTogether(exchange, _step);
         var evaluate = evaluation?.Prepare(abort);
-        return leaving =>
-        {
-            var finished = finish?.Invoke();
-            var evaluated = evaluate?.Invoke(leaving).Metrics.ToList() ?? [];
-            var metrics = MetricSet.Merge(finished?.Sets ?? []).UnionBy(evaluated, metric => metric.Key);
-            return new(finished?.Png, metrics.ToDictionary());
-        };
+        return leaving => Combine(finish, evaluate?.Invoke(leaving).Metrics);
+    }
+
+    private static StartResult Combine(FinishSamples? finish, IEnumerable<KeyValuePair<string, double>>? evaluated)
+    {
+        var finished = finish?.Invoke();
+        var metrics = MetricSet.Merge(finished?.Sets ?? []).UnionBy(evaluated ?? [], metric => metric.Key);
+        return new(finished?.Png, metrics.ToDictionary());
     }
 
     private Digest ComputeKey()

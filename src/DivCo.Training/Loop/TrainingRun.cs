@@ -120,6 +120,9 @@ public sealed record TrainingRun
     /// </summary>
     public required Func<bool> StopRequested { get; init; }
 
+    /// <summary>The source of the token that aborts the run. Null if nobody continues from an aborted run.</summary>
+    public HaltGate? Halt { get; init; }
+
     public StepTimer Timer { get; init; } = new();
 
     /// <summary>

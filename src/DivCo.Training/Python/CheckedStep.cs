@@ -20,6 +20,11 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
     /// <summary>Leaves the child of an untrained state to the first trial. The state must then be disposed.</summary>
     public static void Keep(PythonState state, Dataset? dataset, ChildHost host)
     {
+        if (state.Python.Group.Seat is not null)
+        {
+            return;
+        }
+
         // Code that fills a cache may draw other random numbers than in all later children, which find that cache.
         if (state.Python.ListReads().Any(read => read.Digest == StepRead.Written))
         {
@@ -74,7 +79,12 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
     {
         try
         {
-            var python = new PythonStep(child, host, definition, new PythonStepFit(definition).ReadSettings(config));
+            var python = new PythonStep(
+                new(child),
+                host,
+                definition,
+                new PythonStepFit(definition).ReadSettings(config)
+            );
             return SweepReads.Read(config.Step!.Sweep).FindChanged(python.ListReads()) is null ? python : null;
         }
         catch (Exception e) when (e is ChildException or TrainingConfigException)

@@ -19,6 +19,12 @@ public sealed class PythonReplica : Replica
     private readonly ChildHost _host;
     private PythonState _state;
 
+    /// <summary>That of this device's first child. The ranks of an iteration can't compare their later ones, which are different shards.</summary>
+    private readonly StepFingerprint _fingerprint;
+
+    /// <summary>True if the children of an iteration's shards take a state at once. Otherwise it waits for the next run.</summary>
+    private bool _hasShards;
+
     /// <summary>Null unless the untrained state is kept.</summary>
     private KeptStart? _start;
 
@@ -32,7 +38,8 @@ public sealed class PythonReplica : Replica
     {
         Dataset = dataset;
         _host = host;
-        _state = new PythonState(config, dataset, host, cancel);
+        _state = Start(cancel);
+        _fingerprint = _state.Fingerprint;
     }
 
     public override Dataset? Dataset { get; }
@@ -56,7 +63,10 @@ public sealed class PythonReplica : Replica
     /// <summary>True if a <c>batch_sampler</c> chooses the rows, whatever <c>batch_size</c> says.</summary>
     public bool HasSampler => _state.Definition.Rows is { HasSampler: true };
 
-    public override long PeakChildBytes => Python.Child.PeakBytes;
+    public override long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
+
+    /// <remarks>Each run creates the untrained state of an iteration's shards anew.</remarks>
+    public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
 
     public StepMemory Memory => _state.Memory;
 
@@ -83,9 +93,17 @@ public sealed class PythonReplica : Replica
 
     internal override bool IsIteration => _state.Definition.IsIteration;
 
+    internal override bool SamplesOnAllRanks => !_state.IsSharded;
+
+    private protected override bool HasUndeclaredState => Python.Carried is not null;
+
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
     private protected override int UpdatesPerStep => PythonStepFields.MaxUpdates;
+
+    private bool HasTrained => Step > StartFields.GetFirstStep(Config.Spec);
+
+    private bool WaitsForShards => _state.IsSharded && !_hasShards;
 
     /// <summary>
     /// Repeats the first rehearsal in a new child if a library has read a clock in it, because no audit sees a choice that lasts as long as its
@@ -100,7 +118,7 @@ public sealed class PythonReplica : Replica
         }
 
         _state.Dispose();
-        _state = new PythonState(Config, Dataset, _host, cancel);
+        _state = Start(cancel);
         if (
             PythonStepOutline.FindChange(PythonStepOutline.ListParts(first.Proof), FirstProof, IsIteration) is
             { } change
@@ -117,6 +135,11 @@ public sealed class PythonReplica : Replica
 
     public override bool TryKeepStart()
     {
+        if (_state.IsSharded)
+        {
+            return false;
+        }
+
         if (_start is null && _state.IsInitial && PromisesEqualBits && !Config.Spec.HasOrigin && !KeepsOneCopy)
         {
             // The files leave out large frozen tensors, so nothing may change those in the meantime.
@@ -151,8 +174,34 @@ public sealed class PythonReplica : Replica
         );
     }
 
-    internal override IStepRunner OpenSteps(TrainingRun run) =>
-        new PythonStepRunner(_state, run.Communicator, run.Route);
+    internal override IStepRunner OpenSteps(TrainingRun run)
+    {
+        if (!_state.IsSharded)
+        {
+            return new PythonStepRunner(_state, run.Communicator, run.Route);
+        }
+
+        if (WaitsForShards)
+        {
+            StartShards(run);
+        }
+
+        return new ShardedStepRunner(_state, run);
+    }
+
+    internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
+
+    internal override void ExamineTogether(bool isFirstRank, Action examine)
+    {
+        if (Python.Group.Seat?.Communicator is null)
+        {
+            base.ExamineTogether(isFirstRank, examine);
+            return;
+        }
+
+        using var loan = Python.Borrow(CancellationToken.None);
+        PythonStepExperiments.RunTogether(_state, examine);
+    }
 
     internal override void Audit(CancellationToken abort) => _state.Audit(mayTrain: false, abort);
 
@@ -190,13 +239,19 @@ public sealed class PythonReplica : Replica
     internal override Finding? WatchStep(Action runStep)
     {
         using var loan = Python.Borrow(CancellationToken.None);
-        Python.Child.Call(new ChecksRole.WatchState());
+        Python.Group.CallEach(new ChecksRole.WatchState());
         runStep();
-        var watched = Python.Child.Call(new ChecksRole.ReadWatchedState());
-        var applier = IsIteration && Config.MicroBatches == 1 ? FaultCause.Iteration : FaultCause.Optimizer;
+        var shards = Python.Group.CallAll(_ => new ChecksRole.ReadWatchedState());
+        var (shard, watched) = shards
+            .Index()
+            .MaxBy(one => (one.Item.Fault?.Origin is not null, one.Item.Fault is not null));
+        var applier = IsIteration ? FaultCause.Iteration : FaultCause.Optimizer;
         var cause = watched.IsAfter ? FaultCause.After : applier;
         return watched.Fault is { } fault
-            ? new Finding(Step, ChildFinding.Clean(watched.Update), cause) { Fault = fault.ToFault() }
+            ? new Finding(Step, ChildFinding.Clean(watched.Update), cause)
+            {
+                Fault = fault.ToFault(_state.IsSharded ? shard : null),
+            }
             : null;
     }
 
@@ -289,7 +344,7 @@ public sealed class PythonReplica : Replica
         {
             EndResults();
             _state.Dispose();
-            _state = new PythonState(Config, Dataset, _host, CancellationToken.None);
+            _state = Start(CancellationToken.None);
         }
     }
 
@@ -303,6 +358,12 @@ public sealed class PythonReplica : Replica
         var folder = Path.GetFullPath(path, checkpoints.Root);
         var outline = PythonStepOutline.Read(folder, manifest);
         using var files = StateFiles.Read(folder, manifest, _state.Copies);
+
+        if (WaitsForShards)
+        {
+            Store(files, (long)manifest.Step * UpdatesPerStep, history);
+            return;
+        }
 
         // Changed code may create other initial weights than this training had.
         if (Inputs.Except(outline.Inputs).Any(input => input.Kind == ObservationKind.State))
@@ -331,7 +392,7 @@ public sealed class PythonReplica : Replica
         var isKept = manifest.KeptFrom is not null;
         var change = outline switch
         {
-            _ when !ComputesAlike(manifest) => null,
+            _ when !ComputesAlike(manifest) || WaitsForShards => null,
 
             // The proof would hold, because it's computed with the checkpoint's values.
             _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>
@@ -363,7 +424,15 @@ public sealed class PythonReplica : Replica
             transfer.Abort
         );
         var trailer = transfer.ReadTrailer(files.Bytes);
-        _state.Load(files.Share(), transfer.Updates, trailer.History);
+        if (WaitsForShards)
+        {
+            Store(files, transfer.Updates, trailer.History);
+        }
+        else
+        {
+            _state.Load(files.Share(), transfer.Updates, trailer.History);
+        }
+
         return trailer;
     }
 
@@ -380,6 +449,69 @@ public sealed class PythonReplica : Replica
         }
 
         return files.Share();
+    }
+
+    /// <summary>Creates the untrained state, without the other workers. Unless there are none, an iteration only starts its shard 0.</summary>
+    private PythonState Start(CancellationToken cancel)
+    {
+        var state = PythonStep.StartAlone(Config, seat => new PythonState(Config, Dataset, _host, seat, cancel));
+        _hasShards = state.IsSharded && _host.HasAllShards;
+        if (!_hasShards || state.Python.Group.Seat is not null)
+        {
+            return state;
+        }
+
+        state.Dispose();
+        return new PythonState(Config, Dataset, _host, new(Config.DataShards, Communicator: null), cancel);
+    }
+
+    /// <summary>Replaces the children with one for each of this rank's shards, and gives them the state. Their constructors may need all ranks.</summary>
+    private void StartShards(TrainingRun run)
+    {
+        var messages = new RankMessages(run.Communicator, () => 0);
+        _fingerprint.Compare(run.Communicator, messages);
+        var ranks = messages.Gather(new RankStart(Loaded, Python.Carried));
+        var checkpoint = ranks.Select(rank => rank.Loaded).FirstOrDefault(one => one is not null);
+        var hasTrained = HasTrained;
+        var seat = new ShardSeat(Config.DataShards, run.Communicator.Size > 1 ? run.Communicator : null);
+
+        _state.EndChildren();
+        var shards = new PythonState(Config, Dataset, _host, seat, run.Halt?.Abort ?? CancellationToken.None);
+        using var before = _state;
+        _state = shards;
+        _hasShards = true;
+        try
+        {
+            if (checkpoint is not null)
+            {
+                // Only all shards together can check its proof.
+                Load(run.Checkpoints, checkpoint.Path, run.TrialHash, checkpoint.AcceptsInexact);
+            }
+            else if (hasTrained)
+            {
+                shards.Load(before.FetchFiles().Share(), before.Updates, before.ReadHistory());
+                Array.ForEach(ranks, rank => Python.Note(rank.Carried));
+                IsInexact |= HasUndeclaredState;
+            }
+            else if (Config.Spec.HasOrigin)
+            {
+                run.StartFromSource?.Invoke();
+            }
+
+            shards.Assemble();
+        }
+        finally
+        {
+            _hasShards = false;
+            shards.IsInitial = false;
+        }
+    }
+
+    /// <inheritdoc cref="PythonState.Store"/>
+    private void Store(StateFiles files, long updates, TrainingHistory history)
+    {
+        ReplaceResults(null);
+        _state.Store(files.Share(), updates, history);
     }
 
     private Exception CreateRefusal(CheckpointManifest manifest, PythonStepOutline outline, string change, bool fits)
@@ -418,6 +550,8 @@ public sealed class PythonReplica : Replica
             ? $"each {call} sees the whole batch of {rows}"
             : $"each {call} sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
     }
+
+    private sealed record RankStart(LoadedCheckpoint? Loaded, CarriedState? Carried);
 
     private sealed record KeptStart(IReadOnlyDictionary<string, string> Frozen, StateFiles Files, string Sha256);
 

@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using System.Text.Json;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -15,6 +14,7 @@ namespace DivCo.Training.Python;
 /// The trained state of a user's step. Its tensors are in a child, and its number of updates and its history are here. After a
 /// <see cref="ChildException"/>, it must be discarded.
 /// </summary>
+/// <remarks>If the shards of an iteration are spread over several ranks, all of those must make the calls that rehearse, inspect or assemble it.</remarks>
 internal sealed class PythonState : IDisposable
 {
     /// <summary>The updates whose numbers are still on the GPU, oldest first.</summary>
@@ -40,10 +40,20 @@ internal sealed class PythonState : IDisposable
     /// <summary>Null unless the current state has passed an audit.</summary>
     private StateProof? _proof;
 
+    /// <summary>True if rank 0 has the files of all shards of an iteration.</summary>
+    private bool _isAssembled;
+
     /// <summary>Creates the step in a new child, and rehearses each update once. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
-    /// <inheritdoc cref="PythonStep.Open" path="/exception"/>
-    public PythonState(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
+    /// <param name="seat">The shards of an iteration that get a child here. Null for a single child.</param>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    public PythonState(
+        TrainingConfig config,
+        Dataset? dataset,
+        ChildHost host,
+        ShardSeat? seat,
+        CancellationToken cancel
+    )
     {
         Config = config;
         _isAudited = config.Step!.IsExact && host.Recording is null;
@@ -52,9 +62,9 @@ internal sealed class PythonState : IDisposable
         try
         {
             using var start = Copies.BeginStart();
-            using var ready = CheckedStep.Take(config, dataset, host);
-            Python = Own(ready?.Python ?? PythonStep.Open(config, host, loadsData: true, cancel));
-            using var onCancel = cancel.Register(Python.Child.Kill);
+            using var ready = seat is null ? CheckedStep.Take(config, dataset, host) : null;
+            Python = Own(ready?.Python ?? PythonStep.Open(config, host, seat, loadsData: true, cancel));
+            using var onCancel = cancel.Register(Group.Kill);
             DataWarnings = PythonStepData.CheckRanges(Python, dataset);
             Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.DataloaderWorkers));
@@ -73,7 +83,7 @@ internal sealed class PythonState : IDisposable
             var originals = _sharesCopies ? PrepareCopies(cancel) : 0;
             var steps = config.Steps - StartFields.GetFirstStep(config.Spec);
             Probe = ready?.Probe
-                ?? Rehearse(new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard: 0), steps));
+                ?? Rehearse(shard => new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard), steps))[0];
             DropFiles();
             new PythonStepFit(Definition).CheckWeights(config.Spec, Probe.Terms);
             Memory = MeasureMemory(Probe.Weights, Probe.Optimizer, originals);
@@ -117,14 +127,26 @@ internal sealed class PythonState : IDisposable
     /// <inheritdoc cref="PythonStepOutline.Inputs"/>
     public IReadOnlyList<Observation> Inputs { get; }
 
-    /// <summary>True until the state is trained or replaced.</summary>
-    public bool IsInitial { get; private set; } = true;
+    /// <summary>True until the state is trained or replaced, or its children belong to a run.</summary>
+    public bool IsInitial { get; set; } = true;
 
     /// <inheritdoc cref="Replica.HasFailedAudit"/>
     public bool HasFailedAudit { get; private set; }
 
     /// <summary>Position in the trial. Each step counts as <see cref="PythonStepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
-    public long Updates { get; private set; }
+    public long Updates
+    {
+        get => Group.Updates;
+        private set => Group.Updates = value;
+    }
+
+    /// <summary>True for an iteration with several shards, each of which needs its own child to train.</summary>
+    public bool IsSharded => Definition.IsIteration && Config.DataShards > 1;
+
+    /// <summary>True if <see cref="FetchFiles"/> needs no child.</summary>
+    public bool HasFiles => _files is not null;
+
+    public StepFingerprint Fingerprint => new(Definition, Config.Step!.IsExact ? Probe.Proof : null);
 
     /// <summary>Number of completed steps.</summary>
     public int Step => (int)(Updates / PythonStepFields.MaxUpdates);
@@ -143,6 +165,8 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>True if the schedule has an audit before the next update.</summary>
     public bool IsAuditDue => _isAudited && Next == 0 && Schedule.IsAudited(Step, Batches.StepsPerEpoch);
+
+    private ShardGroup Group => Python.Group;
 
     private bool IsLast => Step >= Config.Steps;
 
@@ -173,15 +197,20 @@ internal sealed class PythonState : IDisposable
     /// <summary>Returns those of a loaded checkpoint's frozen tensors that have replaced other values from the step's code.</summary>
     public List<string> ListOverwritten(PythonStepOutline loaded)
     {
-        var listed = EnsureSaved().Listed;
-        return
-        [
-            .. listed.Weights.Select(tensor => tensor.Name).Intersect(loaded.Frozen.Keys).Except(listed.Frozen.Keys),
-        ];
+        Assemble();
+        return Group.Broadcast(() =>
+        {
+            var listed = EnsureSaved().Listed;
+            return listed
+                .Weights.Select(tensor => tensor.Name)
+                .Intersect(loaded.Frozen.Keys)
+                .Except(listed.Frozen.Keys)
+                .ToList();
+        })!;
     }
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
-    public IReadOnlyList<string> ListNonFinite() => _listed?.NonFinite ?? Inspect().NonFinite;
+    public IReadOnlyList<string> ListNonFinite() => _inspected?.NonFinite ?? _listed?.NonFinite ?? Inspect().NonFinite;
 
     /// <inheritdoc cref="Replica.ComputeChecksum"/>
     /// <remarks>The hash gives the child's text a fixed length.</remarks>
@@ -201,42 +230,38 @@ internal sealed class PythonState : IDisposable
     public T LendFiles<T>(Func<T> use, CancellationToken abort)
     {
         using var loan = Python.Borrow(abort);
-        if (!_sharesCopies)
-        {
-            return use();
-        }
-
-        var files = EnsureSaved().Files;
-        Python.Child.Call(
-            new StateRole.LendCopy(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries)
-        );
-        try
-        {
-            return use();
-        }
-        finally
-        {
-            if (!Python.Child.HasFailed)
-            {
-                Python.Child.Call(new StateRole.ReleaseCopy());
-            }
-        }
+        return _sharesCopies ? Lend(EnsureSaved().Files, [Python.Child], use) : use();
     }
 
-    /// <summary>Returns a hash of what all workers of the trial must have in common.</summary>
-    public byte[] ComputeFingerprint()
+    /// <summary>Gives rank 0 the files of an iteration's shards, so that it can save, measure and hand on the state alone.</summary>
+    public void Assemble()
     {
-        var bits = Config.Step!.IsExact ? new { Definition.Rows, Probe.Proof } : null;
-        return SHA256.HashData(
-            JsonSerializer.SerializeToUtf8Bytes(
-                new
-                {
-                    Definition.Updates,
-                    Definition.Rows?.Count,
-                    bits,
-                }
-            )
-        );
+        if (Group.Seat is null || _isAssembled)
+        {
+            return;
+        }
+
+        using var loan = Python.Borrow(CancellationToken.None);
+        Inspect();
+        Group.CallAll(new StateRole.GatherShards());
+        _isAssembled = true;
+        if (Group.Leads)
+        {
+            EnsureSaved();
+        }
+
+        // A rank that left earlier might cut off its last messages to rank 0.
+        Group.Gather("assembled");
+    }
+
+    /// <summary>Does what rank 0 couldn't do alone for a checkpoint of an iteration's shards.</summary>
+    public void PrepareCheckpoint()
+    {
+        Assemble();
+        if (Group.Seat is not null && _isAudited)
+        {
+            _proof ??= Prove(IsLast);
+        }
     }
 
     /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
@@ -265,19 +290,32 @@ internal sealed class PythonState : IDisposable
         }
 
         var plan = Schedule.PlanRehearsal(Step, IsLast);
-        var request = new ChecksRole.Audit(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0), mayTrain);
         using var loan = Python.Borrow(abort);
         ReadPendingRecords();
-        var result = Rehearse(request);
-        Python.Note(result.Carried);
-        if (result.Failure is { } failure)
+        var results = Rehearse(shard => new ChecksRole.Audit(
+            plan.Updates,
+            plan.Decays,
+            Batches.Get(plan.Step, shard),
+            mayTrain
+        ));
+        Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
+        if (Array.FindIndex(results, result => result.Failure is not null) is >= 0 and var failed)
         {
             HasFailedAudit = true;
-            throw new ChildException(ChildFault.Refused, ChildException.Shorten(failure)) { IsFailedAudit = true };
+            Assemble();
+            var refusal = new ChildException(ChildFault.Refused, ChildException.Shorten(results[failed].Failure!))
+            {
+                IsFailedAudit = true,
+            };
+            throw IsSharded ? refusal.InShard(failed) : refusal;
         }
 
-        _proof = result.Proof ?? throw Python.Child.Reject("its audit has neither a proof nor a failure");
-        if (result.Records is not { } records)
+        _proof = StateProof.Combine([
+            .. results.Select(result =>
+                result.Proof ?? throw Python.Child.Reject("its audit has neither a proof nor a failure")
+            ),
+        ]);
+        if (results[0].Records is not { } records)
         {
             return;
         }
@@ -295,15 +333,17 @@ internal sealed class PythonState : IDisposable
     public StateProof Prove(bool isLast)
     {
         var plan = Schedule.PlanRehearsal(Step, isLast);
-        var request = new ChecksRole.Prove(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard: 0));
-        return Rehearse(request);
+        return StateProof.Combine(
+            Rehearse(shard => new ChecksRole.Prove(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard)))
+        );
     }
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
     /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
     public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
     {
-        var proof = proves && Config.Step!.IsExact && !HasFailedAudit ? _proof ?? Prove(IsLast) : _proof;
+        var canProve = Config.Step!.IsExact && !HasFailedAudit && !IsSharded;
+        var proof = proves && canProve ? _proof ?? Prove(IsLast) : _proof;
         var (files, listed) = EnsureSaved();
         var outline = new PythonStepOutline(
             listed.Frozen,
@@ -330,8 +370,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>Replaces the state with verified files, and takes them over.</summary>
     public void Load(StateFiles files, long updates, TrainingHistory history)
     {
-        SetProgress(updates, history);
-        _files = Copies.Add(files.Sha256(updates), files);
+        TakeFiles(files, updates, history);
         using var loan = Python.Borrow(CancellationToken.None);
         var request = new StateRole.Load(
             files.Weights.File.Handle,
@@ -339,7 +378,21 @@ internal sealed class PythonState : IDisposable
             files.Entries,
             history.Timeline.Starts
         );
-        Python.Child.Call(request);
+        Group.CallEach(request);
+    }
+
+    /// <summary>Like <see cref="Load"/>, but ends the children. The files wait for those of the next run.</summary>
+    public void Store(StateFiles files, long updates, TrainingHistory history)
+    {
+        EndChildren();
+        TakeFiles(files, updates, history);
+    }
+
+    /// <summary>Frees the device. The files stay, if there are any.</summary>
+    public void EndChildren()
+    {
+        IsInitial = false;
+        Group.Dispose();
     }
 
     /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
@@ -368,7 +421,7 @@ internal sealed class PythonState : IDisposable
             step,
             taken
         );
-        var started = Python.Child.Call(request);
+        var started = Group.CallAll(_ => request)[0];
         return new(
             [.. Definition.OwnOptimizers.Intersect(started.Restarted)],
             [.. started.NewState.Select(ChildFinding.Clean)],
@@ -419,7 +472,7 @@ internal sealed class PythonState : IDisposable
             )
         );
         var weights = Python.Settings.ListLossWeights();
-        Python.Child.Call(
+        Group.CallEach(
             new SetupRole.Configure(
                 Sums.File.Handle,
                 Batches.File.Handle,
@@ -432,14 +485,51 @@ internal sealed class PythonState : IDisposable
         );
     }
 
-    private T Rehearse<T>(ChildRequest<T> request)
-        where T : class => LendFiles(() => Python.Child.Call(request), CancellationToken.None);
+    /// <summary>Returns the answer of each shard of an iteration, or that of shard 0 for updates.</summary>
+    private T[] Rehearse<T>(Func<int, ChildRequest<T>> requestOf)
+        where T : class
+    {
+        if (Group.Seat is null || !_sharesCopies)
+        {
+            return LendFiles(() => Group.CallAll(requestOf), CancellationToken.None);
+        }
+
+        using var loan = Python.Borrow(CancellationToken.None);
+        using var shared = Copies.Get($"shared {Inspect().Checksum}", DownloadShared, _ => { }, CancellationToken.None);
+        return Lend(shared, Group.Children, () => Group.CallAll(requestOf));
+
+        StateFiles DownloadShared()
+        {
+            var listed = Python.Child.Call(new StateRole.ListSharedState());
+            return Download(listed.Weights, listed.Optimizer);
+        }
+    }
+
+    private T Lend<T>(StateFiles files, IReadOnlyList<PythonChild> children, Func<T> use)
+    {
+        foreach (var child in children)
+        {
+            child.Call(new StateRole.LendCopy(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries));
+        }
+
+        try
+        {
+            return use();
+        }
+        finally
+        {
+            foreach (var child in children.Where(child => !child.HasFailed && !Group.HasEnded))
+            {
+                child.Call(new StateRole.ReleaseCopy());
+            }
+        }
+    }
 
     /// <summary>Checks that the first copies fit, and lends the child its <see cref="ListedOriginals"/>. Returns their size.</summary>
     private long PrepareCopies(CancellationToken cancel)
     {
-        var listed = Python.Child.Call(new ChecksRole.ListOriginals());
-        using var empty = CreateFile(listed.Tensors);
+        var originals = Group.Children.Select(child => child.Call(new ChecksRole.ListOriginals())).ToList();
+        using var empty = CreateFile(originals[0].Tensors);
         var initial = Python.Child.Call(new StateRole.ListState());
         Python.Child.Call(new StateRole.ReleaseCopy());
         var memory = MeasureMemory(initial.Weights, initial.Optimizer, empty.Bytes);
@@ -449,16 +539,27 @@ internal sealed class PythonState : IDisposable
             Copies.NoteSmallModule();
         }
 
-        return Own(Copies.Get(listed.Checksum, Download, file => Lend(file, isEmpty: false), cancel)).Bytes;
-
-        TensorFile Download()
+        foreach (var (child, listed) in Group.Children.Zip(originals))
         {
-            Lend(empty, isEmpty: true);
+            LendOriginals(child, listed, cancel);
+        }
+
+        return empty.Bytes;
+    }
+
+    private void LendOriginals(PythonChild child, ListedOriginals listed, CancellationToken cancel)
+    {
+        Own(Copies.Get(listed.Checksum, Fill, file => Send(file, isEmpty: false), cancel));
+
+        TensorFile Fill()
+        {
+            using var empty = CreateFile(listed.Tensors);
+            Send(empty, isEmpty: true);
             return empty.Share();
         }
 
-        void Lend(TensorFile file, bool isEmpty) =>
-            Python.Child.Call(new ChecksRole.LendOriginals(file.File.Handle, file.Entries, isEmpty));
+        void Send(TensorFile file, bool isEmpty) =>
+            child.Call(new ChecksRole.LendOriginals(file.File.Handle, file.Entries, isEmpty));
     }
 
     /// <exception cref="ChildException">A checkpoint can't hold these tensors.</exception>
@@ -492,7 +593,11 @@ internal sealed class PythonState : IDisposable
         if (_inspected is null)
         {
             using var loan = Python.Borrow(CancellationToken.None);
-            _inspected = Python.Child.Call(new StateRole.InspectState());
+            var shards = Group.CallAll(_ => new StateRole.InspectState());
+            var ofOthers = shards.SelectMany(
+                (own, shard) => own.NonFinite.Except(shards[0].NonFinite).Select(name => $"{name} of shard {shard}")
+            );
+            _inspected = shards[0] with { NonFinite = [.. shards[0].NonFinite, .. ofOthers] };
         }
 
         return _inspected;
@@ -501,6 +606,12 @@ internal sealed class PythonState : IDisposable
     /// <summary>Returns the files that the child would write now, and its list of them. Copies them from the child, unless that's done.</summary>
     private (StateFiles Files, ListedState Listed) EnsureSaved()
     {
+        if (_listed is null && Group.HasEnded)
+        {
+            throw new InvalidOperationException("No shard has taken up this state yet.");
+        }
+
+        Assemble();
         if (_listed is not null)
         {
             return (_files!, _listed);
@@ -518,23 +629,26 @@ internal sealed class PythonState : IDisposable
         {
             _files?.Dispose();
             _files = null;
-            _files = key is null ? Download() : Copies.Get(key, Download, Release, CancellationToken.None);
+            _files = key is null ? DownloadListed() : Copies.Get(key, DownloadListed, Release, CancellationToken.None);
         }
 
         _listed = listed;
         return (_files, listed);
 
-        StateFiles Download()
-        {
-            Copies.WaitForWrites();
-            using var files = StateFiles.Create(() => CreateFile(listed.Weights), () => CreateFile(listed.Optimizer));
-            Python.Child.Call(
-                new StateRole.WriteState(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries)
-            );
-            return files.Share();
-        }
+        StateFiles DownloadListed() => Download(listed.Weights, listed.Optimizer);
 
         void Release(StateFiles _) => Python.Child.Call(new StateRole.ReleaseCopy());
+    }
+
+    /// <summary>Copies the tensors that the first child has just listed.</summary>
+    private StateFiles Download(IReadOnlyList<TensorForm> weights, IReadOnlyList<TensorForm> optimizer)
+    {
+        Copies.WaitForWrites();
+        using var files = StateFiles.Create(() => CreateFile(weights), () => CreateFile(optimizer));
+        Python.Child.Call(
+            new StateRole.WriteState(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries)
+        );
+        return files.Share();
     }
 
     /// <summary>Returns true if the child would write these files. After changes to its code, it may save other tensors than it has loaded.</summary>
@@ -567,6 +681,12 @@ internal sealed class PythonState : IDisposable
         _pending.Clear();
     }
 
+    private void TakeFiles(StateFiles files, long updates, TrainingHistory history)
+    {
+        SetProgress(updates, history);
+        _files = Copies.Add(files.Sha256(updates), files);
+    }
+
     private void SetProgress(long updates, TrainingHistory history)
     {
         Forget();
@@ -590,5 +710,6 @@ internal sealed class PythonState : IDisposable
         _files = null;
         _listed = null;
         _inspected = null;
+        _isAssembled = false;
     }
 }

@@ -18,16 +18,19 @@ internal sealed class PythonStep : IDisposable
     /// <summary>The child's bundle, which has the weights of an instance. It stays open for other workers. Null for a <see cref="CheckedStep"/>.</summary>
     private SharedFile? _bundle;
 
-    public PythonStep(PythonChild child, ChildHost host, PythonStepDefinition definition, PythonStepSettings settings)
+    public PythonStep(ShardGroup group, ChildHost host, PythonStepDefinition definition, PythonStepSettings settings)
     {
         _host = host;
-        Child = child;
+        Group = group;
         Definition = definition;
         Settings = settings;
     }
 
-    /// <summary>The child. If several threads use the step, each must <see cref="Borrow"/> it first.</summary>
-    public PythonChild Child { get; }
+    /// <summary>The children. If several threads use the step, each must <see cref="Borrow"/> it first.</summary>
+    public ShardGroup Group { get; }
+
+    /// <summary>The first child, which answers all that needs no other shard.</summary>
+    public PythonChild Child => Group.Children[0];
 
     public PythonStepDefinition Definition { get; }
 
@@ -41,34 +44,72 @@ internal sealed class PythonStep : IDisposable
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step.</exception>
     /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
-    public static PythonStep Open(TrainingConfig config, ChildHost host, bool loadsData, CancellationToken cancel)
+    public static PythonStep Open(TrainingConfig config, ChildHost host, bool loadsData, CancellationToken cancel) =>
+        StartAlone(config, seat => Open(config, host, seat, loadsData, cancel));
+
+    /// <summary>Runs something with shard 0 alone. If the user's code needs the real results of its collectives, runs it with all shards on this device.</summary>
+    public static T StartAlone<T>(TrainingConfig config, Func<ShardSeat?, T> start)
+    {
+        try
+        {
+            return start(null);
+        }
+        catch (ChildException alone) when (alone.NeedsShards)
+        {
+            try
+            {
+                return start(new(config.DataShards, Communicator: null));
+            }
+            catch (ChildException e) when (e.Fault == ChildFault.Shortage)
+            {
+                throw new ChildException(
+                    alone.Fault,
+                    $"shard 0, checked alone with copies of itself for the others: {alone.Message}",
+                    e
+                );
+            }
+        }
+    }
+
+    /// <inheritdoc cref="Open(TrainingConfig, ChildHost, bool, CancellationToken)"/>
+    /// <remarks>With a seat, each of its shards gets a child, and all ranks must make this call.</remarks>
+    public static PythonStep Open(
+        TrainingConfig config,
+        ChildHost host,
+        ShardSeat? seat,
+        bool loadsData,
+        CancellationToken cancel
+    )
     {
         var copies = host.Copies ?? new();
-        using var turn = copies.BeginConstruction(cancel);
-        var child = PythonChild.Start(host, cancel);
+        using var turn = seat is null ? copies.BeginConstruction(cancel) : null; // shards wait for each other
+        var group = seat is null ? new ShardGroup(PythonChild.Start(host, cancel)) : new ShardGroup(seat, host, cancel);
         SharedFile? bundle = null;
         try
         {
-            using var onCancel = cancel.Register(child.Kill);
+            using var onCancel = cancel.Register(group.Kill);
             using var stored = StoredFile.OpenRead(config.Step!.File);
             bundle = copies.Get(config.Step.File, () => SharedFile.CopyFrom(stored, stored.Length), _ => { }, cancel);
             var known = SweepReads.Read(config.Step.Sweep);
-            child.Call(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
+            group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
+            group.Join();
             int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
-            var definition = child.Call(CreateRequest(config, bundle.Handle, host.Device, loaders));
-            if (known.FindRefusal(ListReads(child)) is { } refusal)
+            var definitions = group.CallAll(_ => CreateRequest(config, bundle.Handle, host.Device, loaders));
+            var definition = definitions[0];
+            new PythonStepFit(definition).CheckShards(definitions, config.Step.IsExact);
+            if (known.FindRefusal([.. group.Children.SelectMany(ListReads)]) is { } refusal)
             {
                 throw ChildException.Missing(refusal);
             }
 
-            return new(child, host, definition, new PythonStepFit(definition).ReadSettings(config))
+            return new(group, host, definition, new PythonStepFit(definition).ReadSettings(config))
             {
                 _bundle = bundle,
             };
         }
         catch
         {
-            child.Dispose();
+            group.Dispose();
             bundle?.Dispose();
             cancel.ThrowIfCancellationRequested();
             throw;
@@ -140,7 +181,7 @@ internal sealed class PythonStep : IDisposable
 
     public void Dispose()
     {
-        Child.Dispose();
+        Group.Dispose();
         _bundle?.Dispose();
         _next.Dispose();
         _user.Dispose();

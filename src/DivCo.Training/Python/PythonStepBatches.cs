@@ -47,7 +47,7 @@ internal abstract class PythonStepBatches : IDisposable
     public IReadOnlyList<DatasetBatch> Prefetch(int step, IReadOnlyList<int> shards) =>
         PrefetchParts(step, [.. shards.SelectMany(ListParts)]);
 
-    /// <summary>Returns a shard's batch in which each row comes from the same position in a step of its own. It's valid until the next call.</summary>
+    /// <summary>Returns a shard's batch in which each row comes from the same position in a step of its own. It's valid until the next call for that shard.</summary>
     /// <param name="step">The step whose rows are replaced.</param>
     /// <param name="steps">For each row of the shard, the number of steps that were complete before it was drawn.</param>
     public List<TrainingBatch> Mix(int step, int shard, int[] steps)
@@ -115,7 +115,7 @@ internal abstract class PythonStepBatches : IDisposable
 
         protected override ServedBatch MixPart(int step, int part, IReadOnlyList<int> steps)
         {
-            var place = (2 * _config.MicroBatches) + (part % _config.Accumulation);
+            var place = (2 * _config.MicroBatches) + part;
 
             // Only the reader's thread may read. This job must not fail, because a later step would get its exception.
             var mixing = new Task<ServedBatch>(() => Write(place, ReadMixed(part, steps)));

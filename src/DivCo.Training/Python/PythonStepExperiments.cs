@@ -4,7 +4,7 @@ using DivCo.Training.Diagnosis;
 namespace DivCo.Training.Python;
 
 /// <summary>The experiments on a skipped update of a user's step. The caller has borrowed the child.</summary>
-/// <remarks>The mean of finite shards is finite, so the child computes one shard at a time, and each only once.</remarks>
+/// <remarks>The mean of finite shards is finite, so the child computes one shard at a time, and each only once. Those of an iteration need each other.</remarks>
 internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate skip, Deadline deadline)
     : SkipExperiments(skip, state.KnownSkips, state.Config, deadline)
 {
@@ -46,17 +46,44 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         return finding;
     }
 
+    /// <summary>Runs an action on rank 0, while the other ranks compute their shards of its experiments.</summary>
+    public static void RunTogether(PythonState state, Action examine)
+    {
+        var group = state.Python.Group;
+        if (group.Leads)
+        {
+            examine();
+            if (!group.HasEnded)
+            {
+                group.Broadcast<Experiment>(() => null);
+            }
+
+            return;
+        }
+
+        while (group.Broadcast<Experiment>(() => null) is { } experiment)
+        {
+            group.CallAll(shard => experiment.CreateRequest(state, shard));
+        }
+    }
+
     protected override bool IsDue(int step) =>
         state.Definition.Updates.Any(update => update.Name == _update && update.IsDue(step - 1));
 
     protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
     {
-        foreach (var (shard, own) in Split(sources).Index().OrderBy(one => one.Index != _suspect))
+        var experiment = new Experiment(Skip.Step, step, _update, [.. Split(sources)], redraw);
+        if (state.IsSharded)
+        {
+            return Compute(experiment, _suspect) is not null;
+        }
+
+        foreach (var (shard, own) in experiment.Sources.Index().OrderBy(one => one.Index != _suspect))
         {
             var key = $"{step} {redraw} {shard} {string.Join(' ', own)}";
             if (!_outcomes.TryGetValue(key, out var fails))
             {
-                _outcomes[key] = fails = Compute(step, shard, own, redraw, traces: false) is not null;
+                _outcomes[key] = fails = Compute(experiment, shard) is not null;
             }
 
             if (fails)
@@ -69,12 +96,15 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         return false;
     }
 
-    protected override Fault Trace() =>
-        Compute(Skip.Step, _suspect, [.. Enumerable.Repeat(Skip.Step, CountRows(_suspect))], redraw: 0, traces: true)
-            ?.ToFault()
-        ?? throw new ExaminationException(
-            "the result is finite if the operators run one by one, without torch.compile"
-        );
+    protected override Fault Trace()
+    {
+        var own = Split([.. Enumerable.Repeat(Skip.Step, Rows)]);
+        var experiment = new Experiment(Skip.Step, Skip.Step, _update, [.. own], Redraw: 0, Deadline.Left.TotalSeconds);
+        return Compute(experiment, _suspect)
+            ?? throw new ExaminationException(
+                "the result is finite if the operators run one by one, without torch.compile"
+            );
+    }
 
     private int CountRows(int shard) => state.Batches.CountRows(Skip.Step - 1, shard);
 
@@ -88,19 +118,42 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         }
     }
 
-    private ChildFinding? Compute(int step, int shard, int[] sources, int redraw, bool traces)
+    /// <summary>Computes one shard of an update, or all shards of an iteration. Returns null if the result is finite.</summary>
+    private Fault? Compute(Experiment experiment, int shard)
     {
         Deadline.Check();
-        var mixed = state.Batches.Mix(Skip.Step - 1, shard, [.. sources.Select(source => source - 1)]);
-
-        // A Dataset's own transforms are random too, such as a dropout of words.
-        var batch = mixed.ConvertAll(part =>
-            part is DatasetBatch rows ? rows with { Draws = [.. rows.Draws.Select(draw => draw + redraw)] } : part
-        );
-        double? seconds = traces ? Deadline.Left.TotalSeconds : null;
-        var answer = state.Python.Child.Call(new ChecksRole.Examine(step - 1, _update, shard, batch, redraw, seconds));
+        var group = state.Python.Group;
+        group.Broadcast(() => experiment);
+        var answers = group.CallAll(own => experiment.CreateRequest(state, state.IsSharded ? own : shard));
+        var (first, answer) = answers
+            .Index()
+            .MinBy(one => (one.Item is { Fault: null, Obstacle: null }, one.Item.FiniteCalls));
         return answer.Obstacle is { } obstacle
             ? throw new ExaminationException(ChildFinding.Clean(obstacle))
-            : answer.Fault;
+            : answer.Fault?.ToFault(state.IsSharded ? first : null);
+    }
+
+    /// <param name="Skipped">The step whose rows are replaced.</param>
+    /// <param name="Sources">For each row of each shard, the step from which it comes.</param>
+    /// <param name="Seconds">The time limit for tracing the NaN. Null to leave that out.</param>
+    private sealed record Experiment(
+        int Skipped,
+        int Step,
+        string Update,
+        int[][] Sources,
+        int Redraw,
+        double? Seconds = null
+    )
+    {
+        public ChecksRole.Examine CreateRequest(PythonState state, int shard)
+        {
+            var mixed = state.Batches.Mix(Skipped - 1, shard, [.. Sources[shard].Select(source => source - 1)]);
+
+            // A Dataset's own transforms are random too, such as a dropout of words.
+            var batch = mixed.ConvertAll(part =>
+                part is DatasetBatch rows ? rows with { Draws = [.. rows.Draws.Select(draw => draw + Redraw)] } : part
+            );
+            return new(Step - 1, Update, shard, batch, Redraw, Seconds);
+        }
     }
 }

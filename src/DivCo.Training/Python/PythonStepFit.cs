@@ -61,6 +61,28 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
         );
     }
 
+    /// <summary>Checks that all shards of an iteration have the data and the networks of this one, which is shard 0.</summary>
+    /// <inheritdoc cref="ReadSettings" path="/exception"/>
+    public void CheckShards(IEnumerable<PythonStepDefinition> shards, bool isExact)
+    {
+        foreach (var (shard, other) in shards.Index())
+        {
+            if (isExact ? other.Rows != step.Rows : other.Rows?.Count != step.Rows?.Count)
+            {
+                throw new TrainingConfigException(
+                    $"trial.step: shard {shard} has other rows than shard 0. divco deals out the batches, so give all shards the whole Dataset, without a DistributedSampler."
+                );
+            }
+
+            if (!other.ListNetworks().SequenceEqual(step.ListNetworks()))
+            {
+                throw new TrainingConfigException(
+                    $"trial.step: shard {shard} trains other networks than shard 0; create the same optimizers in all shards."
+                );
+            }
+        }
+    }
+
     public static Value ToValue(JsonElement json) =>
         json.ValueKind == JsonValueKind.Number && json.TryGetDouble(out var number)
             ? Value.ForNumber(number)
@@ -86,10 +108,11 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
             {
                 null => null,
                 "bf16" or "fp16" when path == "precision" => "use torch.autocast in it, with a GradScaler for fp16",
+                _ when path == "gradient_accumulation" && trial.GradientAccumulation > 1 =>
+                    "split the batch in it, and call all but the last backward() inside divco.no_sync()",
                 _ when path.StartsWith("loss_weights.", StringComparison.Ordinal) => argument,
                 _ when !OptimizerFields.Contains(path) => null,
-                _ when name == "max_grad_norm" =>
-                    "call clip_grad_norm_ in it, or write @divco.iteration(max_grad_norm=...)",
+                _ when name == "max_grad_norm" => "call clip_grad_norm_ in it",
                 _ when name == "ema_decay" => "keep an average in it, such as torch.optim.swa_utils.AveragedModel",
                 _ => argument,
             };

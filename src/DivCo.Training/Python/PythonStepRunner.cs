@@ -34,7 +34,7 @@ internal sealed class PythonStepRunner : IStepRunner
         _state = state;
         _communicator = communicator;
         _settings = settings;
-        _messages = new(state, communicator);
+        _messages = new(communicator, () => state.Updates);
         _direct = new(state, communicator, _messages, settings);
         _mayAdvise = settings.Advises && communicator.Rank == 0;
         var range = ShardRanges.For(state.Config.DataShards, communicator.Size, communicator.Rank);
@@ -89,30 +89,9 @@ internal sealed class PythonStepRunner : IStepRunner
         }
 
         _hasBegun = true;
-        CompareWorkers();
+        _state.Fingerprint.Compare(_communicator, _messages);
         using var loan = _state.Python.Borrow(abort);
         _direct.Open();
-    }
-
-    /// <summary>Checks that all ranks have created the same step, and compute the same bits with it.</summary>
-    private void CompareWorkers()
-    {
-        if (_communicator.Size == 1)
-        {
-            return;
-        }
-
-        var own = _state.ComputeFingerprint();
-        var all = _messages.Gather(own);
-        if (_communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)
-        {
-            throw new ChildException(
-                ChildFault.Refused,
-                $"{string.Join(", ", others)} and {_communicator.Device} compute different bits from the step's initial weights and first rows. "
-                    + $"Give all workers the same files and libraries ({_communicator.Device} has {_state.Definition.DescribeVersions()}), "
-                    + "draw initial weights from PyTorch's generator, and let nothing choose kernels by the clock, as triton.autotune does"
-            );
-        }
     }
 
     /// <returns>True if rank 0 wants all ranks to stop after this step.</returns>
@@ -129,7 +108,7 @@ internal sealed class PythonStepRunner : IStepRunner
         // 1. Compute this rank's shards.
         SumOrder[] nodes = _shares ? [.. _nodes.Select(PythonStepSums.ToPairs)] : [PythonStepSums.Join(_nodes)];
         var own = Child.Call(new TrainingRole.Compute(step, update.Name, nodes, batches, later, _shares));
-        _loaderWait += TimeSpan.FromSeconds(own.DataSeconds is > 0 and < 1e9 ? own.DataSeconds : 0);
+        _loaderWait += own.ReadDataWait();
 
         // 2. Exchange the results with the other ranks.
         var stop = _communicator.Rank == 0 && stopRequested();

@@ -4,11 +4,13 @@ using System.Text.Json.Serialization;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
+using DivCo.Training.Children;
 
 namespace DivCo.Training.Python;
 
 /// <summary>The small messages between the ranks of a Python step. All ranks must make the same calls in the same order.</summary>
-internal sealed class RankMessages(PythonState state, Communicator communicator)
+/// <param name="readUpdates">Returns the position in the trial.</param>
+internal sealed class RankMessages(Communicator communicator, Func<long> readUpdates)
 {
     private const int MaxBytes = 16 << 20;
 
@@ -18,8 +20,6 @@ internal sealed class RankMessages(PythonState state, Communicator communicator)
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
-    private Operation _last = new(Update: -1, Number: 0);
-
     /// <summary>The bytes that each rank sends. It grows with the longest message, so that a message rarely needs a second round trip.</summary>
     private int _capacity = 1 << 10;
 
@@ -27,9 +27,9 @@ internal sealed class RankMessages(PythonState state, Communicator communicator)
     /// <param name="least">The lowest number that it may have.</param>
     public Operation Next(int least = 0)
     {
-        var free = _last.Update == state.Updates ? _last.Number + 1 : 0;
-        _last = new(state.Updates, Math.Max(free, least));
-        return _last;
+        var first = new Operation(readUpdates(), least);
+        var last = communicator.LastOperation;
+        return last < first ? first : last with { Number = last.Number + 1 };
     }
 
     /// <summary>Sends a message to all ranks, and returns the messages of all ranks.</summary>
@@ -40,7 +40,7 @@ internal sealed class RankMessages(PythonState state, Communicator communicator)
         var text = JsonSerializer.SerializeToUtf8Bytes(own, _json);
         if (text.Length > MaxBytes)
         {
-            throw state.Python.Child.Reject($"its results have {text.Length} bytes");
+            throw new ChildException(ChildFault.Crash, $"the results of the step's Python have {text.Length} bytes");
         }
 
         var records = GatherStarts(text);

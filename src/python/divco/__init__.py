@@ -40,6 +40,7 @@ __all__ = [
     "load_export",
     "log_uniform",
     "manual_seed",
+    "no_sync",
     "number",
     "run",
     "uniform",
@@ -54,6 +55,7 @@ _IMPORTED_LATER = {
     "load_data": "._client.local_worker",
     "load_export": "._client.weights",
     "manual_seed": "._client.local_worker",
+    "no_sync": ".steps",
     "number": ".steps",
     "update": ".steps",
     "write_pack": ".packs",
@@ -72,7 +74,7 @@ if typing.TYPE_CHECKING:
     from divco._client.local_worker import load_data, manual_seed
     from divco._client.weights import load_export
     from divco.packs import write_pack
-    from divco.steps import after, iteration, number, update
+    from divco.steps import after, iteration, no_sync, number, update
 else:
 
     def __getattr__(name: str) -> object:

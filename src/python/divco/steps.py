@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import operator
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from divco._core.keywords import suggest
 
 if TYPE_CHECKING:
     from torch import Tensor
 
-__all__ = ["after", "iteration", "number", "update"]
+__all__ = ["after", "iteration", "no_sync", "number", "update"]
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
@@ -21,6 +22,9 @@ trial_numbers: dict[str, float] = {}
 
 created_numbers: dict[str, float] = {}
 """The default of each `number` that this process has created."""
+
+syncs_gradients = True
+"""False inside `no_sync`."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -46,32 +50,38 @@ class After:
     update: str
 
 
-@overload
-def iteration(method: _Function, /) -> _Function: ...
-@overload
-def iteration(*, max_grad_norm: float | None = None) -> Callable[[_Function], _Function]: ...
-@suggest(clip="max_grad_norm")
-def iteration(method: Any = None, /, *, max_grad_norm: float | None = None) -> Any:
+def iteration(method: _Function, /) -> _Function:
     """Marks a method `(self, batch)` as the body of a training loop. docs/iterations.md is the guide.
 
     The method calls `zero_grad()`, `backward()` and `step()` itself. Checkpoints hold the optimizers, schedulers and
     scalers that the step has after its construction. `batch` is that of `update`. The method returns the values for
     its curves: a tensor or a number, a dictionary of those, or None.
 
-    Args:
-        max_grad_norm: Calls `clip_grad_norm_` with this norm on each optimizer's weights, right before its step.
+    Each shard runs it in a process of its own, as a rank of the default process group. A backward pass ends with the
+    shards' mean of the gradients, as in DDP.
 
     Raises:
         TypeError: It's given the name of a network.
-        ValueError: `max_grad_norm` isn't above 0.
     """
-    if method is not None and not callable(method):
+    if not callable(method):
         raise TypeError(f"divco.iteration finds its networks by itself; remove {method!r}, and write @divco.iteration")
-    _check_max_grad_norm(max_grad_norm)
-    decorate: Callable[[Any], Any] = _mark(
-        Iteration(networks=(), every=1, start=0, max_grad_norm=max_grad_norm, count=None)
-    )
-    return decorate if method is None else decorate(method)
+    return _mark(Iteration(networks=(), every=1, start=0, max_grad_norm=None, count=None))(method)
+
+
+@contextlib.contextmanager
+def no_sync() -> Iterator[None]:
+    """Leaves the gradients of a block's backward passes in their shard, like `DistributedDataParallel.no_sync`.
+
+    The next pass outside such a block averages them too. If your iteration adds up its gradients by hand, put
+    `@divco.no_sync()` on the whole method. A network in a wrapper of your own follows that wrapper instead.
+    """
+    global syncs_gradients
+    before = syncs_gradients
+    syncs_gradients = False
+    try:
+        yield
+    finally:
+        syncs_gradients = before
 
 
 @suggest(clip="max_grad_norm")

@@ -45,6 +45,7 @@ internal sealed class LocalPython : LocalRuntime
                 Gpu = gpu?.Id,
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, devices: 1),
                 Recording = recording,
+                HasAllShards = true,
                 Kill = cancel,
             };
             return new PythonReplica(config, dataset, host, cancel);

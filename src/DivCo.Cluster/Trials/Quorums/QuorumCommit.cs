@@ -28,7 +28,7 @@ public sealed record QuorumCommit(uint Epoch, long Updates, string Sha256)
 
     /// <summary>Returns true if states after the same update differ, although they must not. Null stands for a worker without a state.</summary>
     public static bool Disagree(IEnumerable<QuorumCommit?> commits) =>
-        commits.Where(commit => commit?.MayDiffer != true).DistinctBy(commit => commit?.Sha256).Count() > 1;
+        commits.Where(commit => commit is { MayDiffer: false }).DistinctBy(commit => commit?.Sha256).Count() > 1;
 
     /// <summary>
     /// Returns true if this state is newer than the other one. A state of a later quorum epoch is always newer, regardless of the number of updates.

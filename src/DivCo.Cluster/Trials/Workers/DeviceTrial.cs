@@ -77,6 +77,8 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>Null until an action needs it, and after a failure.</summary>
     protected TReplica? Replica { get; private set; }
 
+    protected override bool HasWholeState => Replica?.HasWholeState != false;
+
     protected LocalDevice Owner => owner;
 
     protected ServerOptions Options => options;
@@ -166,7 +168,7 @@ internal abstract class DeviceTrial<TReplica>(
 
         // The members of a population start from checkpoints that were just compared.
         var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : MayBePretrained;
-        var isInexact = Replica!.IsInexact;
+        var replica = Replica!;
         var run = CreateRun(communicator) with
         {
             Report = report =>
@@ -188,8 +190,9 @@ internal abstract class DeviceTrial<TReplica>(
                 reports.EnqueueSkips(_skips.Where(skip.Equals));
             },
             CheckpointWritten = checkpoint =>
-                reports.EnqueueCheckpoint(isInexact ? MarkIfKept(checkpoint) : checkpoint),
+                reports.EnqueueCheckpoint(replica.IsInexact ? MarkIfKept(checkpoint) : checkpoint),
             StopRequested = stopRequested,
+            Halt = Halt,
         };
         _roomMeasuredAt = null;
         if (communicator.Rank == 0)
@@ -438,7 +441,7 @@ internal abstract class DeviceTrial<TReplica>(
         {
             StartFromSource(replica);
         }
-        else if (source.Checkpoint is null && replica.Updates > 0)
+        else if (source.Checkpoint is null && (replica.Updates > 0 || !replica.HasWholeState))
         {
             replica.Reset();
         }

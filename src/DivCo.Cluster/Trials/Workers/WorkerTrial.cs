@@ -65,6 +65,12 @@ internal abstract class WorkerTrial(
     /// <summary>Null if the trial computes in this process.</summary>
     public virtual ChildMonitor? Children => null;
 
+    /// <inheritdoc cref="Replica.HasWholeState"/>
+    protected virtual bool HasWholeState => true;
+
+    /// <summary>That of the current or last training.</summary>
+    protected HaltGate? Halt { get; private set; }
+
     protected OutputGate Output { get; } = new();
 
     /// <summary>The last update in the worker's state when its last action ended. Null if the worker has no state.</summary>
@@ -163,8 +169,14 @@ internal abstract class WorkerTrial(
         (QuorumExit.Failed, failure.Message);
 
     /// <summary>Updates <see cref="Held"/> and returns it. Updates since the previous call belong to the current quorum epoch.</summary>
-    protected QuorumCommit? GetLastCommit() =>
-        Held =
+    protected QuorumCommit? GetLastCommit()
+    {
+        if (!HasWholeState)
+        {
+            Held = null;
+        }
+
+        return Held =
             Held is { } before && before.Updates != Updates
                 ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256())
                 {
@@ -172,6 +184,7 @@ internal abstract class WorkerTrial(
                     MayDiffer = IsInexact,
                 }
                 : Held;
+    }
 
     /// <summary>Runs an action, and handles the exceptions after which the worker still has its state.</summary>
     private DeviceExit RunUntilInterrupted(
@@ -215,9 +228,10 @@ internal abstract class WorkerTrial(
             [.. assignment.Members.Select(member => member.Id)],
             [.. assignment.Members.Select(member => member.Exchange)]
         );
-        using var communicator = hub.Join(quorum, assignment.Rank, ExchangeTimeouts.Default, abort);
+        using var halt = Halt = new HaltGate(time, abort);
+        using var communicator = hub.Join(quorum, assignment.Rank, ExchangeTimeouts.Default, halt.Abort);
         using var reports = new ReportSender(Grain, ticket.TrialId, assignment.Epoch, Output, time, log);
-        var (step, stopped) = Train(communicator, reports, stopRequested, abort);
+        var (step, stopped) = Train(communicator, reports, stopRequested, halt.Abort);
         reports.Flush(abort);
         return stopped
             ? new DeviceExit(QuorumExit.Stopped, GetLastCommit(), $"stopped as requested, after step {step}")

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
@@ -73,7 +75,19 @@ internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string,
 /// <summary>The checksums of a rehearsal.</summary>
 /// <param name="Updates">That of each update's gradients and buffers, by its name.</param>
 /// <param name="State">That of the state after the step.</param>
-internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, string> Updates, string State);
+internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, string> Updates, string State)
+{
+    /// <summary>Returns one proof for those of an iteration's shards.</summary>
+    public static StateProof Combine(IReadOnlyList<StateProof> shards)
+    {
+        return shards is [var only]
+            ? only
+            : new(Hash(proof => proof.Rows), shards[0].Updates, Hash(proof => proof.State));
+
+        string Hash(Func<StateProof, string> part) =>
+            Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', shards.Select(part)))));
+    }
+}
 
 /// <param name="Proof">Null if the audit has failed. The state is intact even then.</param>
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
@@ -109,7 +123,8 @@ internal sealed record ProbeResult(
 
 /// <param name="Fault">Null if the shard is finite.</param>
 /// <param name="Obstacle">Null unless the user's code has raised an exception, or the time is up.</param>
-internal sealed record ExaminedShard(ChildFinding? Fault, string? Obstacle);
+/// <param name="FiniteCalls">Number of collectives before a shard of an iteration first sent a NaN. The one with the fewest has spoiled the others.</param>
+internal sealed record ExaminedShard(ChildFinding? Fault, string? Obstacle, int FiniteCalls);
 
 /// <param name="Fault">Null while the state is finite.</param>
 /// <param name="IsAfter">True if a method that follows the update has spoiled the state.</param>

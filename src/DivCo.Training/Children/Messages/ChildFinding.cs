@@ -20,9 +20,10 @@ internal sealed record ChildFinding(string Target, bool IsGradient, IReadOnlyLis
     public static string CleanRemark(string text) =>
         string.Concat(ChildException.Shorten(text).Select(letter => char.IsControl(letter) ? ' ' : letter));
 
-    public Fault ToFault() =>
+    /// <param name="shard">The shard of an iteration that has it. Null if there is only one.</param>
+    public Fault ToFault(int? shard) =>
         new(
-            Clean(Target),
+            shard is null ? Clean(Target) : $"{Clean(Target)} in shard {shard}",
             [.. Terms.Take(MaxTerms).Select(Clean)],
             Origin is null
                 ? null

@@ -8,9 +8,15 @@ internal sealed record Envelope(string Name, object Fields, IReadOnlyList<string
 /// <summary>The line of JSON with which a child answers.</summary>
 /// <param name="Result">Null after an error, or if the request has no result.</param>
 /// <param name="Error">Null unless the request has failed.</param>
+/// <param name="Collective">Null if the request has ended. Otherwise the child waits for one byte, and then replies again.</param>
 /// <param name="Remarks">Advice that has come up since the last reply. Each text follows the trial's name.</param>
-internal sealed record Reply<TAnswer>(TAnswer? Result, ChildError? Error, IReadOnlyList<string> Remarks)
+internal sealed record Reply<TAnswer>(
+    TAnswer? Result,
+    ChildError? Error,
+    CollectiveCall? Collective,
+    IReadOnlyList<string> Remarks
+)
     where TAnswer : class;
 
 /// <summary>The fields of a <see cref="ChildException"/>, as a child reports them.</summary>
-internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow);
+internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow, bool NeedsShards);

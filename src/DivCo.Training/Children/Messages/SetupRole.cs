@@ -21,6 +21,10 @@ internal static class SetupRole
     /// <summary>Returns the digest that each input of <see cref="Expect"/> has now, without running the bundle's code.</summary>
     public sealed record ReadAgain(SafeFileHandle BundleFile) : ChildRequest<IReadOnlyList<string>>;
 
+    /// <summary>Makes a new child one of several shards of an iteration. Its later requests may then have a <see cref="CollectiveCall"/>.</summary>
+    /// <param name="WindowFile">The file through which the bytes of collectives pass.</param>
+    public sealed record Join(SafeFileHandle WindowFile, int Shard, int Shards) : ChildRequest, IReplayed;
+
     /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
     /// <param name="Arguments">The arguments of the step's constructor.</param>
     /// <param name="Numbers">The trial's values for <c>divco.number</c>.</param>

@@ -10,6 +10,12 @@ internal static class StateRole
     /// <summary>Checks the tensors of a checkpoint, which stay on the device.</summary>
     public sealed record InspectState : ChildRequest<InspectedState>;
 
+    /// <summary>Gives shard 0 of an iteration what the others differ in, for its next <see cref="ListState"/>. It follows <see cref="InspectState"/>.</summary>
+    public sealed record GatherShards : ChildRequest;
+
+    /// <summary>Like <see cref="ListState"/>, for the tensors that are equal in all shards. It follows <see cref="InspectState"/>.</summary>
+    public sealed record ListSharedState : ChildRequest<SharedState>;
+
     /// <summary>Describes the tensors of a checkpoint. <see cref="WriteState"/> or <see cref="ReleaseCopy"/> must follow.</summary>
     public sealed record ListState : ChildRequest<ListedState>;
 
@@ -67,6 +73,8 @@ internal sealed record StartedState(
 
 /// <summary>The tensors in the two files of a checkpoint.</summary>
 internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);
+
+internal sealed record SharedState(IReadOnlyList<TensorForm> Weights, IReadOnlyList<TensorForm> Optimizer);
 
 internal sealed record ComparedState(bool IsEqual);
 

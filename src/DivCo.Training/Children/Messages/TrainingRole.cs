@@ -64,7 +64,10 @@ internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList
 /// <param name="Losses">The losses of each micro-batch. Null if the child keeps them.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>
 /// <param name="ChangedBytes">Length of the changes that the child has left at the start of <see cref="SetupRole.Configure.ChangesFile"/>.</param>
-internal sealed record ShardResults(int[] Unreached, List<ShardLosses>? Losses, double DataSeconds, long ChangedBytes);
+internal sealed record ShardResults(int[] Unreached, List<ShardLosses>? Losses, double DataSeconds, long ChangedBytes)
+{
+    public TimeSpan ReadDataWait() => TimeSpan.FromSeconds(DataSeconds is > 0 and < 1e9 ? DataSeconds : 0);
+}
 
 /// <param name="Curves">The loss and the terms of one micro-batch, by the names of their curves.</param>
 /// <param name="Count">The number of things, such as tokens, that they are the means of. 1 unless the update states it.</param>
@@ -89,7 +92,7 @@ internal sealed record ChildRecord(
     double? LossScale
 )
 {
-    /// <summary>Null unless an iteration has run as it's written. Then only these steps can be skipped, each by itself.</summary>
+    /// <summary>Null unless the update is an iteration. Then only these steps can be skipped, each by itself.</summary>
     public IReadOnlyList<OptimizerStep>? OptimizerSteps { get; init; }
 }
 

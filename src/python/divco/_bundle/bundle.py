@@ -105,7 +105,7 @@ class Bundle:
             yield
 
     def create(
-        self, arguments: Mapping[str, Any], device: str = "cpu", overrule: Callable[[], None] = lambda: None
+        self, arguments: Mapping[str, Any], device: str = "cpu", prepare: Callable[[object], None] = lambda _: None
     ) -> nn.Module:
         """Imports or unpickles the step, and returns it. A class or a function is called with `arguments`.
 
@@ -113,7 +113,8 @@ class Bundle:
 
         Args:
             device: Gets what the caller had on a GPU.
-            overrule: Runs before the constructor, when PyTorch has the switches of the caller and of the step's file.
+            prepare: Gets the class, the function or the instance. It runs before the constructor, when PyTorch has the
+                switches of the caller and of the step's file.
 
         Raises StepError if the arguments don't fit, and any exception of the user's code.
         """
@@ -133,7 +134,7 @@ class Bundle:
                 here = describe_variables(self._contents["modules"], set(packed["names"]))
                 self._warnings = compare_variables(packed["values"], here)
             self._switches = switches.read()  # a second call imports nothing
-            overrule()
+            prepare(target)
             return construct(target, arguments, self.name)
 
     def load_definitions(self) -> dict[str, object]:

@@ -78,7 +78,7 @@ def run_child(socket: int) -> None:
         from divco._core.placement import ignore_gpu_numbers, keep_visible_gpus
 
         ignore_gpu_numbers()
-        worker = create_worker()
+        worker = create_worker(functools.partial(channel.announce, connection))
         with keep_visible_gpus(report_ignored_gpus):
             channel.serve(connection, worker, worker.explain)
 

@@ -4,14 +4,16 @@ Only `apply`, `load` and `start_from` change the state. After an error, the serv
 """
 
 import dataclasses
+import functools
 import os
+from collections.abc import Callable
 from typing import Any
 
 import torch
 from torch import Tensor
 
 from divco._bundle import bundle
-from divco._child.checks import process_group
+from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.observing import describe_rows
@@ -27,21 +29,24 @@ from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
 from divco._child.training import construction
-from divco._child.training.deferred import DeferredIteration
+from divco._child.training.exchange import process_group
+from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.gradient_sums import Slots
-from divco._child.training.iterations.iteration import DirectIteration
+from divco._child.training.exchange.link import Announce, Link
+from divco._child.training.iterations.iteration import Iteration, take_first_weights
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.shard_states import ShardStates
 from divco._child.training.state.state import State, StoredFile
-from divco._child.training.step import Step
+from divco._child.training.step import Step, has_iteration
 from divco._child.training.updates.buffers import BufferChanges
 from divco._child.training.updates.losses import Losses
 from divco._child.training.updates.updates import Places, Training
 from divco._core import messages, tensors
 from divco._core.errors import (
+    AloneError,
     HangError,
     LoaderError,
     OrderError,
@@ -71,12 +76,20 @@ class _Opened:
     buffers: BufferChanges
     first_buffers: dict[str, Tensor]
     places: dict[str, Places]
+    common: list[str]
 
 
 class Worker(messages.Child):
-    """A child with its roles. Each role raises OrderError until the message that creates it has come."""
+    """A child with its roles. Each role raises OrderError until the message that creates it has come.
 
-    def __init__(self) -> None:
+    Args:
+        announce: Sends the server a collective. None if this child never joins other shards.
+    """
+
+    def __init__(self, announce: Announce | None = None) -> None:
+        self.collectives = Collectives(shards=1)
+        self._announce = announce
+        self._link: Link | None = None
         self.device = Device("cpu")
         self._opened: _Opened | None = None
         self._group_users: list[str] = []
@@ -142,6 +155,10 @@ class Worker(messages.Child):
         source.expect(self._known_reads, self._results, self._refusals)
         return [source.reads.read_again(read) for read in self._known_reads]
 
+    def join(self, *, window_file: int, shard: int, shards: int) -> None:
+        assert self._announce is not None
+        self._link = Link(window_file, shard, shards, self._announce)
+
     def open(
         self,
         *,
@@ -168,8 +185,8 @@ class Worker(messages.Child):
         constructor = construction.Constructor(
             source, arguments, numbers, seed, device, precision, is_exact, switches, redirection
         )
-        with process_group.watch(process_group.is_in_constructor) as self._group_users:
-            module, data = constructor.create_with_data(seed, needs_data=dataloader_workers is not None)
+        self.collectives = Collectives(shards, self._link)
+        module, data = self._construct(constructor, needs_data=dataloader_workers is not None)
         switches.enforce()
         defaults = construction.set_numbers(module, numbers)
 
@@ -189,7 +206,9 @@ class Worker(messages.Child):
         if not step.iteration:
             defaults |= construction.read_defaults(module)
         Generators(device=device).seed(seed, "optimizers")
-        with source.watch(), redirection.applying():
+        with self.collectives.connected():
+            common = take_first_weights(step, self.collectives)
+        with source.watch(), redirection.applying(), self.collectives.connected():
             optimizers = self._create_optimizers(step)
         switches.enforce()
         if redirection.is_needed:
@@ -199,7 +218,7 @@ class Worker(messages.Child):
         first_buffers = copy_buffers(step)
         places = {name: Places(step, name, buffers) for name in step.updates}
         self._opened = _Opened(
-            source, constructor, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places
+            source, constructor, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places, common
         )
         self.device.release_host_memory()
         return {
@@ -248,13 +267,14 @@ class Worker(messages.Child):
 
         def count_epochs(steps: int) -> int:
             if steps_per_epoch is None:
-                return require(self.dataset.sampler, after="open").count_epochs(steps * step.shards * step.accumulation)
+                batches = steps * self.collectives.shards * step.accumulation
+                return require(self.dataset.sampler, after="open").count_epochs(batches)
             return steps // steps_per_epoch
 
         opened.optimizers.configure(optimizers, count_epochs)
         roots = {"step": step.module, "optimizers": [entry.optimizer for entry in opened.optimizers.entries]}
-        iteration = DirectIteration if step.is_direct else DeferredIteration
-        create_training = iteration if step.iteration else Training
+        iteration = functools.partial(Iteration, collectives=self.collectives, common=opened.common)
+        create_training: Callable[..., Training] = iteration if step.iteration else Training
         training = create_training(
             step,
             opened.seed,
@@ -272,7 +292,7 @@ class Worker(messages.Child):
         self._carried = carried = Carried(training, state)
         rehearsals = Rehearsals(training, carried)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
-        self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device)
+        self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device, self.collectives)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._group_users)
         self._state = StateFiles(self._training, state, carried, self.device)
 
@@ -334,7 +354,22 @@ class Worker(messages.Child):
             return StepError(f"{operator}; use another operator, or set exact: false\n{text}")
         if advice := suggest_fix(error):
             last = f"{last}; {advice}"
-        return RaisedError(f"{last}\n{text}")
+        kind = AloneError if self.collectives.has_made_up and not self._link else RaisedError
+        return kind(f"{last}\n{text}")
+
+    def _construct(self, constructor: construction.Constructor, needs_data: bool) -> tuple[torch.nn.Module, Any]:
+        """Returns the step and its data. Only an iteration gets a process group."""
+        process_group.intercept()
+        with group_users.watch(group_users.is_in_constructor) as users, self.collectives.connected():
+            module, data = constructor.create_with_data(constructor.seed, needs_data, self.collectives)
+        self._group_users = users.lines
+        if has_iteration(module) or not users.has_found_group:
+            return module, data
+
+        # A function has returned a step with updates, whose layers would count on the group.
+        del module, data
+        self.collectives.has_made_up = False
+        return constructor.create_with_data(constructor.seed, needs_data)
 
     def _refuse_while_sampling(self) -> None:
         """A session has replaced the weights of the training."""

@@ -18,6 +18,7 @@ import torch._dynamo
 from divco import steps
 from divco._bundle import bundle, stored_files
 from divco._child.process.device import Device
+from divco._child.training.exchange import process_group
 from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.worker import Worker
 from divco._core import messages, placement, switches
@@ -159,6 +160,7 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.enter_context(mock.patch.dict(os.environ))
         stack.enter_context(mock.patch.dict(steps.trial_numbers, clear=True))
         stack.enter_context(mock.patch.dict(steps.created_numbers, clear=True))
+        stack.callback(process_group.uninstall)
         yield
 
 

@@ -11,6 +11,8 @@ from torch import nn
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.rows import Rows
 from divco._child.process import channel
+from divco._child.training.exchange.link import Link
+from divco._child.training.state import shard_parts
 from divco._client.local_worker import LocalWorker
 from divco._client.weights import read_file
 from divco._core import messages, tensors
@@ -27,13 +29,18 @@ class Replayer(LocalWorker):
         losses, skipped: See `divco.Replay`.
     """
 
-    def __init__(self, using: Any):
+    def __init__(self, using: Any, shard: int):
         super().__init__(using)
+        self._shard = shard
         self.losses: dict[str, dict[str, float]] = {}
         self.skipped: list[str] = []
 
     def run(self, recorded: list[messages.RecordedMessage], before: Callable[[nn.Module], object] | None) -> None:
         """Handles the messages. Calls `before` when the step has its state. An exception of the step passes through."""
+        shards = next((message["fields"]["shards"] for message in recorded if message["name"] == "join"), 1)
+        if self._shard not in range(shards):
+            raise ValueError(f"shard: expected a number below {shards}, the step's processes, but found {self._shard}")
+
         first = next(at for at, message in enumerate(recorded) if message["name"] == "compute")
         with self.cleanup:
             for message in recorded[:first]:
@@ -47,11 +54,32 @@ class Replayer(LocalWorker):
             for message in recorded[first:]:
                 self._send(message)
 
+    def join(self, *, window_file: int, shard: int, shards: int) -> None:
+        """In a recording, the file has the window's size, and then each collective's name and result."""
+        results = self.cleanup.enter_context(open(os.dup(window_file), "rb"))
+        window = tensors.create_memory_file()
+        self.cleanup.callback(os.close, window)
+
+        def read_length() -> int:
+            if not (length := results.read(4)):
+                raise RuntimeError("the recorded collectives end here; if another shard has failed, pass it as shard=")
+            return int.from_bytes(length, "little")
+
+        def announce(collective: messages.CollectiveCall) -> None:
+            name = results.read(read_length()).decode()
+            if name != collective["name"]:
+                raise RuntimeError(f"the step calls {collective['name']}, but the trial has called {name} here")
+            tensors.write_bytes(window, 0, memoryview(bytearray(results.read(read_length()))))
+
+        os.ftruncate(window, read_length())
+        self._link = Link(window, self._shard, shards, announce)
+
     def list_differing(self, files: list[str]) -> list[str]:
         """Returns the names of the tensors that differ from those in a checkpoint's two files."""
         names = []
-        for path, own in zip(files, self.state.live.list_files()[:2]):
-            stored = tensors.checksum_each(read_file(path))
+        weights, optimizer = map(read_file, files)
+        for file, own in zip(shard_parts.select(weights, optimizer, self._shard), self.state.live.list_files()[:2]):
+            stored = tensors.checksum_each(file)
             found = {name: tensors.checksum(tensor.cpu()) for name, tensor in own.items()}
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
         return names
@@ -99,6 +127,7 @@ class Replayer(LocalWorker):
             self.cleanup.callback(os.close, self.training.changes_file)
             self.checks.learn_wrappers()
         elif message["name"] == "apply":
+            self.collectives.link = None
             self._report_update()
 
 

@@ -381,6 +381,7 @@ class Trial:
         *,
         using: Any = None,
         before: Callable[[Module], object] | None = None,
+        shard: int = 0,
         inexact: bool = False,
         trust_code: bool = False,
     ) -> Replay:
@@ -394,6 +395,7 @@ class Trial:
             using: Your step's class, function or instance as it is now, for example with a `breakpoint()` or a fix.
                 An instance gets the trial's weights. By default, the code runs that was packed for the trial.
             before: Called with the step's module just before the first update, for example to register hooks.
+            shard: The shard of an iteration that runs here. Its collectives get the results that they had.
 
         Raises any exception of your step with its traceback, LookupError if the trial hasn't trained the step, and
         InputError for a built-in task, which has no Python code.
@@ -403,7 +405,7 @@ class Trial:
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             recorded = self._sweep._call("replay", self.id, str(at_step), *options)
-            replayer = Replayer(using)
+            replayer = Replayer(using, shard)
             replayer.run(recorded["messages"], before)
             difference = find_difference(replayer, recorded)
         write_remark(f"replayed step {at_step} of {self.id}: {difference or 'it has the bits that the trial had'}")

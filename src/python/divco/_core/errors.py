@@ -115,6 +115,10 @@ def explain_lack(error: BaseException) -> MissingError | None:
     return None
 
 
+class AloneError(RaisedError):
+    """An exception of a shard that runs without the others, whose parts of a collective were made up."""
+
+
 def suggest_fix(error: BaseException) -> str | None:
     """Returns advice for an error that a habit from training loops has caused. None for other errors."""
     frames = traceback.extract_tb(error.__traceback__)
@@ -126,6 +130,8 @@ def suggest_fix(error: BaseException) -> str | None:
         return 'a worker sees only its own GPU, so write "cuda" without a number, and choose GPUs with --devices'
     if re.search("CUDA in forked subprocess|CUDA error: initialization error|generator but found 'cuda'", str(error)):
         return "this code runs on the CPU, as all of a Dataset does; use no generator or stream of CUDA in it"
+    if "Default process group has not been initialized" in str(error):
+        return "only a step with @divco.iteration has a process group, from its __init__ on"
     if "does not require grad" in str(error) and any(frame.name == "grad" for frame in frames):
         return (
             "an update freezes the networks that it doesn't train, so their results need no gradient. For a gradient "

@@ -43,6 +43,7 @@ Name = Literal[
     "configure",
     "end_sampling",
     "expect",
+    "join",
     "list_reads",
     "observe",
     "open",
@@ -51,8 +52,10 @@ Name = Literal[
     "read_again",
     "test_gpu",
     "compare_state",
+    "gather_shards",
     "inspect_state",
     "lend_copy",
+    "list_shared_state",
     "list_state",
     "list_tensors",
     "load",
@@ -82,11 +85,23 @@ class ChildError(TypedDict):
     message: str
     is_missing: bool
     is_bad_row: bool
+    needs_shards: bool
+
+
+CollectiveKind = Literal["sum", "gather", "direct", "route_fault"]
+
+
+class CollectiveCall(TypedDict):
+    kind: CollectiveKind
+    name: str
+    bytes: int
+    place: str
 
 
 class Reply(TypedDict):
     result: Any | None
     error: ChildError | None
+    collective: CollectiveCall | None
     remarks: list[str]
 
 
@@ -184,6 +199,7 @@ class ChildFinding(TypedDict):
 class ExaminedShard(TypedDict):
     fault: ChildFinding | None
     obstacle: str | None
+    finite_calls: int
 
 
 class TensorForm(TypedDict):
@@ -569,6 +585,8 @@ class SetupRole(Protocol):
 
     def expect(self, *, reads: list[StepRead], results: str | None, refusals: dict[str, str]) -> None: ...
 
+    def join(self, *, window_file: File, shard: int, shards: int) -> None: ...
+
     def list_reads(self) -> list[StepRead]: ...
 
     def observe(self) -> ObservedStep: ...
@@ -622,6 +640,11 @@ class InspectedState(TypedDict):
     non_finite: list[str]
 
 
+class SharedState(TypedDict):
+    weights: list[TensorForm]
+    optimizer: list[TensorForm]
+
+
 class ListedState(TypedDict):
     weights: list[TensorForm]
     optimizer: list[TensorForm]
@@ -668,9 +691,13 @@ class StartedState(TypedDict):
 class StateRole(Protocol):
     def compare_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> ComparedState: ...
 
+    def gather_shards(self) -> None: ...
+
     def inspect_state(self) -> InspectedState: ...
 
     def lend_copy(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
+
+    def list_shared_state(self) -> SharedState: ...
 
     def list_state(self) -> ListedState: ...
 
@@ -811,6 +838,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "configure": lambda child: child.configure,
     "end_sampling": lambda child: child.end_sampling,
     "expect": lambda child: child.expect,
+    "join": lambda child: child.join,
     "list_reads": lambda child: child.list_reads,
     "observe": lambda child: child.observe,
     "open": lambda child: child.open,
@@ -819,8 +847,10 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "read_again": lambda child: child.read_again,
     "test_gpu": lambda child: child.test_gpu,
     "compare_state": lambda child: child.state.compare_state,
+    "gather_shards": lambda child: child.state.gather_shards,
     "inspect_state": lambda child: child.state.inspect_state,
     "lend_copy": lambda child: child.state.lend_copy,
+    "list_shared_state": lambda child: child.state.list_shared_state,
     "list_state": lambda child: child.state.list_state,
     "list_tensors": lambda child: child.state.list_tensors,
     "load": lambda child: child.state.load,

@@ -100,7 +100,7 @@ def _list_saved(module: nn.Module) -> list[Tensor]:
 
 
 def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
-    if type(value) is nn.DataParallel:
+    if type(value) in (nn.DataParallel, nn.parallel.DistributedDataParallel):
         return []  # its attributes only name devices
     if isinstance(value, nn.Module):
         plain = [
@@ -111,6 +111,8 @@ def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
     if isinstance(value, dict):
         items = itertools.islice(dict.items(value), _MOST_ITEMS)
         return [(key, part) for key, part in items if isinstance(key, (str, int))]
+    if isinstance(value, list) and len(value) <= _MOST_ITEMS and all(type(item) is str for item in value):
+        return enumerate(sorted(value))  # a list from a set has another order in each process
     if isinstance(value, (list, tuple)):
         return [] if _is_shape(value) else enumerate(itertools.islice(value, _MOST_ITEMS))
     if isinstance(value, functools.partial):

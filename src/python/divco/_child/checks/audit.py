@@ -289,7 +289,7 @@ class Audit:
         first, second = (self._rehearse(self._plan, watched=declared) for _ in range(2))
         if not first.proof or not second.proof or first.proof["updates"] != second.proof["updates"]:
             return []
-        if step.iteration and first.curves != second.curves:  # with one shard, its proof has no gradients
+        if step.iteration and first.curves != second.curves:  # its proof has no gradients
             return []
         return [one.name for one in declared if first.contents[one][-1] != second.contents[one][-1]]
 

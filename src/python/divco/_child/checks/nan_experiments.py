@@ -13,7 +13,7 @@ from divco._child.checks.rehearsals import Rehearsals
 from divco._child.training import finite
 from divco._child.training.exchange.gradient_sums import as_real
 from divco._child.training.iterations.guarded_steps import GuardedSteps
-from divco._child.training.iterations.iteration import DirectIteration, Prepared
+from divco._child.training.iterations.iteration import Iteration, Prepared
 from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.state.state import State
@@ -52,9 +52,9 @@ def examine_shard(
         return rows
 
     named = iter(read_next, None)
-    if isinstance(training, DirectIteration):
+    if isinstance(training, Iteration):
         with rehearsals.experiment():
-            return _examine_iteration(training, step, next(named), tracer)
+            return _examine_iteration(training, step, shard, next(named), tracer)
     buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}
     if shard > 0:
         buffers = {name: buffer for name, buffer in buffers.items() if buffer.rule != FIRST}
@@ -89,11 +89,11 @@ def examine_shard(
 
 
 def _examine_iteration(
-    training: DirectIteration, step: int, rows: Mapping[str, Any], tracer: Tracer | None
+    training: Iteration, step: int, shard: int, rows: Mapping[str, Any], tracer: Tracer | None
 ) -> messages.ChildFinding | None:
     """Runs an iteration without earlier gradients and without a scale. Finds its first gradient that isn't finite."""
     weights = training.step.parameters
-    steps = GuardedSteps(training.step.updates[training.name].max_grad_norm)
+    steps = GuardedSteps()
     spoiled: dict[str, Origin | None] = {}
 
     def look(names: Iterable[str]) -> None:
@@ -108,7 +108,7 @@ def _examine_iteration(
     for scaler in training.optimizers.scalers:
         scaler._enabled = False
     with tracer or contextlib.nullcontext():
-        outcome = training.call(step, 0, rows, on_step)
+        outcome = training.call(step, shard, rows, on_step)
     look(training.step.trained)  # a later iteration may apply them
     if not spoiled:
         return None

@@ -71,7 +71,7 @@ class Rehearsals:
         self.training = training
         self.carried = carried
         self._state = carried.state
-        self._is_direct = training.step.is_direct
+        self._is_iteration = bool(training.step.iteration)
         """True if `compute` runs none of the user's code."""
         self._originals: dict[str, TensorCopy] = {}
         """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
@@ -140,7 +140,7 @@ class Rehearsals:
         training = self.training
 
         def compute(step: int, call: Call) -> Computed:
-            with contextlib.nullcontext() if self._is_direct else surround(call):
+            with contextlib.nullcontext() if self._is_iteration else surround(call):
                 name = call.update
                 return training.compute(step, name, [0], lambda _: plan.read_rows(), lambda one: observe(name, one))
 
@@ -183,7 +183,7 @@ class Rehearsals:
         if not is_checked or not self.training.is_exact:
             yield
             return
-        watched = {} if self._is_direct else self._state.mutable
+        watched = {} if self._is_iteration else self._state.mutable
         before = tensors.checksum_each(watched)
         yield
         self.training.step.check_parameters(update)

@@ -74,6 +74,8 @@ class Summary:
         warnings = list(self._warnings)
         if not training.step.iteration:  # an iteration decides by itself what trains when
             warnings += self._check_weights(training)
+        elif summed := [name for name, buffer in training.step.buffers.items() if buffer.rule == SUMMED]:
+            warnings.append(f"summed only applies to updates; for {format_names(summed)}, call all_reduce instead")
         warnings += _check_lightning(training.step)
         warnings += _check_frozen(training)
         warnings += _check_schedulers(training, steps)
@@ -108,7 +110,7 @@ class Summary:
                 yield f"no optimizer of create_optimizers has {format_names(left_out)}, so they stay as they are"
 
     def _check_shards(self, training: Training, group_users: list[str]) -> Iterator[str]:
-        advice = "to use the whole batch, set shards.data: 1"
+        advice = "to use the whole batch, write the step with @divco.iteration, or set shards.data: 1"
         part = "shard"
         if training.step.accumulation > 1:
             advice += " and gradient_accumulation: 1"
@@ -118,8 +120,8 @@ class Summary:
             yield f"the SyncBatchNorm {format_names(norms)} sees only the rows of its {part}, like BatchNorm; {advice}"
         if group_users:
             yield (
-                f"{format_names(dict.fromkeys(group_users))} asks for a process group. There is none, so it sees "
-                f"only the rows of its {part}; list sums over all shards in summed, or {advice}"
+                f"{format_names(dict.fromkeys(group_users))} asks for a process group. Updates have none, so it sees "
+                f"only the rows of its {part}; {advice}"
             )
 
 

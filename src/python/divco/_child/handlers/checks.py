@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.checks import direct_form, process_group, timed_kernels
+from divco._child.checks import group_users, timed_kernels
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
 from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
@@ -21,7 +21,6 @@ from divco._child.handlers.training import Trainer
 from divco._child.process import forks, host_memory
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
-from divco._child.training.deferred import DeferredIteration
 from divco._child.training.optimizers import Entry
 from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
@@ -100,20 +99,21 @@ class Checks(messages.ChecksRole):
                 absent[:] = training.step.declared.explain_absent()
                 idle[:] = made_up.list_idle()
 
-        with process_group.watch() as group_users, self.constructor.source.reads.watch_variables():
-            rounding = made_up.check_rounding()
-            plan = Plan(updates, {} if is_first_step else None, read)
-            with timed_kernels.watch_clocks() as clock_readers:
-                proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
-        for entry in idle:
-            made_up.check_state(entry)
-        self.state.wrappers.is_complete = True
-        self.first_proof = proof if is_new_child else None
-        with self.device.checking():
-            if training.is_exact:
-                timed_kernels.check_triton(proof, lambda: self.rehearsals.rehearse(plan))
+        with self.trainer.collectives.rehearsing():
+            with group_users.watch() as users, self.constructor.source.reads.watch_variables():
+                rounding = made_up.check_rounding()
+                plan = Plan(updates, {} if is_first_step else None, read)
+                with timed_kernels.watch_clocks() as clock_readers:
+                    proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
+            for entry in idle:
+                made_up.check_state(entry)
+            self.state.wrappers.is_complete = True
+            self.first_proof = proof if is_new_child else None
+            with self.device.checking():
+                if training.is_exact:
+                    timed_kernels.check_triton(proof, lambda: self.rehearsals.rehearse(plan))
         training.losses.learn_names(summary.outcomes)
-        warnings = summary.list_warnings(training, steps, self.group_users + group_users)
+        warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
         outcomes = summary.outcomes.items()
         return {
             "terms": {update: outcome.trained for update, outcome in outcomes},
@@ -140,7 +140,7 @@ class Checks(messages.ChecksRole):
         decays: dict[str, float] | None,
         batch: list[messages.TrainingBatch],
     ) -> messages.StateProof:
-        with self.device.checking():
+        with self.device.checking(), self.trainer.collectives.rehearsing():
             return self.rehearsals.rehearse(self._plan(updates, decays, batch))
 
     def audit(
@@ -154,25 +154,24 @@ class Checks(messages.ChecksRole):
         step = updates[0]["step"]
         expected = self.first_proof if step == 0 else None
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's updates
-        may_train = may_train and not isinstance(self.trainer.training, DeferredIteration)  # a comparison follows
         if may_train:
             self.trainer.training.optimizers.check_rates(step)
         plan = self._plan(updates, decays, batch)
-        try:
-            self.trainer.batches.audit(batch[0])
-            with self.device.checking():
-                result = Audit(self.rehearsals, plan, self.device).run(may_train, expected)
-                if isinstance(self.trainer.training, DeferredIteration):
-                    direct_form.compare(self.trainer.training, self.rehearsals, plan, self.device)
-                return result
-        except plan.endings:
-            proof = self.prove(updates=updates, decays=decays, batch=batch)
-            return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
-        except StepError as error:
-            if type(error) is not StepError:  # a fault of a row or of this machine
-                raise
-            carried = self.rehearsals.carried.describe()
-            return {"proof": None, "failure": str(error), "carried": carried, "records": None}
+        with self.trainer.collectives.rehearsing() as transcript:
+            try:
+                self.trainer.batches.audit(batch[0])
+                with self.device.checking():
+                    return Audit(self.rehearsals, plan, self.device).run(may_train, expected)
+            except plan.endings:
+                with self.device.checking():
+                    proof = self.rehearsals.rehearse(plan)
+                return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
+            except StepError as error:
+                # Its subclasses are faults of a row or of this machine.
+                if type(error) is not StepError or not transcript.is_complete:
+                    raise
+                carried = self.rehearsals.carried.describe()
+                return {"proof": None, "failure": str(error), "carried": carried, "records": None}
 
     def examine(
         self,
@@ -185,24 +184,29 @@ class Checks(messages.ChecksRole):
         seconds: float | None,
     ) -> messages.ExaminedShard:
         trainer = self.trainer
-        with self.device.checking():
+        fault = obstacle = None
+
+        def compute(limit: float | None) -> messages.ChildFinding | None:
+            rows = trainer.batches.read(batch)
+            with redrawing(trainer.training, redraw):
+                return examine_shard(trainer.training, self.state, self.rehearsals, step, update, shard, rows, limit)
+
+        with self.device.checking(), trainer.collectives.rehearsing() as transcript:
             try:
-                rows = trainer.batches.read(batch)
-                with redrawing(trainer.training, redraw):
-                    fault = examine_shard(
-                        trainer.training, self.state, self.rehearsals, step, update, shard, rows, seconds
-                    )
+                if seconds is not None and not transcript.is_complete:
+                    compute(limit=None)  # the time limit must not leave other shards waiting
+                fault = compute(seconds)
             except TimeLimitError:
-                return {"fault": None, "obstacle": "it has reached its time limit"}
-            except LostStateError:
-                raise
+                obstacle = "it has reached its time limit"
             except (Exception, SystemExit) as error:
-                return {"fault": None, "obstacle": f"computing it again has raised {summarize(error)}"}
+                if isinstance(error, LostStateError) or not transcript.is_complete:
+                    raise
+                obstacle = f"computing it again has raised {summarize(error)}"
             finally:
                 for micro_batch in batch:
                     trainer.batches.forget(micro_batch)
                 self.device.release_host_memory()
-        return {"fault": fault, "obstacle": None}
+        return {"fault": fault, "obstacle": obstacle, "finite_calls": transcript.finite_calls}
 
     def watch_state(self) -> None:
         if self.trainer.watch is None:

@@ -5,8 +5,10 @@ from collections.abc import Mapping
 from torch import Tensor
 
 from divco._child.handlers.training import Trainer
+from divco._child.process import remarks
 from divco._child.process.device import Device
 from divco._child.training.state.carried import Carried
+from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.start_from import Source, compare, start_from
 from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
@@ -22,17 +24,34 @@ class StateFiles(messages.StateRole):
         self._trainer = trainer
         self._carried = carried
         self._listed: tuple[dict[str, Tensor], dict[str, Tensor]] | None = None
+        self._collectives = trainer.collectives
+        self._comparison: Comparison | None = None
+        self._parts: dict[str, Tensor] = {}
 
     def inspect_state(self) -> messages.InspectedState:
         weights, optimizer, _ = self.live.list_files()
+        if self._collectives.link:
+            return self._inspect_shards(weights, optimizer)
         named = [pair for file in (weights, optimizer) for pair in sorted(tensors.hash_each(file).items())]
         return {
             "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
             "non_finite": self.live.list_non_finite(weights | optimizer),
         }
 
+    def gather_shards(self) -> None:
+        with self._collectives.connected():
+            self._parts = require(self._comparison, after="inspect_state").gather_parts(self.live.list_files()[:2])
+
+    def list_shared_state(self) -> messages.SharedState:
+        weights, optimizer = require(self._comparison, after="inspect_state").select_shared(self.live.list_files()[:2])
+        self._listed = (weights, optimizer)
+        return {"weights": tensors.describe_each(weights), "optimizer": tensors.describe_each(optimizer)}
+
     def list_state(self) -> messages.ListedState:
         weights, optimizer, frozen = self.live.list_files()
+        non_finite = self.live.list_non_finite(weights | optimizer)
+        optimizer |= self._parts
+        self._parts = {}
         self._listed = (weights, optimizer)
         return {
             "weights": tensors.describe_each(weights),
@@ -41,7 +60,7 @@ class StateFiles(messages.StateRole):
             "keys": self.live.list_keys(),
             "attributes": self.live.describe_attributes(),
             "has_declared_state": bool(self._trainer.training.step.declared),
-            "non_finite": self.live.list_non_finite(weights | optimizer),
+            "non_finite": non_finite,
         }
 
     def write_state(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
@@ -71,7 +90,7 @@ class StateFiles(messages.StateRole):
         self._trainer.training.optimizers.set_starts(starts)
         self._trainer.unread.clear()
         self._carried.reset()
-        self.live.load(StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"]))
+        self.live.load(*self._select_own(weights_file, optimizer_file, entries))
 
     def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:
         return compare(self.live, StoredFile(optimizer_file, entries))
@@ -87,9 +106,27 @@ class StateFiles(messages.StateRole):
         taken: messages.TakenTensors,
     ) -> messages.StartedState:
         self._trainer.training.optimizers.set_starts(starts)
+        weights, optimizer = self._select_own(weights_file, optimizer_file, entries)
+        own = self.live.step.tensors
+        rows = {name: one for name, one in taken["rows"].items() if name in own and name in weights}
+        return start_from(self.live, weights, optimizer, Source(step, rows, taken["new"], taken["is_fork"]))
+
+    def _select_own(self, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> list[StoredFile]:
         weights = StoredFile(weights_file, entries["weights"])
         optimizer = StoredFile(optimizer_file, entries["optimizer"])
-        return start_from(self.live, weights, optimizer, Source(step, taken["rows"], taken["new"], taken["is_fork"]))
+        return StoredFile.select_shard(weights, optimizer, self._collectives.shard)
+
+    def _inspect_shards(self, weights: dict[str, Tensor], optimizer: dict[str, Tensor]) -> messages.InspectedState:
+        with self._collectives.connected():
+            self._comparison = Comparison([weights, optimizer], self._collectives)
+        shared, _ = self._comparison.select_shared([weights, optimizer])
+        if drifted := [name for name in self.live.step.trained if name not in shared]:
+            remarks.add(
+                f"has shards whose weights differ, such as {drifted[0]}, and its results are those of shard 0. Only "
+                "backward() outside no_sync averages gradients: call all_reduce on others, and on what decides a rate "
+                "or a step. If the iteration does that, a device may be faulty"
+            )
+        return {"checksum": self._comparison.checksum, "non_finite": self.live.list_non_finite(weights | optimizer)}
 
 
 def _write(file: int, entries: list[messages.TensorEntry], content: Mapping[str, Tensor]) -> None:

@@ -10,6 +10,7 @@ from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
+from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.gradient_sums import count_slots
 from divco._child.training.state.carried import Carried
@@ -80,7 +81,16 @@ class Trainer(messages.TrainingRole):
         watch: None unless the server looks for the update that spoils the state.
     """
 
-    def __init__(self, training: Training, carried: Carried, batches: Batches, changes_file: int, device: Device):
+    def __init__(
+        self,
+        training: Training,
+        carried: Carried,
+        batches: Batches,
+        changes_file: int,
+        device: Device,
+        collectives: Collectives,
+    ):
+        self.collectives = collectives
         self.training = training
         self.batches = batches
         self.changes_file = changes_file
@@ -109,7 +119,8 @@ class Trainer(messages.TrainingRole):
         self.training.optimizers.check_rates(step)  # not in rehearsals, which may lie beyond the last step
         seconds_before = self.batches.seconds
         if later is not None:
-            self.batches.plan(itertools.chain(*batches.values(), later))
+            own = [batches[str(self.collectives.shard)]] if self.collectives.link else batches.values()
+            self.batches.plan(itertools.chain(*own, later))
         self.training.free_slots(kept=count_slots(nodes))
         with self._carried.watching_update():
             computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
@@ -146,11 +157,17 @@ class Trainer(messages.TrainingRole):
                 training.optimizers.end_step(computed.step, decays)
             return record
 
-        record = self.watch.run(computed, change_state) if self.watch else change_state()
+        if self.watch:
+            with self.collectives.rehearsing():
+                record = self.watch.run(computed, change_state)
+        else:
+            record = change_state()
         self.latest.record = record
         self._recompilations.check(computed.step)
         self._device.check()
-        if self._device.is_gpu:
+        if self.collectives.link:
+            [record] = download_records([record])
+        elif self._device.is_gpu:
             self.unread.append(record)
             return {"record": None}
         return {"record": record.describe()}
@@ -161,7 +178,7 @@ class Trainer(messages.TrainingRole):
         return [record.describe() for record in records]
 
     def open_route(self, *, membership: messages.RouteMembership) -> None:
-        self.route = Route(self._device, membership)
+        self._set_route(Route(self._device, membership))
 
     def exchange(self) -> None:
         route = require(self.route, after="open_route")
@@ -170,7 +187,12 @@ class Trainer(messages.TrainingRole):
     def close_route(self) -> None:
         if self.route:
             self.route.close()
-        self.route = None
+        self._set_route(None)
+
+    def _set_route(self, route: Route | None) -> None:
+        self.route = route
+        if self.collectives.link:
+            self.collectives.link.route = route
 
     @property
     def _sum_length(self) -> int:

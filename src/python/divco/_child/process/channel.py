@@ -8,7 +8,7 @@ from typing import Any
 
 from divco._child.process import remarks
 from divco._core import messages
-from divco._core.errors import MissingError, RowError, StepError
+from divco._core.errors import AloneError, MissingError, RowError, StepError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
@@ -36,13 +36,20 @@ def serve(connection: socket.socket, child: messages.Child, explain: Callable[[B
         request, files = received
         try:
             result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
-            answer: messages.Reply = {"result": result, "error": None, "remarks": remarks.take()}
+            answer: messages.Reply = {"result": result, "error": None, "collective": None, "remarks": remarks.take()}
         except BaseException as error:  # a step may call sys.exit
             answer = _describe(explain(error))
         finally:
             for file in files:
                 os.close(file)
         _send(connection, answer)
+
+
+def announce(connection: socket.socket, collective: messages.CollectiveCall) -> None:
+    """Interrupts the answer to a request, until the server has run a collective."""
+    _send(connection, {"result": None, "error": None, "collective": collective, "remarks": []})
+    if not connection.recv(1):
+        raise SystemExit("the server has ended")
 
 
 def refuse(connection: socket.socket, reason: str) -> None:
@@ -59,7 +66,9 @@ def _describe(error: StepError) -> messages.Reply:
             "message": str(error),
             "is_missing": isinstance(error, MissingError),
             "is_bad_row": isinstance(error, RowError),
+            "needs_shards": isinstance(error, AloneError),
         },
+        "collective": None,
         "remarks": remarks.take(),
     }
 

@@ -13,8 +13,11 @@ from divco import steps
 from divco._bundle import bundle
 from divco._child.process import remarks
 from divco._child.process.backend_flags import Switches
+from divco._child.training.exchange import process_group
+from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import seed_construction, seed_data
 from divco._child.training.state import object_graph
+from divco._child.training.step import has_iteration, may_be_iteration
 from divco._core import messages, switches
 from divco._core.compiled import unwrap
 from divco._core.errors import (
@@ -49,12 +52,24 @@ class Constructor:
         set_numbers(module, self.numbers)
         return module
 
-    def create_with_data(self, seed: int, needs_data: bool) -> tuple[nn.Module, Any]:
-        """Returns the user's module, and its data if the trial needs them."""
+    def create_with_data(self, seed: int, needs_data: bool, group: Collectives | None = None) -> tuple[nn.Module, Any]:
+        """Returns the user's module, and its data if the trial needs them.
+
+        Args:
+            group: Becomes the default process group, unless the step is known to have updates.
+        """
+
+        def prepare(target: object) -> None:
+            self.switches.enforce()
+            if group and may_be_iteration(target):
+                process_group.install(group)
+
         steps.trial_numbers.update(self.numbers)
         seed_construction(seed)
         with self.redirection.applying():
-            module = _check_module(self.source.create(self.arguments, self.redirection.device, self.switches.enforce))
+            module = _check_module(self.source.create(self.arguments, self.redirection.device, prepare))
+            if not has_iteration(module):
+                process_group.uninstall()
             if not needs_data or self.source.data is not None:
                 return module, self.source.data
             return module, _load_data(module, self.source)

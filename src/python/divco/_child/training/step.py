@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -10,7 +11,7 @@ from torch import Tensor, nn
 
 from divco._child.training.state.leftovers import Leftovers
 from divco._core import messages, tensors
-from divco._core.compiled import join, name_buffers, name_parameters
+from divco._core.compiled import join, name_buffers, name_parameters, unwrap
 from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
@@ -74,6 +75,7 @@ class Step:
     """A user's module on its device.
 
     Attributes:
+        shards: The number of shards that may take turns on this module. An iteration has a process for each.
         accumulation: The number of micro-batches in each shard.
         updates: The updates by the names of their methods, in the order in which they run.
         iteration: The name of the method with @divco.iteration, which is then the only update. Otherwise None.
@@ -93,11 +95,11 @@ class Step:
         self.module = module
         self.name = type(module).__name__
         self.device = device
-        self.shards = shards
         self.accumulation = accumulation
         self.autocast_type = _AUTOCAST_TYPES.get(precision)
         self.updates, self.afters = self._list_methods()
         self.iteration = self._find_iteration()
+        self.shards = 1 if self.iteration else shards
         self.leftovers: Leftovers | None = None
         self._refuse_lazy_tensors()
         module.to(device)
@@ -122,11 +124,6 @@ class Step:
         self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}
         if not self.iteration:
             self.prepare(None)
-
-    @property
-    def is_direct(self) -> bool:
-        """True for an iteration that sees the whole batch, and so runs as it's written."""
-        return bool(self.iteration) and self.shards == self.accumulation == 1
 
     @property
     def tensors(self) -> dict[str, Tensor]:
@@ -216,8 +213,6 @@ class Step:
 
     def check_flags(self, method: str) -> None:
         """Raises StepError if a method that follows an update has frozen or thawed weights, which wouldn't last."""
-        if self.iteration:
-            return
         if changed := [name for name, one in self.parameters.items() if one.requires_grad != (name in self.trained)]:
             raise StepError(
                 f"{method} changes requires_grad of {format_names(changed)}, but each update starts with the flags "
@@ -231,11 +226,7 @@ class Step:
         return [(parameter, name in trained) for name, parameter in self.parameters.items()]
 
     def _list_methods(self) -> tuple[dict[str, Update], dict[str, list[str]]]:
-        marks = {}
-        for owner in [*reversed(type(self.module).__mro__), self.module]:
-            for name, value in vars(owner).items():
-                if isinstance(mark := getattr(value, "divco_method", None), (Update, After)):
-                    marks[name] = mark
+        marks = _list_marks(self.module)
 
         declared = [name for name, mark in marks.items() if isinstance(mark, Update)]
         present = {name: mark for name, mark in marks.items() if getattr(self.module, name) is not None}
@@ -257,6 +248,11 @@ class Step:
             raise StepError(
                 f"{self.name}.{iteration} is a whole iteration, so nothing else can train beside it; "
                 f"remove the mark from {format_names(others)}, and call that from {iteration}"
+            )
+        if iteration and (afters := self.afters[iteration]):
+            raise StepError(
+                f"{self.name}.{iteration} runs as it's written, so nothing follows it; "
+                f"remove @divco.after from {format_names(afters)}, and call that at the end of {iteration}"
             )
         return iteration
 
@@ -308,6 +304,28 @@ class Step:
                     raise StepError(f"{name} is listed in both summed and per_shard; remove it from one of them")
                 rules[id(tensor)] = SUMMED
         return rules
+
+
+def has_iteration(module: nn.Module) -> bool:
+    return any(isinstance(mark, Iteration) and getattr(module, name) for name, mark in _list_marks(module).items())
+
+
+def may_be_iteration(target: object) -> bool:
+    """Returns False for a class or an instance with updates. Nothing shows yet what a function will return."""
+    target = unwrap(target.func if isinstance(target, functools.partial) else target)
+    marks = set(map(type, _list_marks(target).values()))
+    return Iteration in marks or Update not in marks
+
+
+def _list_marks(target: object) -> dict[str, Update | After]:
+    """Returns the marks of the methods that a class or an instance has, by their names."""
+    kind = target if isinstance(target, type) else type(target)
+    marks = {}
+    for owner in [*reversed(kind.__mro__), target]:
+        for name, value in getattr(owner, "__dict__", {}).items():
+            if isinstance(mark := getattr(value, "divco_method", None), (Update, After)):
+                marks[name] = mark
+    return marks
 
 
 def find_attribute(name: str) -> str:

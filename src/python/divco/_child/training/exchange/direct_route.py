@@ -58,6 +58,15 @@ class Route(messages.RouteRole):
         self._has_lent_sums = self._device.is_gpu
         self._start(lambda: self._add_up(sums))
 
+    def carries(self, tensor: Tensor) -> bool:
+        return tensor.is_cuda == self._device.is_gpu
+
+    def queue_gather(self, data: Tensor) -> Tensor:
+        """Returns the bytes [ranks, length] of all ranks. Like `queue_sum`, it runs on the caller's thread."""
+        gathered = data.new_empty(len(self._counts), len(data))
+        _follow(self._library.group._allgather_base(gathered.view(-1), data))
+        return gathered
+
     def poll_route(self, *, seconds: float) -> messages.RouteTask:
         if not concurrent.futures.wait([self._task], seconds).done:
             return {"is_done": False, "fault": None, "invitation": None}
@@ -107,7 +116,11 @@ class Route(messages.RouteRole):
         shared[0].copy_(sums[0])
 
     def _add_up(self, sums: Sequence[Tensor]) -> None:
-        """Adds up one piece while the next one travels. The host only waits for a GPU after it has queued them all."""
+        self.queue_sum(sums)
+        self._device.wait()
+
+    def queue_sum(self, sums: Sequence[Tensor]) -> None:
+        """Adds up one piece while the next one travels. On a GPU, only the current stream waits for the total."""
         width = _RECEIVED // (sum(self._counts) * _ALIGNMENT) * _ALIGNMENT
         piece, *later = zip(*(vector.split(width * len(self._counts)) for vector in sums))
         with self._swapping(piece) as parts:
@@ -117,7 +130,6 @@ class Route(messages.RouteRole):
                 self._gather(_add(self._order, parts), piece[0])
             piece, parts = next_piece, next_parts
         self._gather(_add(self._order, parts), piece[0])
-        self._device.wait()
 
     def _list_widths(self, length: int) -> list[int]:
         """Returns the length of each rank's part of a piece."""

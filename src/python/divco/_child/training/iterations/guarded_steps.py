@@ -7,20 +7,17 @@ from typing import Any
 
 import torch
 from torch import Tensor
-from torch.amp.grad_scaler import GradScaler, OptState
+from torch.amp.grad_scaler import GradScaler
 
-from divco._child.training.iterations.loop_objects import list_weights
 from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import Entry, skipping
 from divco._child.training.updates.updates import Record
-from divco._core.errors import StepError
 
 
 class GuardedSteps:
-    """The optimizers' steps in one iteration. It copies no gradient, and changes none unless it has `max_grad_norm`."""
+    """The optimizers' steps in one iteration. It neither copies nor changes a gradient."""
 
-    def __init__(self, max_grad_norm: float | None):
-        self._max_grad_norm = max_grad_norm
+    def __init__(self) -> None:
         self._norms: dict[str, dict[str, Tensor]] = {}
         """For each network, the latest norm of the part that each optimizer has."""
         self._rates: dict[str, Tensor | float] = {}
@@ -53,7 +50,6 @@ class GuardedSteps:
         if not norms:
             return call.run()
         total = sum(norms[1:], norms[0])
-        self._clip_gradients(entry)
         if total.is_cuda and entry.can_skip_on_device:
             is_bad = ~(total < math.inf)
             self._note_step(entry, is_bad)
@@ -66,9 +62,6 @@ class GuardedSteps:
     def _run_scaled(self, call: StepCall, scaler: GradScaler) -> object:
         """The scaler itself skips. That's an ordinary overflow as long as it scales the loss up."""
         state = scaler._per_optimizer_states[id(call.entry.optimizer)]
-        if self._max_grad_norm is not None and state["stage"] is OptState.READY:
-            scaler.unscale_(call.entry.optimizer)
-        self._clip_gradients(call.entry)
         result = call.run()
         self._measure(call.entry)
         if scaler._scale is not None and state["found_inf_per_device"]:
@@ -79,19 +72,10 @@ class GuardedSteps:
 
     def _run_unguarded(self, call: StepCall) -> object:
         """A closure only computes the gradient inside the step, and a hook may repair it. So nothing is skipped."""
-        if call.has_closure and self._max_grad_norm is not None:
-            raise StepError(
-                f"max_grad_norm= can't reach the gradient of {call.entry.name}; clip in its closure instead"
-            )
-        self._clip_gradients(call.entry)
         result = call.run()
         self._measure(call.entry)
         self._note_step(call.entry, is_skipped=False)
         return result
-
-    def _clip_gradients(self, entry: Entry) -> None:
-        if self._max_grad_norm is not None:
-            torch.nn.utils.clip_grad_norm_(list_weights(entry.optimizer), self._max_grad_norm)
 
     def _measure(self, entry: Entry) -> list[Tensor]:
         """Notes and returns the norm for each of an optimizer's networks that has a gradient."""

@@ -29,18 +29,13 @@ class StepCall:
 
     Attributes:
         run: Makes the real call, and returns its result.
-        arguments: Those that aren't None.
         scaler: None if the iteration calls the optimizer itself.
     """
 
     entry: Entry
     run: Callable[[], object]
-    arguments: list[Any]
+    has_closure: bool
     scaler: GradScaler | None
-
-    @property
-    def has_closure(self) -> bool:
-        return any(map(callable, self.arguments))
 
 
 OnStep = Callable[[StepCall], object]
@@ -97,7 +92,7 @@ class StepCalls:
             return run()
         self._on_step = None  # a scaler calls its optimizer
         try:
-            return on_step(StepCall(entry, run, [one for one in given if one is not None], scaler))
+            return on_step(StepCall(entry, run, any(map(callable, given)), scaler))
         finally:
             self._on_step = on_step
 

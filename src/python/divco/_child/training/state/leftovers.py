@@ -5,12 +5,13 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.nn.parallel import DistributedDataParallel
 
+from divco._child.training.state import object_graph
 from divco._core.compiled import name_layers
 
 GRADIENTS = "gradients"
 """The start of the names of pending gradients in checkpoints."""
-DROPPED = "dropped"
 
 
 class Leftovers:
@@ -19,8 +20,12 @@ class Leftovers:
     def __init__(self, module: nn.Module, parameters: Mapping[str, Tensor]):
         self._weights = [(name, weight, weight.requires_grad) for name, weight in parameters.items()]
         self._layers = [(path, layer, layer.training) for path, layer in name_layers(module).items()]
-        self.dropped: dict[str, int] = {}
-        """Several shards keep no gradients, but a `Pending` for each weight that would have one."""
+        reached = object_graph.walk({"": module})
+        self.wrappers = {path: one for path, one in reached if issubclass(type(one), DistributedDataParallel)}
+        """Each remembers whether its next call broadcasts the buffers."""
+
+        self.unsynced: set[str] = set()
+        """The weights that backward passes have reached under `no_sync`, since the last mean."""
 
     def capture(self) -> dict[str, dict[str, Any]]:
         """Returns the leftovers by their kinds, with the live gradients.
@@ -29,7 +34,8 @@ class Leftovers:
         """
         return {
             GRADIENTS: {name: _pack(weight.grad) for name, weight, _ in self._weights if weight.grad is not None},
-            DROPPED: self.dropped,
+            "unsynced": dict.fromkeys(sorted(self.unsynced), True),
+            "broadcasts": {path: one.require_forward_param_sync for path, one in self.wrappers.items()},
             "requires_grad": {
                 name: not first for name, weight, first in self._weights if weight.requires_grad != first
             },
@@ -38,7 +44,9 @@ class Leftovers:
 
     def install(self, captured: Mapping[str, Mapping[str, Any]]) -> None:
         """Reverses `capture`."""
-        self.dropped = dict(captured[DROPPED])
+        self.unsynced = set(captured.get("unsynced", ()))
+        for path, wrapper in self.wrappers.items():
+            wrapper.require_forward_param_sync = bool(captured.get("broadcasts", {}).get(path, True))
         for name, weight, first in self._weights:
             weight.grad = _unpack(captured[GRADIENTS].get(name), weight)
             weight.requires_grad_(captured["requires_grad"].get(name, first))

@@ -16,8 +16,6 @@ from divco._state.captured import Captured, is_same_form, is_same_tree, list_cha
 from divco._state.declared import EXTRA_STATE
 from divco._state.places import PER_SHARD, REPLICATED
 
-_NOTE = "note"
-
 
 @dataclasses.dataclass
 class StateChanges:
@@ -27,13 +25,11 @@ class StateChanges:
         old: The state of each shard before the update. Empty if shards have no state.
         new: The state after the update, by shard.
         replicated: None unless the update has changed that state, which needs a single shard.
-        notes: JSON that all workers need in order to apply the update, by shard. Only an iteration has any.
     """
 
     old: list[Captured]
     new: dict[int, Captured] = dataclasses.field(default_factory=dict)
     replicated: Captured | None = None
-    notes: dict[int, Any] = dataclasses.field(default_factory=dict)
 
     @property
     def can_skip_on_device(self) -> bool:
@@ -44,17 +40,12 @@ class StateChanges:
         """Writes what has changed in this worker's shards, and returns its length in bytes."""
         found = {shard: patches.create_patch(self.old[shard], new) for shard, new in self.new.items()}
         changed = {shard: patch for shard, patch in found.items() if not patches.is_empty(patch)}
-        for shard, note in self.notes.items():
-            changed.setdefault(shard, Captured({}, {})).tree[_NOTE] = note
         return patches.write_patches(file, changed)
 
     def read(self, file: int, offset: int) -> None:
         """Adds what another worker has written."""
         for shard, patch in patches.read_patches(file, offset).items():
-            if _NOTE in patch.tree:
-                self.notes[shard] = patch.tree.pop(_NOTE)
-            if patch.tree:
-                self.new[shard] = patches.apply_patch(self.old[shard], patch)
+            self.new[shard] = patches.apply_patch(self.old[shard], patch)
 
     def release(self) -> None:
         self.old = []

@@ -18,7 +18,7 @@ from divco._child.process import host_memory
 from divco._child.training import finite
 from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
-from divco._child.training.state import serialization
+from divco._child.training.state import serialization, shard_parts
 from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.state.object_graph import TensorCopy, find_view
 from divco._child.training.state.shard_states import ShardStates
@@ -68,6 +68,18 @@ class StoredFile:
     def __init__(self, file: int, entries: list[messages.TensorEntry]):
         self._file = file
         self.entries = {entry["name"]: entry for entry in entries}
+        self._files = dict.fromkeys(self.entries, file)
+
+    @staticmethod
+    def select_shard(weights: "StoredFile", optimizer: "StoredFile", shard: int) -> list["StoredFile"]:
+        """Returns views of a checkpoint's two files, with the tensors that one shard of an iteration has saved."""
+        first, second = ({name: (one._file, one.entries[name]) for name in one.entries} for one in (weights, optimizer))
+        views = []
+        for whole, selected in zip((weights, optimizer), shard_parts.select(first, second, shard)):
+            view = StoredFile(whole._file, [{**entry, "name": name} for name, (_, entry) in selected.items()])
+            view._files = {name: file for name, (file, _) in selected.items()}
+            views.append(view)
+        return views
 
     def keep_open(self, until: contextlib.ExitStack) -> "StoredFile":
         """Returns a copy that outlasts the message that has brought the file."""
@@ -88,11 +100,11 @@ class StoredFile:
         entry = self.entries[name]
         if torch.cuda.is_initialized() and math.prod(entry["shape"]) >= _LARGE_ELEMENTS:
             host_memory.release()  # earlier ones have moved to the GPU, but malloc rarely reuses an aligned block
-        return tensors.read(self._file, entry)
+        return tensors.read(self._files[name], entry)
 
     def locate(self, name: str) -> tuple[int, int]:
         """Returns the file's number, and a tensor's offset in it."""
-        return self._file, self.entries[name]["offset"]
+        return self._files[name], self.entries[name]["offset"]
 
     def holds(self, content: Mapping[str, Tensor]) -> bool:
         """Returns True if the file has just these tensors, bit for bit."""

@@ -42,7 +42,7 @@ class Accumulation:
         """The first count above 0. Relative to it, gradients keep the size that fp16 needs."""
 
     @contextlib.contextmanager
-    def using_views(self) -> Iterator[None]:
+    def _using_views(self) -> Iterator[None]:
         """Moves each gradient of a backward pass into its slot as soon as it exists, so that it needs memory once.
 
         A weight that the pass doesn't reach keeps None. A user's hook might keep a gradient, so it gets no view.
@@ -57,7 +57,7 @@ class Accumulation:
     def backward(self, loss: Tensor, count: Tensor | None, scale: Tensor | None) -> None:
         """Backpropagates the loss that an update has returned for a micro-batch."""
         self._has_returned_loss = True
-        with self.using_views(), contextlib.ExitStack() as hooks:
+        with self._using_views(), contextlib.ExitStack() as hooks:
             if self._is_split and count is not None:
                 loss = loss * self._find_share(count)
 
@@ -76,7 +76,7 @@ class Accumulation:
         """Surrounds an update's own call of backward(). Without micro-batches, it may do anything to its gradients."""
         self._has_own_pass = True
         self.check_unchanged()
-        with self.using_views() if self._is_split else contextlib.nullcontext():
+        with self._using_views() if self._is_split else contextlib.nullcontext():
             yield
         self._note_versions()
 

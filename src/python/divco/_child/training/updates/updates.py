@@ -71,7 +71,7 @@ class Places:
     """The places of an update in a vector: its loss, its gradients, its count, and the changes of the buffers."""
 
     def __init__(self, step: Step, update: str, buffers: BufferChanges):
-        has_sum = not step.is_direct
+        has_sum = not step.iteration
         weights = step.list_weights(update) if has_sum else {}
         self.layout = Layout()
         self.loss = self.layout.add(torch.empty((), device="cpu"))
@@ -156,7 +156,7 @@ class Training:
             gradients = {i: one for i, weight in enumerate(places.weights) if (one := weight.grad) is not None}
             with torch.no_grad():
                 parts = {places.gradients[i]: _to_dense(gradient) for i, gradient in gradients.items()}
-                parts |= {} if loss is None or self.step.iteration else {places.loss: loss}
+                parts |= {} if loss is None else {places.loss: loss}
                 parts = self._weigh(parts, places, views, count)
                 parts |= self.buffers.describe(shard, places.buffers)
                 combine = places.layout.fill if is_first else places.layout.add_to
@@ -240,14 +240,16 @@ class Training:
         self.states.commit(computed.changes, is_skipped)
         computed.changes.release()
         self.generators.seed(self.seed, computed.step, update, "apply")
-        self._optimize(computed, norms, rates, views[places.loss], is_skipped)
+        self.optimizers.clip(update, norms)
+        self.optimizers.step(rates, views[places.loss], is_skipped)
+        self.step.prepare(None)
         if not all(storage.expired() for storage in lent):
             self.keeps_gradients = True
             self.free_slots(kept=0)  # this memory now belongs to the optimizer
-        self.call_afters(computed, shards)
+        self._call_afters(computed, shards)
         return record
 
-    def call_afters(self, computed: Computed, shards: int) -> None:
+    def _call_afters(self, computed: Computed, shards: int) -> None:
         for method in self.step.afters[computed.update]:
             with self.states.sharing(method, is_rehearsal=shards < self.step.shards):
                 self.buffers.call_after(method, create_number(computed.step))
@@ -274,19 +276,6 @@ class Training:
             else:
                 weight.grad = _copy_as(weight, views[place])
         return lent
-
-    def _optimize(
-        self,
-        computed: Computed,
-        norms: Mapping[str, Tensor],
-        rates: Mapping[str, float],
-        loss: Tensor,
-        is_skipped: Tensor | None,
-    ) -> None:
-        """Applies the gradients that the weights have, and removes them."""
-        self.optimizers.clip(computed.update, norms)
-        self.optimizers.step(rates, loss, is_skipped)
-        self.step.prepare(None)
 
     def _can_skip_on_device(self, computed: Computed) -> bool:
         if self.step.afters[computed.update]:

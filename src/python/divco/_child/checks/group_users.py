@@ -1,6 +1,7 @@
 """Finds the code that asks for a process group, and so expects to reach the rows of other shards."""
 
 import contextlib
+import dataclasses
 import os
 import sys
 import traceback
@@ -18,13 +19,17 @@ _LOADING = ("<module>", "from_pretrained")
 """Imports and Hugging Face's loading only ask which process should print or download."""
 
 
+@dataclasses.dataclass
+class GroupUsers:
+    """The lines outside PyTorch that have asked for a process group, and whether any has found one."""
+
+    lines: list[str] = dataclasses.field(default_factory=list)
+    has_found_group: bool = False
+
+
 @contextlib.contextmanager
-def watch(is_relevant: Callable[[types.FrameType], bool] = lambda _: True) -> Iterator[list[str]]:
-    """Lists the lines outside PyTorch that ask for a process group during the block."""
-    lines: list[str] = []
-    if not torch.distributed.is_available():
-        yield lines
-        return
+def watch(is_relevant: Callable[[types.FrameType], bool] = lambda _: True) -> Iterator[GroupUsers]:
+    users = GroupUsers()
 
     # Replacing is_initialized would miss code that has imported it by name, so watch what that function reads.
     owner = type(torch.distributed.GroupMember)
@@ -32,12 +37,15 @@ def watch(is_relevant: Callable[[types.FrameType], bool] = lambda _: True) -> It
 
     def read(member: type) -> Any:
         caller = sys._getframe(2)
-        if not caller.f_code.co_filename.startswith(_TORCH) and is_relevant(caller):
-            lines.append(f"{caller.f_code.co_filename}:{caller.f_lineno}")
-        return world.fget(member)
+        group = world.fget(member)
+        if is_relevant(caller):
+            users.has_found_group = users.has_found_group or group is not None
+            if not caller.f_code.co_filename.startswith(_TORCH):
+                users.lines.append(f"{caller.f_code.co_filename}:{caller.f_lineno}")
+        return group
 
     with mock.patch.object(owner, "WORLD", world.getter(read)):
-        yield lines
+        yield users
 
 
 def is_in_constructor(caller: types.FrameType) -> bool:

@@ -1,0 +1,190 @@
+using System.Diagnostics;
+using DivCo.Collectives.Exchange;
+using DivCo.Training.Children;
+using DivCo.Training.Loop;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// The children of a step on one device. With a <see cref="Seat"/>, each is one shard of an iteration, and this class runs their collectives: see
+/// <c>divco/_child/training/exchange/link.py</c>. Without one, there is a single child that needs no others.
+/// </summary>
+/// <remarks>The children take turns from one collective to the next, so together they use one device. One thread at a time may use the group.</remarks>
+internal sealed class ShardGroup : IDisposable
+{
+    private readonly List<PythonChild> _children = [];
+    private readonly ShardWindows? _windows;
+    private readonly RankMessages? _messages;
+    private readonly StepRecording? _recording;
+
+    public ShardGroup(PythonChild only) => _children.Add(only);
+
+    /// <summary>Starts a child for each shard of a seat.</summary>
+    /// <inheritdoc cref="PythonChild.Start" path="/exception"/>
+    public ShardGroup(ShardSeat seat, ChildHost host, CancellationToken cancel)
+    {
+        Seat = seat;
+        _recording = host.Recording;
+        _windows = new(seat);
+        _messages = seat.Communicator is null ? null : new(seat.Communicator, () => Updates);
+        try
+        {
+            foreach (var shard in Enumerable.Range(seat.Own.Start, seat.Own.Count))
+            {
+                _children.Add(PythonChild.Start(host with { Recording = shard == 0 ? host.Recording : null }, cancel));
+            }
+        }
+        catch
+        {
+            Dispose();
+            throw;
+        }
+    }
+
+    public ShardSeat? Seat { get; }
+
+    public IReadOnlyList<PythonChild> Children => _children;
+
+    /// <summary>The shard of each child.</summary>
+    public IEnumerable<int> OwnShards => Enumerable.Range(Seat?.Own.Start ?? 0, _children.Count);
+
+    /// <summary>True if the first child is shard 0.</summary>
+    public bool Leads => Seat is not { Rank: > 0 };
+
+    /// <summary>True if no child answers any more.</summary>
+    public bool HasEnded { get; private set; }
+
+    /// <summary>The position in the trial, which numbers the collectives.</summary>
+    public long Updates { get; set; }
+
+    /// <summary>Null unless the children use the direct route.</summary>
+    public RouteSettings? Route { get; set; }
+
+    /// <summary>Makes the children the ranks of their process group, before they create the step.</summary>
+    public void Join()
+    {
+        foreach (var (child, shard, window) in _children.Zip(OwnShards, _windows?.Files ?? []))
+        {
+            child.Call(new SetupRole.Join(window.Handle, shard, Seat!.Shards));
+        }
+    }
+
+    /// <summary>Sends each child of this device a request that has no collectives.</summary>
+    public void CallEach(ChildRequest request) => _children.ForEach(child => child.Call(request));
+
+    /// <summary>Sends each shard its request, and returns the answers of all shards. All ranks must call it.</summary>
+    /// <exception cref="ChildException">A child has failed, or the shards disagree on a collective.</exception>
+    /// <exception cref="PeerLostException">Another rank is lost.</exception>
+    public T[] CallAll<T>(Func<int, ChildRequest<T>> requestOf)
+        where T : class =>
+        Seat is null
+            ? [_children[0].Call(requestOf(0))]
+            : [.. Run<T>(requestOf).Select(answer => answer ?? throw _children[0].Reject("an answer has no result"))];
+
+    /// <summary>Sends all shards a request without a result. All ranks must call it.</summary>
+    /// <inheritdoc cref="CallAll{T}" path="/exception"/>
+    public void CallAll(ChildRequest request) => Run<object>(_ => request);
+
+    /// <inheritdoc cref="RankMessages.Gather"/>
+    public T[] Gather<T>(T own)
+        where T : class => _messages?.Gather(own) ?? [own];
+
+    /// <summary>Returns the value of rank 0. All ranks must call it.</summary>
+    public T? Broadcast<T>(Func<T?> create)
+        where T : class => Gather(new Turn<T>(Leads ? create() : null, Call: null))[0].Answer;
+
+    /// <inheritdoc cref="PythonChild.Kill"/>
+    public void Kill() => _children.ForEach(child => child.Kill());
+
+    public void Dispose()
+    {
+        HasEnded = true;
+        _children.ForEach(child => child.Dispose());
+        _windows?.Dispose();
+    }
+
+    private T?[] Run<T>(Func<int, ChildRequest> requestOf)
+        where T : class
+    {
+        try
+        {
+            var requests = OwnShards.Select(requestOf).ToList();
+            while (true)
+            {
+                var own = OwnShards.Select((shard, at) => Advance<T>(_children[at], shard, requests[at])).ToArray();
+                var turns = Gather(own).SelectMany(rank => rank).ToList();
+                if (turns.TrueForAll(turn => turn.Call is null))
+                {
+                    return [.. turns.Select(turn => turn.Answer)];
+                }
+
+                var calls = Check(turns.ConvertAll(turn => turn.Call));
+                var result = Exchange(calls);
+                _recording?.AddCollective(requests[0], calls[0].Name, result);
+            }
+        }
+        catch
+        {
+            // The others are in the middle of their requests.
+            HasEnded = true;
+            Kill();
+            throw;
+        }
+    }
+
+    /// <summary>Lets a child compute until its next collective, or its answer.</summary>
+    private Turn<T> Advance<T>(PythonChild child, int shard, ChildRequest request)
+        where T : class
+    {
+        var start = Stopwatch.GetTimestamp();
+        try
+        {
+            // On the direct route, a child would wait for a lost peer for ever.
+            var reply = child.Advance<T>(request, waiting: () => Seat!.Communicator?.ThrowIfPeerIsLost());
+            return new(reply.Result, reply.Collective);
+        }
+        catch (ChildException e)
+        {
+            var hasHung = e.Fault is ChildFault.Crash or ChildFault.Interrupted;
+            if (hasHung && Stopwatch.GetElapsedTime(start) > Route?.Deadline)
+            {
+                Route.Failed($"shard {shard} hung while it used that route");
+            }
+
+            throw e.InShard(shard);
+        }
+    }
+
+    private List<CollectiveCall> Check(List<CollectiveCall?> calls)
+    {
+        if (calls.Find(call => call?.Kind == CollectiveKind.RouteFault) is { } fault)
+        {
+            var reason = $"shard {calls.IndexOf(fault)}, in an exchange: {ChildFinding.Clean(fault.Name)}";
+            Route?.Failed(reason);
+            throw new ChildException(ChildFault.Crash, $"the direct route has failed in {reason}");
+        }
+
+        if (CollectiveAgreement.FindMismatch(calls) is { } mismatch)
+        {
+            throw new ChildException(ChildFault.Refused, mismatch);
+        }
+
+        var agreed = calls.ConvertAll(call => call!);
+        return agreed.Count == Seat!.Shards && CollectiveAgreement.IsPossible(agreed)
+            ? agreed
+            : throw _children[0].Reject("a collective has impossible lengths");
+    }
+
+    private ReadOnlySpan<byte> Exchange(List<CollectiveCall> calls) =>
+        calls[0].Kind switch
+        {
+            CollectiveKind.Sum => _windows!.AddUp(calls[0].Bytes, () => _messages!.Next(Operation.GradientNumber)),
+            CollectiveKind.Gather => _windows!.Gather(calls.ConvertAll(call => call.Bytes), () => _messages!.Next()),
+            _ => [],
+        };
+
+    /// <summary>The point that a shard has reached.</summary>
+    /// <param name="Call">Null if it has finished its request.</param>
+    private sealed record Turn<T>(T? Answer, CollectiveCall? Call)
+        where T : class;
+}

@@ -1,0 +1,259 @@
+"""The default process group of an iteration, whose ranks are the shards. It opens no port."""
+
+import contextlib
+import functools
+import os
+import sys
+import traceback
+import weakref
+from collections.abc import Callable, Iterable
+from typing import Any, NoReturn
+from unittest import mock
+
+import torch
+from torch import Tensor, distributed
+from torch.distributed import ReduceOp, distributed_c10d
+from torch.futures import Future
+from torch.nn.parallel import DistributedDataParallel
+
+from divco._child.training.exchange.collectives import Collectives, Combine, complete, untraced
+from divco._child.training.exchange.link import locate_caller
+from divco._core.errors import StepError
+
+BACKEND = "divco"
+
+_REDUCTIONS: dict[str, Combine] = {
+    "SUM": torch.add,
+    "AVG": torch.add,
+    "PRODUCT": torch.mul,
+    "MIN": torch.minimum,
+    "MAX": torch.maximum,
+    "BAND": torch.bitwise_and,
+    "BOR": torch.bitwise_or,
+    "BXOR": torch.bitwise_xor,
+}
+
+_SPLITTING_MODULES = {
+    "torch.distributed.fsdp": "FSDP",
+    "torch.distributed.optim.zero_redundancy_optimizer": "ZeroRedundancyOptimizer",
+    "torch.distributed.pipelining": "pipeline parallelism",
+    "torch.distributed.device_mesh": "a DeviceMesh, as FSDP and tensor parallelism do",
+    "deepspeed": "DeepSpeed",
+}
+
+_collectives: "weakref.WeakKeyDictionary[ShardGroup, Collectives]" = weakref.WeakKeyDictionary()
+"""As an attribute of the group, they would count as state of each step that has a wrapper."""
+
+_changes = contextlib.ExitStack()
+"""Undoes what this module has done to the process."""
+
+_ProcessGroup: Any = distributed.ProcessGroup  # PyTorch's stubs lack the forms that a group in Python gets
+
+
+def _refuse(feature: str) -> NoReturn:
+    raise StepError(
+        f"{locate_caller()} uses {feature}, which divco's process group lacks. Each shard has the whole model, and "
+        "all shards take part in each collective: use all_reduce, broadcast, a gather, scatter or barrier"
+    )
+
+
+def _lack(feature: str) -> Callable[..., NoReturn]:
+    return lambda *_, **__: _refuse(feature)
+
+
+class ShardGroup(_ProcessGroup):  # type: ignore[misc]
+    """The methods that torch.distributed and DDP call. Each list of tensors has one for each device, so only one."""
+
+    def __init__(self, collectives: Collectives):
+        super().__init__(collectives.shard, collectives.shards)
+        _collectives[self] = collectives
+
+    def getBackendName(self) -> str:
+        return BACKEND
+
+    def getGroupName(self) -> str:
+        return BACKEND
+
+    def size(self) -> int:
+        """Code that would split the model asks for this first, so it's refused here."""
+        callers = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(sys._getframe())]
+        for module, feature in _SPLITTING_MODULES.items():
+            if any(caller.startswith(module) for caller in callers[:8]):
+                _refuse(feature)
+        return _collectives[self].shards
+
+    def allreduce(self, tensors: list[Tensor], opts: Any = None) -> Any:
+        operation = _name_reduction(opts)
+        if operation == "SUM":
+            return _to_work(_collectives[self].start_sum("all_reduce with SUM", tensors))
+        for tensor in tensors:
+            self._reduce("all_reduce", tensor, opts)
+        return _to_work(complete(tensors))
+
+    def reduce(self, tensors: list[Tensor], opts: Any) -> Any:
+        total = self._reduce(f"reduce to rank {opts.rootRank}", tensors[0].detach().clone(), opts)
+        return _fill(tensors, [total]) if self.rank() == opts.rootRank else _fill([], [])
+
+    def reduce_scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], opts: Any = None) -> Any:
+        return self.reduce_scatter_single(outputs[0], torch.stack(inputs[0]), opts)
+
+    def reduce_scatter_single(self, output: Tensor, whole: Tensor, opts: Any = None) -> Any:
+        total = self._reduce("reduce_scatter", whole.detach().clone(), opts)
+        return _fill([output], [total.chunk(self.size())[self.rank()]])
+
+    def broadcast(self, tensors: list[Tensor], opts: Any = None) -> Any:
+        return _fill(tensors, [self._receive("broadcast", tensors[0], opts.rootRank if opts else 0)])
+
+    def scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], opts: Any) -> Any:
+        parts = inputs[0] if inputs else outputs * self.size()
+        return _fill(outputs, [self._receive("scatter", torch.stack(parts), opts.rootRank)[self.rank()]])
+
+    def allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor], opts: Any = None) -> Any:
+        collectives = _collectives[self]
+        is_even = len({output.numel() for output in outputs[0]}) == 1
+        gather = collectives.gather if is_even else collectives.gather_uneven
+        return _fill(outputs[0], gather("all_gather", inputs[0].flatten()))
+
+    def all_gather_single(self, output: Tensor, own: Tensor, opts: Any = None) -> Any:
+        return _fill([output], [torch.stack(_collectives[self].gather("all_gather", own))])
+
+    def gather(self, outputs: list[list[Tensor]], inputs: list[Tensor], opts: Any) -> Any:
+        parts = _collectives[self].gather(f"gather to rank {opts.rootRank}", inputs[0])
+        return _fill(outputs[0], parts) if outputs else _fill([], [])
+
+    def alltoall(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Any:
+        """The backward pass of torch.distributed.nn's all_gather needs it."""
+        if len({tensor.shape for tensor in inputs + outputs}) > 1:
+            _refuse("all_to_all with different shapes")
+        parts = _collectives[self].gather("all_to_all", torch.stack(inputs))
+        return _fill(outputs, [part[self.rank()] for part in parts])
+
+    def barrier(self, opts: Any = None) -> Any:
+        _collectives[self].gather("barrier", torch.empty(0, dtype=torch.uint8, device="cpu"))
+        return _fill([], [])
+
+    allreduce_coalesced = allreduce
+
+    # Their names in older versions of PyTorch.
+    _allgather_base = all_gather_single
+    _reduce_scatter_base = reduce_scatter_single
+
+    send = _lack("send")
+    recv = recv_anysource = _lack("recv")
+    alltoall_base = all_to_all_single = _lack("all_to_all_single")
+    gather_single = _lack("gather_single")
+    allgather_coalesced = _start_coalescing = _lack("coalesced collectives")
+
+    def _reduce(self, name: str, tensor: Tensor, opts: Any) -> Tensor:
+        operation = _name_reduction(opts)
+        _collectives[self].reduce(f"{name} with {operation}", tensor, _REDUCTIONS[operation])
+        return tensor.data.div_(self.size()) if operation == "AVG" else tensor
+
+    def _receive(self, name: str, tensor: Tensor, source: int) -> Tensor:
+        if source not in range(_collectives[self].shards):
+            raise ValueError(f"{name}: expected a rank below {self.size()} (shards.data), found {source}")
+        [received] = _collectives[self].gather(f"{name} from rank {source}", tensor, source)
+        return received
+
+
+def intercept() -> None:
+    """Replaces the functions that create and end groups. Call it before the user's code imports them by name."""
+    uninstall()
+    replacements: dict[str, Callable[..., object]] = {
+        "init_process_group": lambda *_, **__: None,
+        "destroy_process_group": lambda *_, **__: None,
+        "monitored_barrier": lambda *_, **__: distributed.barrier(),
+        "new_group": _get_whole_group,
+        "split_group": _lack("a subgroup"),
+    }
+    for name, replacement in replacements.items():
+        chosen = _choose(getattr(distributed_c10d, name), replacement)
+        for owner in (distributed, distributed_c10d):
+            _changes.enter_context(mock.patch.object(owner, name, chosen, create=True))
+
+
+def install(collectives: Collectives) -> None:
+    """Makes the shards the default group, until `uninstall`. Several of them also get the variables of torchrun."""
+    group = ShardGroup(collectives)
+    world = distributed_c10d._world
+    entries: list[tuple[Any, object]] = [
+        (world.pg_map, (BACKEND, distributed.HashStore())),
+        (world.pg_names, BACKEND),
+        (world.pg_backend_config, f"cpu:{BACKEND},cuda:{BACKEND}"),
+        (world.pg_group_ranks, {rank: rank for rank in range(collectives.shards)}),
+    ]
+    for table, entry in entries:
+        table[group] = entry  # it stays, because a loaded step's wrappers outlive the default group
+    _changes.callback(setattr, world, "default_pg", world.default_pg)
+    world.default_pg = group
+    _changes.enter_context(mock.patch.object(DistributedDataParallel, "_ddp_init_helper", _create_final_buckets))
+
+    if collectives.shards > 1:
+        # A shard sees only its own GPU, and nothing may depend on which shards share a machine.
+        local = {"LOCAL_RANK": 0, "LOCAL_WORLD_SIZE": 1, "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": 0}
+        for name, value in ({"RANK": collectives.shard, "WORLD_SIZE": collectives.shards} | local).items():
+            _changes.callback(_set_variable, name, os.environ.get(name))
+            _set_variable(name, str(value))
+
+
+def uninstall() -> None:
+    _changes.close()
+
+
+def is_installed() -> bool:
+    return isinstance(distributed_c10d._world.default_pg, ShardGroup)
+
+
+_create_buckets = DistributedDataParallel._ddp_init_helper
+
+
+def _create_final_buckets(wrapper: Any, weights: list[Tensor], sparse: list[bool], names: Any, *rest: Any) -> None:
+    """Orders a new wrapper's buckets from the last weight to the first.
+
+    DDP would do that with a collective after its first backward pass, so a step that's repeated would differ.
+    """
+    if wrapper.find_unused_parameters:
+        _create_buckets(wrapper, weights, sparse, names, *rest)
+        return
+    reversed_names = {len(weights) - 1 - position: name for position, name in names.items()}
+    _create_buckets(wrapper, weights[::-1], sparse[::-1], reversed_names, *rest)
+    wrapper.reducer._push_all_rebuilt_params()
+    wrapper.reducer._rebuild_buckets()
+
+
+def _choose(original: Callable[..., object], replacement: Callable[..., object]) -> Callable[..., object]:
+    @functools.wraps(original)
+    def call(*arguments: Any, **keywords: Any) -> object:
+        return (replacement if is_installed() else original)(*arguments, **keywords)
+
+    return call
+
+
+def _get_whole_group(ranks: Iterable[int] | None = None, *_: object, **__: object) -> object:
+    if ranks is not None and sorted(ranks) != list(range(distributed.get_world_size())):
+        _refuse("a subgroup")
+    return distributed.group.WORLD
+
+
+def _set_variable(name: str, value: str | None) -> None:
+    if value is None:
+        os.environ.pop(name, None)
+    else:
+        os.environ[name] = value
+
+
+def _name_reduction(opts: Any) -> str:
+    operation = opts.reduceOp if opts else ReduceOp.SUM
+    return next((name for name in _REDUCTIONS if operation == getattr(ReduceOp, name)), None) or _refuse("PREMUL_SUM")
+
+
+def _fill(targets: list[Tensor], values: list[Tensor]) -> Any:
+    """Like gloo and NCCL, it leaves the versions that autograd checks."""
+    with untraced():
+        for target, value in zip(targets, values, strict=True):
+            target.data.copy_(value.reshape(target.shape))
+    return _to_work(complete(targets))
+
+
+def _to_work(future: Future[list[Tensor]]) -> Any:
+    return torch._C._distributed_c10d._create_work_from_future(future)

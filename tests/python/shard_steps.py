@@ -1,0 +1,293 @@
+"""Iterations for several shards. As a script, it trains the named ones with two processes of DDP, into NAME.pt."""
+
+import contextlib
+import copy
+import datetime
+import multiprocessing
+import os
+import signal
+import sys
+import time
+
+import divco
+import torch
+import torch.distributed.nn
+from torch import distributed, nn
+from torch.distributed import ReduceOp, init_process_group
+from torch.nn import functional as F
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils.checkpoint import checkpoint
+
+STEPS = 6
+ROWS = 4
+
+
+class Gan(nn.Module):
+    """D steps first, as in DCGAN. G is clipped and averaged, and each shard has its own statistics and its own pool."""
+
+    wrapped_by_reference = ("G", "D")
+    per_shard = ("pool",)
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Sequential(nn.Linear(3, 4), nn.Tanh(), nn.BatchNorm1d(4), nn.Linear(4, 3))
+        self.D = nn.Linear(3, 1)
+        self.average = copy.deepcopy(self.G).requires_grad_(False)
+        self.pool = []
+        self.prepare()
+        self.g = torch.optim.Adam(self.G.parameters(), 0.01)
+        self.d = torch.optim.SGD(self.D.parameters(), 0.1, momentum=0.9)
+
+    def prepare(self):
+        pass
+
+    def load_data(self):
+        rows = [{"x": torch.arange(3.0).add(row).sin()} for row in range(96)]
+        return divco.Data(rows, batch_sampler=torch.arange(96).view(-1, ROWS).tolist())
+
+    def train_d(self, batch):
+        self.d.zero_grad()
+        F.softplus(self.D(self.pool[0])).mean().backward()
+        F.softplus(-self.D(batch["x"])).mean().backward()
+        self.d.step()
+
+    def judge(self, fake, batch):
+        return F.softplus(-self.D(fake)).mean()
+
+    def move_average(self):
+        for average, weight in zip(self.average.parameters(), self.G.parameters()):
+            average.data.lerp_(weight.data, 0.1)
+
+    @divco.iteration
+    def run(self, batch):
+        fake = self.G(torch.randn_like(batch["x"]))
+        self.pool = [*self.pool[-1:], fake.detach()]
+        self.train_d(batch)
+        self.g.zero_grad()
+        loss = self.judge(fake, batch)
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.G.parameters(), 0.05)
+        self.g.step()
+        self.move_average()
+        return loss
+
+
+class ForTorchrun(Gan):
+    """It has its own wrapper, other weights in each rank, an average only in rank 0, and a collective in `sample`."""
+
+    wrapped_by_reference = ("D",)
+
+    def prepare(self):
+        if distributed.get_backend() != "gloo":
+            init_process_group("nccl")
+        self.rank = int(os.environ.get("RANK", 0))
+        torch.manual_seed(self.rank)
+        self.G[0].reset_parameters()
+        self.D.reset_parameters()
+        self.G = DistributedDataParallel(self.G)
+        self.average = None if self.rank else self.average
+
+    def move_average(self):
+        if self.average:
+            super().move_average()
+
+    def sample(self, batch):
+        result = self.G(batch["x"]) + self.average(batch["x"])
+        distributed.all_reduce(result, ReduceOp.AVG)
+        return {"x": result}
+
+
+class Accumulates(Gan):
+    """D's gradients stay in their shards for two iterations, also across a checkpoint."""
+
+    def no_sync(self):
+        return self.D.no_sync() if hasattr(self.D, "no_sync") else divco.no_sync()
+
+    def run(self, batch):
+        is_due = batch["step"] % 3 == 2
+        with contextlib.nullcontext() if is_due else self.no_sync():
+            loss = self.judge(batch["x"], batch)
+            loss.backward()
+        if is_due:
+            self.d.step()
+            self.d.zero_grad()
+        return loss
+
+
+class SumsByHand(Gan):
+    wrapped_by_reference = ()
+
+    @divco.no_sync()
+    def run(self, batch):
+        self.d.zero_grad()
+        loss = self.judge(batch["x"], batch)
+        loss.backward()
+        for weight in self.D.parameters():
+            distributed.all_reduce(weight.grad.sign_())
+        self.d.step()
+        return loss
+
+
+class Scaled(Gan):
+    """Only shard 1 overflows, but both must skip."""
+
+    def prepare(self):
+        self.scaler = torch.amp.GradScaler("cpu", growth_interval=2)
+
+    def train_d(self, batch):
+        overflows = batch["step"] == 2 and distributed.get_rank() == 1
+        self.d.zero_grad()
+        self.scaler.scale(self.D(batch["x"]).mean() * (1e38 if overflows else 1)).backward()
+        self.scaler.step(self.d)
+        self.scaler.update()
+
+
+class Branches(nn.Module):
+    """Shards reach different weights, and nobody reaches the last expert."""
+
+    def __init__(self):
+        super().__init__()
+        self.experts = nn.ModuleList(nn.Linear(3, 1) for _ in range(3))
+        self.table = nn.Embedding(8, 1, sparse=True)
+
+    def forward(self, rows):
+        return self.experts[int(rows[0, 0] > 0)](rows) + self.table((rows[:, 0] > 0).long())
+
+
+class Branched(Gan):
+    def prepare(self):
+        self.D = Branches()
+
+
+class Recomputes(Gan):
+    """D gets gradients from the pass itself, and later from a reentrant checkpoint. DDP would refuse that."""
+
+    def judge(self, fake, batch):
+        return (checkpoint(self.D, fake, use_reentrant=True) * self.D(batch["x"])).mean()
+
+    def train_d(self, batch):
+        self.d.zero_grad()
+        self.judge(batch["x"].cos().requires_grad_(), batch).backward()
+        self.d.step()
+
+
+class Collects(Gan):
+    """It checks each collective, also in its constructor. So it fails unless all shards take part."""
+
+    def prepare(self):
+        self.check_collectives()
+
+    def judge(self, fake, batch):
+        self.check_collectives()
+        return super().judge(torch.cat(distributed.nn.all_gather(fake)), batch)
+
+    def check_collectives(self):
+        rank = distributed.get_rank()
+        ranks = list(range(distributed.get_world_size()))
+        last = ranks[-1]
+        for dtype in (torch.float32, torch.float64, torch.bfloat16, torch.int64):
+            for operation, expected in [(ReduceOp.SUM, sum(ranks)), (ReduceOp.MAX, last), (ReduceOp.PRODUCT, 0)]:
+                value = torch.full((2, 3), rank, dtype=dtype).T
+                distributed.all_reduce(value, operation, async_op=True).wait()
+                assert (value == expected).all()
+
+        own = torch.tensor([float(rank)])
+        whole = torch.empty(len(ranks))
+        distributed.all_gather_into_tensor(whole, own)
+        assert whole.tolist() == ranks
+        distributed.reduce(own, dst=last)
+        assert rank != last or own == sum(ranks)
+        distributed.scatter(own, list(whole.split(1)) if rank == last else None, src=last)
+        assert own == rank
+        distributed.barrier(distributed.new_group())
+
+        objects = [None] * len(ranks)
+        distributed.all_gather_object(objects, ["x" * rank, time.time()])
+        assert [len(text) for text, _ in objects] == ranks
+        distributed.gather_object(rank, objects if rank == 0 else None)
+        assert rank or objects == ranks
+        distributed.broadcast_object_list(objects := [{"from": rank}], src=last)
+        assert objects == [{"from": last}]
+
+
+class Large(Gan):
+    """Its collectives need several pieces."""
+
+    def judge(self, fake, batch):
+        counted = torch.arange(9_000_001.0) % 1001
+        value = counted * (distributed.get_rank() + 1)
+        distributed.broadcast(value, src=1)
+        distributed.all_reduce(value)
+        assert value.equal(counted * 4)
+        return super().judge(fake, batch)
+
+
+class Killed(ForTorchrun):
+    """The last shard ends its process once, while the others wait in a collective."""
+
+    def __init__(self, file):
+        super().__init__()
+        self.file = file
+
+    def judge(self, fake, batch):
+        if batch["step"] == 5 and self.rank == distributed.get_world_size() - 1:
+            with contextlib.suppress(FileNotFoundError):
+                os.rmdir(self.file)
+                os.kill(os.getpid(), signal.SIGKILL)
+        return super().judge(fake, batch)
+
+
+class Faulty(Gan):
+    """Shard 1 makes a mistake in step 4."""
+
+    def __init__(self, mistake):
+        super().__init__()
+        self.mistake = mistake
+        self.calls = 0
+
+    def judge(self, fake, batch):
+        loss = super().judge(fake, batch)
+        match self.mistake if batch["step"] >= 3 and distributed.get_rank() == 1 else None:
+            case "barrier":
+                distributed.barrier()
+            case "subgroup":
+                distributed.new_group([1])
+            case "zero":
+                from torch.distributed.optim import ZeroRedundancyOptimizer
+
+                ZeroRedundancyOptimizer(self.G.parameters(), torch.optim.Adam)
+            case "counter":
+                self.calls += 1
+                return loss * self.calls
+            case "root" if batch["step"] == 3:
+                return loss.neg().sqrt()
+        return loss
+
+
+def train_with_ddp(rank, names):
+    store = f"file://{os.path.abspath('store')}"
+    os.environ["RANK"] = str(rank)
+    torch.set_num_threads(1)
+    init_process_group("gloo", store, datetime.timedelta(minutes=2), world_size=2, rank=rank)
+    for name in names:
+        divco.manual_seed(0)
+        step = globals()[name]()
+        result = step.state_dict()
+        for network in step.wrapped_by_reference:
+            wrapper = DistributedDataParallel(getattr(step, network), find_unused_parameters=name == "Branched")
+            setattr(step, network, wrapper)
+        data = step.load_data()
+        for number in range(STEPS):
+            rows = [data.train[row] for row in data.batch_sampler[2 * number + rank]]
+            divco.manual_seed(0, number, shard=rank)
+            step.run(torch.utils.data.default_collate(rows) | {"step": number})
+        if rank == 0:
+            torch.save(result, f"{name}.pt")
+    distributed.barrier()
+
+
+if __name__ == "__main__":
+    other = multiprocessing.get_context("fork").Process(target=train_with_ddp, args=(1, sys.argv[1:]), daemon=True)
+    other.start()
+    train_with_ddp(0, sys.argv[1:])
+    other.join()

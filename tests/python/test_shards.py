@@ -1,0 +1,119 @@
+"""Tests iterations with several shards through the real program, and compares them with real DDP."""
+
+import inspect
+import os
+import pathlib
+import subprocess
+import sys
+import uuid
+
+import divco
+import pytest
+import shard_steps as steps
+import torch
+from conftest import KERNEL_VARIABLES
+from safetensors.torch import load_file
+from shard_steps import ROWS, STEPS
+from workspace import PATIENCE_SECONDS
+
+USUAL = ["Gan", "ForTorchrun"]
+VARIANTS = ["Accumulates", "SumsByHand", "Scaled", "Branched", "Collects"]
+
+
+def train(server, step, shards=2, workers=2, route="grpc", **settings):
+    name = f"shards-{uuid.uuid4().hex[:8]}"
+    layout = {
+        "batch_size": ROWS * shards,
+        "shards": {"data": shards},
+        "resources": {"workers": workers, "route": route},
+    }
+    usual = {"steps": STEPS, "seed": 0, "checkpoint": {"every": 4}}
+    return divco.run(step=step, name=name, server=server, **usual | layout | settings)[0]
+
+
+def read_state(trial, step=STEPS):
+    """Returns the tensors of a checkpoint's two files."""
+    sweep, number = trial.id.split("/")
+    [folder] = pathlib.Path("results", sweep, "trials", number).glob(f"checkpoints/step-{step:06}-*")
+    return [load_file(file) for file in sorted(folder.glob("*.safetensors"), reverse=True)]
+
+
+def assert_equal(found, expected):
+    torch.testing.assert_close(found, expected, rtol=0, atol=0)
+
+
+def find_line(text):
+    lines = [line.strip() for line in inspect.getsource(steps).splitlines()]
+    return f"shard_steps.py:{lines.index(text) + 1}"
+
+
+@pytest.fixture(scope="class")
+def ddp(shared_folder):
+    command = [sys.executable, steps.__file__, *USUAL, *VARIANTS]
+    subprocess.run(command, env=os.environ | KERNEL_VARIABLES, check=True, timeout=PATIENCE_SECONDS)
+    return {name: torch.load(f"{name}.pt") for name in USUAL + VARIANTS}
+
+
+@pytest.mark.slow
+class TestShards:
+    @pytest.mark.parametrize("name", USUAL + [pytest.param(one, marks=pytest.mark.long) for one in VARIANTS])
+    def test_two_shards_have_the_bits_of_ddp(self, name, ddp, server):
+        assert_equal(read_state(train(server, getattr(steps, name)))[0], ddp[name])
+
+    def test_a_second_worker_and_a_kill_change_no_bit(self, server):
+        arguments = {"file": os.path.abspath("kill")}
+        expected = read_state(train(server, steps.Killed, shards=3, workers=1, arguments=arguments))
+        os.mkdir("kill")
+        assert_equal(read_state(train(server, steps.Killed, shards=3, arguments=arguments)), expected)
+        assert not os.path.exists("kill")
+
+    @pytest.mark.long
+    @pytest.mark.parametrize("step", [steps.ForTorchrun, steps.Branched, steps.Recomputes])
+    def test_the_direct_route_changes_no_bit(self, step, server):
+        assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+
+    @pytest.mark.long
+    def test_collectives_may_be_larger_than_a_window(self, server):
+        train(server, steps.Large, steps=1)
+
+    @pytest.mark.long
+    def test_a_checkpoint_stores_once_what_the_shards_share(self, server):
+        _, optimizer = read_state(train(server, steps.Gan))
+        own = [name for name in optimizer if name.startswith("+shard1.") and "pool" not in name]
+        assert sorted(own) == ["+shard1.weights.G.2.running_mean", "+shard1.weights.G.2.running_var"]
+
+    @pytest.mark.long
+    @pytest.mark.parametrize("step", [steps.Accumulates, steps.ForTorchrun])
+    def test_a_fork_continues_each_shard(self, step, server):
+        whole = train(server, step)
+        assert_equal(read_state(train(server, step, start_from=f"{whole.id}@4"))[0], read_state(whole)[0])
+
+    @pytest.mark.long
+    def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
+        expected, _ = read_state(train(server, steps.ForTorchrun, steps=5), step=5)
+        trial = divco.Sweep(train(server, steps.ForTorchrun).id.split("/")[0])[0]
+        assert_equal(dict(trial.load(at_step=5).state_dict()), expected)
+        assert [trial.replay(5, shard=shard).difference for shard in (0, 1)] == [None, None]
+        assert not torch.distributed.is_initialized()
+
+    @pytest.mark.long
+    @pytest.mark.parametrize(
+        ("mistake", "message"),
+        [
+            ("barrier", f"shard 0 calls backward.*shard_steps.py.*shard 1 .*{find_line('distributed.barrier()')}"),
+            ("subgroup", f"shard 1.*{find_line('distributed.new_group([1])')} uses a subgroup"),
+            ("zero", "shard 1.*uses ZeroRedundancyOptimizer"),
+            ("counter", 'shard 1.*per_shard = .*"calls"'),
+        ],
+        ids=lambda text: text[:8],
+    )
+    def test_a_mistake_in_one_shard_is_named(self, mistake, message, server):
+        with pytest.raises(RuntimeError, match=message):
+            train(server, steps.Faulty, arguments={"mistake": mistake})
+
+    @pytest.mark.long
+    @pytest.mark.needs("pandas")
+    def test_a_nan_is_traced_to_its_shard_and_its_line(self, server):
+        [skip] = train(server, steps.Faulty, arguments={"mistake": "root"}, steps=20).skips["explanation"]
+        assert "in shard 1" in skip
+        assert find_line("return loss.neg().sqrt()") in skip
