@@ -72,16 +72,6 @@ class OwnAverage(Fit):
         return {"y": torch.func.functional_call(self.G, self.shadow, batch["x"])}
 
 
-class DeferredIteration(OwnAverage):
-    @divco.iteration(max_grad_norm=0.5)
-    def g(self, batch):
-        self.sgd.zero_grad()
-        loss = super().g(batch)
-        loss.backward()
-        self.sgd.step()
-        return loss
-
-
 class DiffusersAverage(Fit):
     replicated = ("ema",)
 
@@ -314,7 +304,6 @@ STATEFUL = {
     kind.__name__: with_points(kind)
     for kind in (
         OwnAverage,
-        DeferredIteration,
         DiffusersAverage,
         Pool,
         EpochEnd,
@@ -360,8 +349,8 @@ class Measured:
         return own | {"trace": values @ torch.arange(len(values)).double().cos()}
 
 
-def count_shards(case):
-    return 1 if case in [*ITERATIONS, "lightning_gan:Step"] else 2
+def is_iteration(case):
+    return case in [*ITERATIONS, "lightning_gan:Step"]
 
 
 def create(case):

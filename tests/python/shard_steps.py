@@ -210,6 +210,24 @@ class Collects(Gan):
         assert objects == [{"from": last}]
 
 
+class Normalized(Gan):
+    """It draws no random numbers, so two shards compute what one does with the whole batch."""
+
+    def prepare(self):
+        layers = nn.Sequential(self.G, nn.Unflatten(1, (1, 3)), nn.BatchNorm1d(1, momentum=None), self.D)
+        self.D = DistributedDataParallel(nn.SyncBatchNorm.convert_sync_batchnorm(layers).double(), device_ids=[0])
+
+    def load_data(self):
+        return super().load_data().train
+
+    def run(self, batch):
+        self.d.zero_grad()
+        loss = self.judge(batch["x"].double(), batch)
+        loss.backward()
+        self.d.step()
+        return loss
+
+
 class Large(Gan):
     """Its collectives need several pieces."""
 
@@ -235,6 +253,11 @@ class Killed(ForTorchrun):
                 os.rmdir(self.file)
                 os.kill(os.getpid(), signal.SIGKILL)
         return super().judge(fake, batch)
+
+
+class Forgetful(Killed):
+    def move_average(self):
+        self.calls = getattr(self, "calls", 0) + 1
 
 
 class Faulty(Gan):

@@ -3,7 +3,6 @@
 import contextlib
 import math
 
-import deferred_steps
 import divco
 import plain_loop
 import pytest
@@ -22,7 +21,6 @@ pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarni
 
 COUNT = 48
 STEPS = 3
-NOTICE_EARLIER_CALLS = (deferred_steps.StepsInTurns, deferred_steps.FreezesOnce)
 
 
 @pytest.fixture(autouse=True)
@@ -82,16 +80,6 @@ class Backpropagates(Returns):
         self.loss(batch).backward()
 
 
-class Iterates(Base):
-    @divco.iteration
-    def fit(self, batch):
-        self.optimizer.zero_grad()
-        loss = self.loss(batch)
-        loss.backward()
-        self.optimizer.step()
-        return loss
-
-
 def run_loop(create, parts, precision="float32"):
     """Returns the trained step, and the loss of each micro-batch."""
     step = plain_loop.construct(create)
@@ -103,7 +91,7 @@ def run_loop(create, parts, precision="float32"):
         step.zero_grad()
         for part in range(parts):
             batch = reader.read(*choose_rows(COUNT, parts, number, part))
-            Generators().seed(0, number, "iteration" if create is Iterates else "fit", part)
+            Generators().seed(0, number, "fit", part)
             with torch.autocast("cpu", dtype, enabled=dtype is not None, cache_enabled=False):
                 loss = step.loss(batch)
             (loss / parts * scale).backward()
@@ -153,7 +141,6 @@ class TestAsInPyTorch:
             (Returns, 3, "bf16"),
             (Faint, 3, "fp16"),
             (Backpropagates, 4, "float32"),
-            (Iterates, 4, "float32"),
         ],
     )
     def test_weights_buffers_and_losses_have_the_bits_of_the_loop(self, create, parts, precision):
@@ -162,7 +149,7 @@ class TestAsInPyTorch:
         torch.testing.assert_close(trial.worker.step.module.state_dict(), step.state_dict(), rtol=0, atol=0)
         assert [one["curves"]["fit"] for record in trial.records for one in record["losses"]] == losses
 
-    @pytest.mark.parametrize("create", [Returns, Backpropagates, Iterates])
+    @pytest.mark.parametrize("create", [Returns, Backpropagates])
     def test_a_checkpoint_and_a_second_worker_change_no_bit(self, create):
         first = Trial(create, shards=4, accumulation=3).train(1)
         second = Trial(create, shards=4, accumulation=3, workers=2).load(1, first.save())
@@ -175,11 +162,6 @@ class TestAsInPyTorch:
         step.create_optimizers().step()
         trial = Trial(Counts, shards, accumulation=4 // shards).train(1)
         torch.testing.assert_close(read_weights(trial), dict(step.named_parameters()))
-
-    @pytest.mark.parametrize("create", [one for one in deferred_steps.ACCEPTED if one not in NOTICE_EARLIER_CALLS])
-    def test_an_iteration_trains_as_with_shards(self, create):
-        trial = Trial(create, shards=1, accumulation=2).train(STEPS)
-        torch.testing.assert_close(read_weights(trial), read_weights(Trial(create, shards=2).train(STEPS)))
 
     def test_a_pass_that_feeds_another_is_divided_once(self):
         class InTwoPasses(Returns):
@@ -207,7 +189,7 @@ class TestAsInPyTorch:
         kept, plain = (read_weights(Trial(one, accumulation=2).train(2)) for one in (Keeps, Backpropagates))
         torch.testing.assert_close(kept, plain, rtol=0, atol=0)
 
-    @pytest.mark.parametrize("kind", [Returns, Backpropagates, Iterates])
+    @pytest.mark.parametrize("kind", [Returns, Backpropagates])
     def test_compiled_code_is_not_compiled_again(self, kind):
         class Compiled(kind):
             def loss(self, batch):
@@ -221,9 +203,8 @@ class TestAsInPyTorch:
 
 
 class TestFaults:
-    @pytest.mark.parametrize("kind", [Returns, Iterates])
-    def test_a_nan_in_one_micro_batch_skips_the_step_and_is_explained(self, kind):
-        class Spoiled(kind):
+    def test_a_nan_in_one_micro_batch_skips_the_step_and_is_explained(self):
+        class Spoiled(Returns):
             def load_data(self):
                 rows = super().load_data()
                 rows[ROWS + 1]["x"][0] = math.nan
@@ -260,21 +241,6 @@ class TestFaults:
 
         with pytest.raises(StepError, match=r"its count.*Return the loss"):
             Trial(TooLate, shards=1, accumulation=2)
-
-    @pytest.mark.parametrize(
-        ("create", "message"),
-        [
-            (deferred_steps.StepsInOneShard, "micro-batches 0 and 1 in if or when"),
-            (deferred_steps.DropsInOneShard, "micro-batches"),
-            (lambda: deferred_steps.Late(deferred_steps.clipping), "max_grad_norm=1.0"),
-        ],
-    )
-    def test_an_iteration_that_would_notice_is_refused(self, create, message):
-        trial = Trial(create, shards=1, accumulation=2).train(2)
-        before = trial.hash()
-        with pytest.raises(StepError, match=f"{message}.*gradient_accumulation: 1"):
-            trial.train(3)
-        assert trial.hash() == before
 
 
 def test_a_loader_takes_a_plan_with_many_micro_batches():

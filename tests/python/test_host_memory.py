@@ -9,11 +9,11 @@ import memory_meter
 import pytest
 import stand_in
 import torch
-from deferred_steps import Gan
 from divco._child.process import forks
 from divco._child.training import construction
 from divco._core import tensors
 from divco._core.errors import LostStateError, StepError
+from shard_steps import Gan
 from stand_in import Trial, send
 from test_budgets import MATRIX_BYTES, Wide, WithAfter, WithState, counting
 from torch import nn
@@ -30,7 +30,7 @@ def lend_originals(trial):
 
 class TestLentCopy:
     @pytest.mark.parametrize(
-        ("case", "shards"), [(Wide, 1), (WithAfter, 2), (WithState, 2), (Gan, 2), (iteration_steps.Scaled, 1)]
+        ("case", "shards"), [(Wide, 1), (WithAfter, 2), (WithState, 2), (Gan, 1), (iteration_steps.Scaled, 1)]
     )
     def test_audits_with_the_copy_of_another_worker_give_the_same_proofs_and_weights(self, case, shards):
         other = Trial(case, shards)
@@ -42,8 +42,7 @@ class TestLentCopy:
                 trial.train(step + 1, audits=[step])
         assert trial.hash() == other.train(4).hash()
 
-    @pytest.mark.parametrize("shards", [1, 2])
-    def test_an_audit_still_names_undeclared_state(self, shards):
+    def test_an_audit_still_names_undeclared_state(self):
         class Counting(Gan):
             calls = 0
 
@@ -52,7 +51,7 @@ class TestLentCopy:
                 self.calls += 1
                 return super().run({**batch, "x": batch["x"] * self.calls})
 
-        trial = Trial(Counting, shards).train(1)
+        trial = Trial(Counting, shards=1).train(1)
         with trial.lending(trial.save()), pytest.raises(StepError, match="step.calls"):
             trial.audit()
 

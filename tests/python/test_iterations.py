@@ -11,6 +11,7 @@ import stand_in
 import torch
 from assertions import assert_mentions
 from divco._core.errors import StepError
+from law_steps import Fit
 from stand_in import send
 from test_start_from import start
 from torch import nn
@@ -69,25 +70,35 @@ def test_it_gives_the_bits_of_a_plain_loop_through_audits_measurements_and_a_che
     assert (whole.remark, whole.probed["warnings"]) == (None, [])
 
 
-def test_clip_and_after_do_what_the_lines_would():
+def test_a_method_after_it_is_refused():
     class Marked(steps.Plain):
-        @divco.iteration(max_grad_norm=0.1)
-        def run(self, batch):
-            super().run(batch)
-
         @divco.after("run")
         def limit(self, step):
-            self.G[0].weight.data.clamp_(-0.2, 0.2)
+            pass
 
-    class Written(Marked):
-        def run(self, batch):
-            self.optimizer.zero_grad()
-            self.backward(batch)
-            nn.utils.clip_grad_norm_(self.G.parameters(), 0.1)
-            self.optimizer.step()
-            self.limit(batch["step"])
+    with pytest.raises(StepError, match="remove @divco.after from limit"):
+        Trial(Marked)
 
-    assert_same(Trial(Marked).train(3, audits=[1]), run_loop(Written, range(3)))
+
+def test_one_shard_has_a_process_group_too():
+    class Wrapping(steps.Plain):
+        def __init__(self):
+            super().__init__()
+            self.G = nn.parallel.DistributedDataParallel(self.G)
+
+    trial = Trial(Wrapping).train(3, audits=[1])
+    expected = run_loop(steps.Plain, range(3)).G.state_dict()
+    torch.testing.assert_close(trial.worker.step.module.G.module.state_dict(), expected, rtol=0, atol=0)
+    assert trial.remark is None
+
+
+def test_updates_from_a_function_see_no_process_group():
+    class Asking(Fit):
+        def __init__(self):
+            super().__init__()
+            self.has_group = torch.distributed.is_initialized()
+
+    assert not Trial(lambda: Asking(), shards=2).worker.step.module.has_group
 
 
 def test_a_measurement_leaves_pending_gradients_alone():

@@ -22,7 +22,7 @@ from conftest import KERNEL_VARIABLES
 from divco import recipes
 from divco._core import tensors
 from divco._state import descriptions
-from law_steps import CASES, ITERATIONS, STATEFUL, count_shards
+from law_steps import CASES, ITERATIONS, STATEFUL, is_iteration
 from stand_in import send
 
 STEPS = 6
@@ -82,7 +82,7 @@ def measure(trial, checkpoint):
 def test_every_step_can_be_measured_and_continued(case):
     create = functools.partial(law_steps.create, case)
     last = 4
-    shards = count_shards(case)
+    shards = 1 if is_iteration(case) else 2  # the stand-in has only one process
     whole = stand_in.Trial(create, shards, workers=shards)
     checkpoints = {step: whole.train(step, audits=[2]).save() for step in range(1, last + 1)}
     expected = whole.hash(), measure(whole, checkpoints[last])
@@ -106,14 +106,6 @@ def test_every_step_can_be_measured_and_continued(case):
 
 def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
     """Returns a trial for each case. Only sweeps of one name reuse each other's work."""
-    trials = {}
-    for shards in sorted(set(map(count_shards, cases))):
-        own = [case for case in cases if count_shards(case) == shards]
-        trials |= train_sweep(server, f"{name}-{shards}", own, steps, every, shards, min(workers, shards))
-    return trials
-
-
-def train_sweep(server, name, cases, steps, every, shards, workers):
     sweep = divco.run(
         step=f"{law_steps.__file__}:create",
         server=server,
@@ -124,7 +116,7 @@ def train_sweep(server, name, cases, steps, every, shards, workers):
         resume=True,
         steps=steps,
         batch_size=8,
-        shards={"data": shards},
+        shards={"data": 2},
         checkpoint={"every": every},
         report_every=1,
         resources={"workers": workers},

@@ -64,13 +64,25 @@ class TestShards:
         arguments = {"file": os.path.abspath("kill")}
         expected = read_state(train(server, steps.Killed, shards=3, workers=1, arguments=arguments))
         os.mkdir("kill")
-        assert_equal(read_state(train(server, steps.Killed, shards=3, arguments=arguments)), expected)
+        killed = train(server, steps.Killed, shards=3, arguments=arguments)
+        assert_equal(read_state(killed), expected)
+        assert not killed.inexact
         assert not os.path.exists("kill")
 
     @pytest.mark.long
     @pytest.mark.parametrize("step", [steps.ForTorchrun, steps.Branched, steps.Recomputes])
     def test_the_direct_route_changes_no_bit(self, step, server):
         assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+
+    @pytest.mark.long
+    def test_sync_batch_norm_sees_the_whole_batch(self, server):
+        whole = train(server, steps.Normalized, shards=1, workers=1, batch_size=2 * ROWS)
+        torch.testing.assert_close(read_state(train(server, steps.Normalized))[0], read_state(whole)[0])
+
+    @pytest.mark.long
+    def test_a_checkpoint_that_lacks_named_state_makes_the_trial_inexact(self, server):
+        os.mkdir("kill")
+        assert train(server, steps.Forgetful, arguments={"file": os.path.abspath("kill")}).inexact
 
     @pytest.mark.long
     def test_collectives_may_be_larger_than_a_window(self, server):

@@ -19,6 +19,7 @@ public sealed class IterationTests
     [InlineData("optimizers.G.ema_decay", "0.9", "AveragedModel")]
     [InlineData("loss_weights.adv", "2", "arguments.adv")]
     [InlineData("precision", "\"bf16\"", "autocast")]
+    [InlineData("gradient_accumulation", "2", "no_sync")]
     public void A_setting_that_an_iteration_cannot_follow_is_refused_with_its_fix(string field, string json, string fix)
     {
         var values = new Dictionary<string, Value> { [field] = Value.Parser.ParseJson(json) };

@@ -24,7 +24,7 @@ from divco._child.handlers.checks import Checks
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.handlers.state import StateFiles
 from divco._child.handlers.training import Batches, Trainer
-from divco._child.process import compilations, forks
+from divco._child.process import compilations, forks, remarks
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
@@ -354,7 +354,7 @@ class Worker(messages.Child):
             return StepError(f"{operator}; use another operator, or set exact: false\n{text}")
         if advice := suggest_fix(error):
             last = f"{last}; {advice}"
-        kind = AloneError if self.collectives.has_made_up and not self._link else RaisedError
+        kind = AloneError if self.collectives.made_up_at and not self._link else RaisedError
         return kind(f"{last}\n{text}")
 
     def _construct(self, constructor: construction.Constructor, needs_data: bool) -> tuple[torch.nn.Module, Any]:
@@ -363,12 +363,17 @@ class Worker(messages.Child):
         with group_users.watch(group_users.is_in_constructor) as users, self.collectives.connected():
             module, data = constructor.create_with_data(constructor.seed, needs_data, self.collectives)
         self._group_users = users.lines
+        if has_iteration(module) and self.collectives.made_up_at:
+            remarks.add(
+                f"calls a collective in its constructor, at {self.collectives.made_up_at}. load() and divco generate "
+                "construct shard 0 alone, so keep the result in a buffer if samples need it"
+            )
         if has_iteration(module) or not users.has_found_group:
             return module, data
 
         # A function has returned a step with updates, whose layers would count on the group.
         del module, data
-        self.collectives.has_made_up = False
+        self.collectives.made_up_at = None
         return constructor.create_with_data(constructor.seed, needs_data)
 
     def _refuse_while_sampling(self) -> None:

@@ -62,7 +62,7 @@ class Constructor:
         def prepare(target: object) -> None:
             self.switches.enforce()
             if group and may_be_iteration(target):
-                process_group.install(group)
+                process_group.install(group, self.redirection.device)
 
         steps.trial_numbers.update(self.numbers)
         seed_construction(seed)

@@ -11,6 +11,8 @@ import contextlib
 import dataclasses
 import functools
 import json
+import sys
+import traceback
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -20,7 +22,7 @@ from torch.futures import Future
 from torch.utils._python_dispatch import _disable_current_modes
 
 from divco._child.training.exchange.gradient_sums import as_real
-from divco._child.training.exchange.link import Link
+from divco._child.training.exchange.link import Link, locate_caller
 from divco._core import tensors
 
 Combine = Callable[[Tensor, Tensor], Tensor]
@@ -69,14 +71,14 @@ class Collectives:
 
     Attributes:
         link: None if the other shards don't run. This one is then shard 0.
-        has_made_up: True once the user's code has got a result in which copies stand for the other shards.
+        made_up_at: The first line that has got a result in which copies stand for the other shards, or None.
     """
 
     def __init__(self, shards: int, link: Link | None = None):
         self.shards = shards
         self.shard = link.shard if link else 0
         self.link = link
-        self.has_made_up = False
+        self.made_up_at: str | None = None
         self._is_connected = False
         self._transcript: Transcript | None = None
 
@@ -181,7 +183,7 @@ class Collectives:
             vector.copy_(recorded.result)
         else:
             # In a check, the recorded sum would hide that this shard's part has changed.
-            self.has_made_up = True
+            self._note_made_up()
             vector.mul_(self.shards)
 
     def _gather_bytes(self, name: str, tensor: Tensor, source: int | None) -> Tensor:
@@ -204,8 +206,15 @@ class Collectives:
                     gathered[position, :length] = recorded.result[position, :length]
             return gathered
 
-        self.has_made_up = self.has_made_up or source != self.shard
+        if source != self.shard and len(data):
+            self._note_made_up()
         return gathered if source in (None, 0, self.shard) else gathered.zero_()  # the receiver's may be uninitialized
+
+    def _note_made_up(self) -> None:
+        """A new wrapper of DDP only checks that all shards have its number of weights."""
+        if self.made_up_at is None:
+            callers = [frame.f_code.co_name for frame, _ in traceback.walk_stack(sys._getframe())]
+            self.made_up_at = None if "_verify_param_shape_across_processes" in callers else locate_caller()
 
     def _gather_sparse(self, name: str, tensor: Tensor) -> list[Tensor]:
         indices = self.gather_uneven(name, tensor.indices().T)

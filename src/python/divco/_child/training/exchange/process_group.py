@@ -14,8 +14,8 @@ import torch
 from torch import Tensor, distributed
 from torch.distributed import ReduceOp, distributed_c10d
 from torch.futures import Future
-from torch.nn.parallel import DistributedDataParallel
 
+from divco._child.training.exchange import parallel_modules
 from divco._child.training.exchange.collectives import Collectives, Combine, complete, untraced
 from divco._child.training.exchange.link import locate_caller
 from divco._core.errors import StepError
@@ -172,7 +172,7 @@ def intercept() -> None:
             _changes.enter_context(mock.patch.object(owner, name, chosen, create=True))
 
 
-def install(collectives: Collectives) -> None:
+def install(collectives: Collectives, device: str) -> None:
     """Makes the shards the default group, until `uninstall`. Several of them also get the variables of torchrun."""
     group = ShardGroup(collectives)
     world = distributed_c10d._world
@@ -186,7 +186,7 @@ def install(collectives: Collectives) -> None:
         table[group] = entry  # it stays, because a loaded step's wrappers outlive the default group
     _changes.callback(setattr, world, "default_pg", world.default_pg)
     world.default_pg = group
-    _changes.enter_context(mock.patch.object(DistributedDataParallel, "_ddp_init_helper", _create_final_buckets))
+    _changes.enter_context(parallel_modules.adapting(device))
 
     if collectives.shards > 1:
         # A shard sees only its own GPU, and nothing may depend on which shards share a machine.
@@ -202,23 +202,6 @@ def uninstall() -> None:
 
 def is_installed() -> bool:
     return isinstance(distributed_c10d._world.default_pg, ShardGroup)
-
-
-_create_buckets = DistributedDataParallel._ddp_init_helper
-
-
-def _create_final_buckets(wrapper: Any, weights: list[Tensor], sparse: list[bool], names: Any, *rest: Any) -> None:
-    """Orders a new wrapper's buckets from the last weight to the first.
-
-    DDP would do that with a collective after its first backward pass, so a step that's repeated would differ.
-    """
-    if wrapper.find_unused_parameters:
-        _create_buckets(wrapper, weights, sparse, names, *rest)
-        return
-    reversed_names = {len(weights) - 1 - position: name for position, name in names.items()}
-    _create_buckets(wrapper, weights[::-1], sparse[::-1], reversed_names, *rest)
-    wrapper.reducer._push_all_rebuilt_params()
-    wrapper.reducer._rebuild_buckets()
 
 
 def _choose(original: Callable[..., object], replacement: Callable[..., object]) -> Callable[..., object]:
