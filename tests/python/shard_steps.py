@@ -5,6 +5,7 @@ import copy
 import datetime
 import multiprocessing
 import os
+import pathlib
 import signal
 import sys
 import time
@@ -155,8 +156,10 @@ class Branches(nn.Module):
 
 
 class Branched(Gan):
-    def prepare(self):
+    def __init__(self):
+        super().__init__()
         self.D = Branches()
+        self.d = torch.optim.SGD(self.D.parameters(), 0.1)
 
 
 class Recomputes(Gan):
@@ -258,6 +261,22 @@ class Killed(ForTorchrun):
 class Forgetful(Killed):
     def move_average(self):
         self.calls = getattr(self, "calls", 0) + 1
+
+
+class Braked(Gan):
+    """It counts the calls of a step that has no audit. Later steps are slow while the folder `brake` exists."""
+
+    def __init__(self, folder):
+        super().__init__()
+        self.folder = pathlib.Path(folder)
+
+    def judge(self, fake, batch):
+        if batch["step"] == 3:
+            with open(self.folder / "calls", "a") as calls:
+                calls.write("call\n")
+        if batch["step"] > 3 and (self.folder / "brake").exists():
+            time.sleep(1)
+        return super().judge(fake, batch)
 
 
 class Faulty(Gan):

@@ -11,10 +11,10 @@ import divco
 import iteration_steps
 import pytest
 import torch
-from deferred_steps import Gan
 from divco._child.training import optimizers
 from divco._child.training.exchange import direct_route
 from ordinary_steps import Base
+from shard_steps import Gan
 from stand_in import Trial, send
 from test_child import assert_as_in_pytorch
 from test_route import connecting, finish

@@ -103,7 +103,7 @@ class TestShards:
     @pytest.mark.long
     def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
         expected, _ = read_state(train(server, steps.ForTorchrun, steps=5), step=5)
-        trial = divco.Sweep(train(server, steps.ForTorchrun).id.split("/")[0])[0]
+        trial = divco.Sweep(pathlib.Path("results", train(server, steps.ForTorchrun).id).parent)[0]
         assert_equal(dict(trial.load(at_step=5).state_dict()), expected)
         assert [trial.replay(5, shard=shard).difference for shard in (0, 1)] == [None, None]
         assert not torch.distributed.is_initialized()

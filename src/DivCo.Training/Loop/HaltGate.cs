@@ -4,7 +4,7 @@ namespace DivCo.Training.Loop;
 public sealed class HaltGate : IDisposable
 {
     /// <summary>The longest delay. A trial waits a little longer for the only worker that has its state.</summary>
-    internal static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(4);
 
     private readonly CancellationToken _request;
     private readonly CancellationTokenSource _abort;
@@ -44,7 +44,7 @@ public sealed class HaltGate : IDisposable
     {
         if (Volatile.Read(ref _isHeld) == 1)
         {
-            _abort.CancelAfter(Patience);
+            _abort.CancelAfter(_patience);
         }
         else
         {

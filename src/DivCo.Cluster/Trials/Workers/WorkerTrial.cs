@@ -22,6 +22,9 @@ internal abstract class WorkerTrial(
     ILogger log
 ) : IDisposable
 {
+    /// <summary>A refusal that the trial has missed, because this worker's peers reported its absence first. The next action repeats it.</summary>
+    private DeviceExit? _missedRefusal;
+
     public WorkerTicket Ticket => ticket;
 
     /// <summary>The ticket of the trial's last call. Its changes apply from the next action on.</summary>
@@ -136,6 +139,11 @@ internal abstract class WorkerTrial(
     )
     {
         Assignment = assignment;
+        if (Interlocked.Exchange(ref _missedRefusal, null) is { } missed)
+        {
+            return missed;
+        }
+
         try
         {
             return RunUntilInterrupted(action, assignment, stopRequested, abort);
@@ -144,7 +152,9 @@ internal abstract class WorkerTrial(
         {
             var (exit, reason) = Classify(e);
             Dispose();
-            return new DeviceExit(exit, Held, reason);
+            var result = new DeviceExit(exit, Held, reason);
+            _missedRefusal = exit == QuorumExit.Refused && abort.IsCancellationRequested ? result : null;
+            return result;
         }
     }
 
