@@ -13,6 +13,7 @@
 namespace nullgpu {
 
 constexpr int NcclVersion = 22705;
+constexpr int NcclUint8 = 1;
 constexpr int NcclFloat32 = 7;
 constexpr int AbortCheckMilliseconds = 20;
 
@@ -207,9 +208,11 @@ static NcclResult run_collective(Collective work) {
     return work.group->state;
 }
 
+static size_t size_of_nccl_type(int type) { return type == NcclFloat32 ? sizeof(float) : 1; }
+
 static NcclResult add_transfer(const Transfer &transfer, int type, Group *group, cudaStream_t stream) {
-    if (type != NcclFloat32 || collective.depth == 0) {
-        nullgpu_lacks("NCCL's transfers of other types than float32, or without ncclGroupStart");
+    if ((type != NcclFloat32 && type != NcclUint8) || collective.depth == 0) {
+        nullgpu_lacks("NCCL's transfers of other types than float32 and uint8, or without ncclGroupStart");
     }
 
     collective.group = group;
@@ -304,18 +307,18 @@ NcclResult ncclGroupEnd() {
 }
 
 NcclResult ncclSend(const char *from, size_t count, int type, int peer, Group *group, cudaStream_t stream) {
-    return add_transfer({from, count * sizeof(float), peer, false}, type, group, stream);
+    return add_transfer({from, count * size_of_nccl_type(type), peer, false}, type, group, stream);
 }
 
 NcclResult ncclRecv(char *to, size_t count, int type, int peer, Group *group, cudaStream_t stream) {
-    return add_transfer({to, count * sizeof(float), peer, true}, type, group, stream);
+    return add_transfer({to, count * size_of_nccl_type(type), peer, true}, type, group, stream);
 }
 
 NcclResult ncclAllGather(const char *own, char *all, size_t count, int type, Group *group, cudaStream_t stream) {
     ncclGroupStart();
     for (size_t peer = 0; peer < group->peers.size(); peer++) {
         ncclSend(own, count, type, peer, group, stream);
-        ncclRecv(all + peer * count * sizeof(float), count, type, peer, group, stream);
+        ncclRecv(all + peer * count * size_of_nccl_type(type), count, type, peer, group, stream);
     }
 
     return ncclGroupEnd();
