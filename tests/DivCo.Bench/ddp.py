@@ -1,6 +1,6 @@
 """Measures a transformer's step on several workers, on each route of divco and with DDP. Prints JSON.
 
-    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1] [--runs 3] [--small]
+    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1] [--runs 3] [--iteration] [--small]
 
 Without GPUs, each side has two CPU workers, and DDP uses gloo. The sides take turns. The time is that on the clock,
 from the end of the warm-up to the end of the last step. It includes divco's audits and reports, but no checkpoint.
@@ -31,6 +31,7 @@ PATIENCE_SECONDS = 1200
 SIZES = {
     "small": {"width": 64, "depth": 1, "tokens": 4, "rows": 2, "warm_up": 2, "steps": 6},
     "cpu": {"width": 256, "depth": 4, "tokens": 32, "rows": 8, "warm_up": 20, "steps": 80},
+    "second": {"width": 384, "depth": 4, "tokens": 64, "rows": 16, "warm_up": 17, "steps": 51},
     "gpu": {"width": 768, "depth": 12, "tokens": 256, "rows": 16, "warm_up": 20, "steps": 300},
 }
 
@@ -53,10 +54,33 @@ class Denoiser(nn.Module):
     def load_data(self):
         return data.StackDataset(tokens=torch.randn(4096, self.tokens, CHANNELS))
 
-    @divco.update("net")
-    def denoise(self, batch):
+    def compute_loss(self, batch):
         noise = torch.randn_like(batch["tokens"])
         return nn.functional.mse_loss(self.net(batch["tokens"] + noise), noise)
+
+
+class Update(Denoiser):
+    @divco.update("net")
+    def denoise(self, batch):
+        return self.compute_loss(batch)
+
+
+class Iteration(Denoiser):
+    """DDP runs this step too."""
+
+    def __init__(self, size, has_bf16):
+        super().__init__(size)
+        self.has_bf16 = has_bf16
+        self.optimizer = torch.optim.Adam(self.parameters(), 2e-4, fused=True)
+
+    @divco.iteration
+    def denoise(self, batch):
+        with torch.autocast(batch["tokens"].device.type, torch.bfloat16, enabled=self.has_bf16):
+            loss = self.compute_loss(batch)
+        self.optimizer.zero_grad()
+        loss.backward()
+        self.optimizer.step()
+        return loss
 
 
 def train_ddp(rank, options, is_deterministic, folder):
@@ -74,10 +98,9 @@ def train_ddp(rank, options, is_deterministic, folder):
     os.environ.update(GLOO_SOCKET_IFNAME="lo", NCCL_SOCKET_IFNAME="=lo")
     backend = "nccl" if options.gpus else "gloo"
     distributed.init_process_group(backend, f"file://{folder}/store", rank=rank, world_size=options.workers)
-    step = Denoiser(options.size).to(device)
+    step = Iteration(options.size, options.precision == "bf16").to(device)
     if not (options.small and options.gpus):  # a null GPU can't run DDP's collectives
         step.net = nn.parallel.DistributedDataParallel(step.net)
-    optimizer = torch.optim.Adam(step.parameters(), 2e-4, fused=True)
     rows = step.load_data()
     loader = data.DataLoader(rows, size["rows"], sampler=data.DistributedSampler(rows), pin_memory=bool(options.gpus))
     batches = itertools.chain.from_iterable(itertools.repeat(loader))
@@ -85,11 +108,7 @@ def train_ddp(rank, options, is_deterministic, folder):
     def train(steps):
         start = time.perf_counter()
         for batch in itertools.islice(batches, steps):
-            with torch.autocast(device.type, torch.bfloat16, enabled=options.precision == "bf16"):
-                loss = step.denoise({"tokens": batch["tokens"].to(device, non_blocking=True)})
-            optimizer.zero_grad()
-            loss.backward()
-            optimizer.step()
+            loss = step.denoise({"tokens": batch["tokens"].to(device, non_blocking=True)})
         loss.item()  # waits for a GPU
         return (time.perf_counter() - start) / steps
 
@@ -103,15 +122,20 @@ def measure_ddp(options, folder, is_deterministic):
     return {"seconds": float((folder / "seconds-0").read_text())}
 
 
+def describe_step(options):
+    file = os.path.abspath(__file__)
+    arguments = {"size": options.size}
+    if options.iteration:
+        return {"step": f"{file}:Iteration", "arguments": arguments | {"has_bf16": options.precision == "bf16"}}
+    return {"step": f"{file}:Update", "arguments": arguments, "precision": options.precision}
+
+
 def measure_divco(options, folder, route, processes):
     size = SIZES[options.size]
-    trial = {
-        "step": f"{os.path.abspath(__file__)}:Denoiser",
-        "arguments": {"size": options.size},
+    trial = describe_step(options) | {
         "dataset": {"name": "python"},
         "batch_size": options.workers * size["rows"],
         "shards": {"data": options.workers},
-        "precision": options.precision,
         "steps": size["steps"],
         "report_every": size["warm_up"],
         "checkpoint": {"every": size["steps"]},
@@ -168,11 +192,13 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--gpus", type=lambda text: text.split(","), default=[], help="numbers of GPUs, such as 0,1")
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--iteration", action="store_true", help="instead of an update; on CPUs, with a larger step")
     parser.add_argument("--small", action="store_true", help="only test this script; its times mean nothing")
     parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
     options = parser.parse_args()
     options.workers = len(options.gpus) or 2
-    options.size = "gpu" if options.gpus else "cpu"
+    size_on_cpus = "second" if options.iteration else "cpu"
+    options.size = "gpu" if options.gpus else size_on_cpus
     if options.small:
         options.size = "small"
     has_bf16 = options.gpus and torch.cuda.get_device_capability(int(options.gpus[0])) >= (8, 0)
@@ -195,7 +221,8 @@ def main():
     for side, seconds in medians.items():
         ratios = {peer: seconds / medians[peer] for peer in peers if side not in peers}
         results[side] = {"step_seconds": seconds, "ratios": ratios, "runs": runs[side]}
-    print(json.dumps({"workers": options.workers, "precision": options.precision, "sides": results}))
+    form = "iteration" if options.iteration else "update"
+    print(json.dumps({"form": form, "workers": options.workers, "precision": options.precision, "sides": results}))
     if len({run["state_sha256"] for side in sides if side not in peers for run in runs[side]}) > 1:
         sys.exit("the runs of divco have different hashes")
 

@@ -35,19 +35,20 @@ def build_meter():
     subprocess.run(["g++", *options, source, *libraries, "-o", LIBRARY], check=True, timeout=PATIENCE_SECONDS)
 
 
-def create_command(name, shards, gpus=1):
+def create_command(name, shards, gpus=1, iterates=False):
     """Each GPU gets the rows of the case, in so many shards."""
     case = CASES[name]
     trial = {
         "step": f"{HERE}/meter.py:create_step",
-        "arguments": {"name": name, "gpus": gpus},
+        "arguments": {"name": name, "gpus": gpus, "iterates": iterates},
         "batch_size": gpus * case.rows,
         "shards": {"data": gpus * shards},
-        "precision": case.precision,
         "steps": case.steps,
         "checkpoint": {"every": case.steps},
     }
-    spec = {"goal": case.goal, "resources": {"workers": gpus}, "trial": trial}
+    if not iterates:
+        trial["precision"] = case.precision
+    spec = {"goal": "loss_run" if iterates else case.goal, "resources": {"workers": gpus}, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}
     return [find_program(), "run", json.dumps(sweep)]
 

@@ -7,6 +7,7 @@ docs/measurements/benchmarks.md explains the assumptions.
 
 import argparse
 import collections
+import dataclasses
 import json
 import sys
 
@@ -21,13 +22,17 @@ PCIE_BYTES_PER_SECOND = 25e9
 COLLECTIVE_SECONDS = 20e-6
 WAIT_SECONDS = 500e-6
 ROUND_TRIP_SECONDS = 150e-6
+HOST_LAUNCH_SECONDS = 10e-6
+HOST_SURVEY_SECONDS = 1e-3  # Python looks at the graph before a backward pass, and at the gradients after it
 
 _COLLECTIVE = "record_param_comms"  # PyTorch's name for each of them
+_SHOWN = ("peer_bytes", "peer_copies", "host_bytes", "waits", "announcements", "round_trips")
 _SHARED = ("compute", "exchange")  # the servers tell each other how these have ended
+_BETWEEN_ITERATIONS = 4  # the ranks share their records and their wishes, and the child gets two messages
 
 
-def count_step(lines, step):
-    """Returns what the first GPU has done from the start of a step to that of the next."""
+def select_step(lines, step):
+    """Returns the first GPU's lines and counts from the start of a step to that of the next."""
     steps = [line.get("step") for line in lines]
     if steps.count(step) != 1:
         sys.exit(f"step {step} didn't run exactly once; choose a step without an audit in cases.py")
@@ -35,8 +40,14 @@ def count_step(lines, step):
     end = steps.index(step + 1)
     counts = collections.Counter(lines[end]["counters"])
     counts.subtract(lines[start]["counters"])
+    counts["host_bytes"] = sum(counts[name] for name in ("up_pinned", "up_pageable", "down_pinned", "down_pageable"))
+    return lines[start:end], counts
+
+
+def estimate_update(lines, counts):
+    """Returns the seconds of a step, by their cause. Adds its messages to the counts."""
     message = "compute"
-    for line in lines[start:end]:
+    for line in lines:
         # Only a busy machine needs a second poll.
         if line["kind"] == "message" and line["name"] != message:
             message = line["name"]
@@ -44,29 +55,76 @@ def count_step(lines, step):
         elif line["kind"] == "operator" and line["name"] != _COLLECTIVE:
             kind = "addition_seconds" if message in ("exchange", "poll_route") else "work_seconds"
             counts[kind] += estimate_seconds(line)
-    counts["host_bytes"] = sum(counts[name] for name in ("up_pinned", "up_pageable", "down_pinned", "down_pageable"))
-    return counts
-
-
-def estimate_parts(counts):
-    """Returns the seconds of a step, by their cause."""
     pieces = counts["peer_copies"] / 2
     return {
         "work": counts["work_seconds"],
         "nvlink": counts["peer_bytes"] / NVLINK_BYTES_PER_SECOND + counts["peer_copies"] * COLLECTIVE_SECONDS,
         "additions": counts["addition_seconds"] / pieces,  # the others run while the next piece travels
-        "pcie": counts["host_bytes"] / PCIE_BYTES_PER_SECOND,
-        "waits": counts["waits"] * WAIT_SECONDS,
         "round_trips": counts["round_trips"] * ROUND_TRIP_SECONDS,
     }
 
 
-def compare(name):
+@dataclasses.dataclass
+class Clocks:
+    """The times at which the host, the GPU's main stream and the route finish what an iteration has given them."""
+
+    host: float = -WAIT_SECONDS
+    gpu: float = 0
+    route: float = 0
+    causes: collections.Counter = dataclasses.field(default_factory=collections.Counter)
+
+    def delay_gpu(self, until, cause):
+        self.causes[cause] += max(0, until - self.gpu)
+        self.gpu = max(self.gpu, until)
+
+    def launch(self, line, is_in_sum):
+        """Additions delay both streams, which share the speed of the memory."""
+        self.host += line["launches"] * HOST_LAUNCH_SECONDS
+        self.delay_gpu(self.host, "host")
+        if line["name"] == _COLLECTIVE:
+            self.route += COLLECTIVE_SECONDS
+            return
+        seconds = estimate_seconds(line)
+        self.delay_gpu(self.gpu + seconds, "additions" if is_in_sum else "work")
+        if is_in_sum:
+            self.route += seconds
+
+
+def estimate_iteration(lines, counts):
+    """Like `estimate_update`. Transfers and announcements only count as far as the main stream waits for them."""
+    clocks = Clocks()
+    arrivals = collections.deque()
+    is_in_sum = False
+    for line in lines:
+        match [line["kind"], *line.get("name", "").split()]:
+            case ["operator", *_]:
+                clocks.launch(line, is_in_sum)
+            case ["message", "announce", kind]:
+                # The ranks compare their calls, and then exchange the bytes unless those go direct.
+                trips = 2 if kind == "direct" else 3
+                counts.update(announcements=1, round_trips=trips)
+                clocks.host += trips * ROUND_TRIP_SECONDS + (HOST_SURVEY_SECONDS if kind == "gather" else 0)
+            case ["message", "sum", size]:
+                is_in_sum = True
+                sent = 2 * int(size) * (GPUS - 1) / GPUS
+                clocks.route = max(clocks.route, clocks.gpu, clocks.host) + sent / NVLINK_BYTES_PER_SECOND
+            case ["message", "end"] if is_in_sum:
+                is_in_sum = False
+                arrivals.append(clocks.route)
+            case ["message", "assign"]:
+                clocks.delay_gpu(arrivals.popleft(), "nvlink")
+    counts["round_trips"] += _BETWEEN_ITERATIONS
+    return {**clocks.causes, "round_trips": _BETWEEN_ITERATIONS * ROUND_TRIP_SECONDS}
+
+
+def compare(name, iterates):
     measured = CASES[name].measured
-    counts = count_step(run(create_command(name, shards=1, gpus=GPUS), GPUS), measured.start)
+    lines, counts = select_step(run(create_command(name, 1, GPUS, iterates), GPUS), measured.start)
     if not counts["peer_bytes"]:
         sys.exit("the trial has left the direct route")
-    milliseconds = {cause: 1000 * seconds for cause, seconds in estimate_parts(counts).items()}
+    parts = estimate_iteration(lines, counts) if iterates else estimate_update(lines, counts)
+    parts |= {"pcie": counts["host_bytes"] / PCIE_BYTES_PER_SECOND, "waits": counts["waits"] * WAIT_SECONDS}
+    milliseconds = {cause: 1000 * seconds for cause, seconds in parts.items()}
     alone, _ = summarize(run([sys.executable, HERE / "eager.py", name, "1"]), measured, shards=1)
     ddp = alone["milliseconds"] / DDP_EFFICIENCY
     return {
@@ -74,17 +132,18 @@ def compare(name):
         "speed": round(ddp / sum(milliseconds.values()), 3),
         "ddp_milliseconds": round(ddp, 2),
         "milliseconds": {cause: round(time, 2) for cause, time in milliseconds.items()},
-        "counts": {name: counts[name] for name in ("peer_bytes", "peer_copies", "host_bytes", "waits", "round_trips")},
+        "counts": {name: counts[name] for name in _SHOWN},
     }
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("cases", nargs="*", default=["dit", "gpt"], help="cases with one update: dit, gpt or lora")
-    names = parser.parse_args().cases
+    parser.add_argument("--iteration", action="store_true", help="trains each case as an iteration")
+    arguments = parser.parse_args()
     build_meter()
-    for name in names:
-        print(json.dumps(compare(name)), flush=True)
+    for name in arguments.cases:
+        print(json.dumps(compare(name, arguments.iteration)), flush=True)
 
 
 if __name__ == "__main__":

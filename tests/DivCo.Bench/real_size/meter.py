@@ -4,19 +4,50 @@ import ctypes
 import functools
 import importlib
 import os
+import pkgutil
 
+import divco
 import torch
 from cases import CASES
 
 FIRST_GPU = "a0"  # the start of its UUID
 
 
-def create_step(name, gpus=1):
+class Iteration(torch.nn.Module):
+    """The loop of eager.py, for a case with one update in bf16."""
+
+    def __init__(self, step):
+        super().__init__()
+        self.inner = step
+        [self.update] = list_marks(step)
+        [(network, self.settings)] = step.optimizers.items()
+        self.weights = list(step.get_submodule(network).parameters())
+        self.optimizer = torch.optim.AdamW(self.weights, fused=True)
+        averages = [torch.empty_like(weight) for weight in self.weights if "ema_decay" in self.settings]
+        self.averages = torch.nn.ParameterList(averages).requires_grad_(False)
+
+    @divco.iteration
+    def run(self, batch):
+        with torch.autocast("cuda", torch.bfloat16):
+            loss = getattr(self.inner, self.update)(batch)
+        loss.backward()
+        torch.nn.utils.clip_grad_norm_(self.weights, self.settings["max_grad_norm"])
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        if self.averages:
+            with torch.no_grad():
+                torch._foreach_lerp_(list(self.averages), self.weights, 1 - self.settings["ema_decay"])
+        return loss
+
+
+def create_step(name, gpus=1, iterates=False):
     """Returns the step of a case. Its weights have no values, because the GPU won't compute any."""
     case = CASES[name]
     with torch.device("meta"):
         step = case.create()
     step.to_empty(device="cpu")
+    if iterates:
+        step = Iteration(step)
     first = next(iter(list_marks(step)))
     update = getattr(step, first)
 
@@ -33,6 +64,8 @@ def create_step(name, gpus=1):
             load_meter().meter_open(os.environb[b"METER_LOG"])
         if gpus > 1:
             watch_messages()
+        if iterates:
+            watch_collectives()
         return torch.nn.Module.to(step, device)
 
     setattr(step, first, begin_step)
@@ -53,6 +86,25 @@ def watch_messages():
         return call(child, name, *fields)
 
     channel.call = log_and_call
+
+
+def watch_collectives():
+    """Logs each announcement to the server, the start and the end of each sum, and each wait for a bucket."""
+
+    def watch(method, describe):
+        owner, _, name = f"divco._child.training.{method}".rpartition(".")
+        original = pkgutil.resolve_name(f"{owner}.{name}")
+
+        def log_and_call(self, *arguments):
+            load_meter().meter_log_message(describe(*arguments).encode())
+            original(self, *arguments)
+            load_meter().meter_log_message(b"end")
+
+        setattr(pkgutil.resolve_name(owner), name, log_and_call)
+
+    watch("exchange.link.Link._call", lambda kind, *_: f"announce {kind}")
+    watch("exchange.direct_route.Route.queue_sum", lambda sums: f"sum {sums[0].nbytes}")
+    watch("iterations.gradient_mean._Bucket.assign", lambda _: "assign")
 
 
 def set_values(kind):
