@@ -86,14 +86,18 @@ class Struck(FourUpdates):
 
 
 class Iteration(torch.nn.Module):
+    """One backward pass has the collectives of a wrapper, of SyncBatchNorm, and of a network without a wrapper."""
+
     def __init__(self):
         super().__init__()
-        self.G = torch.nn.Conv2d(1, 1, 3, padding=1)
-        self.optimizer = torch.optim.Adam(self.G.parameters())
+        encoder = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))
+        self.E = torch.nn.parallel.DistributedDataParallel(encoder, device_ids=[0])
+        self.G = torch.nn.Conv2d(2, 1, 3, padding=1)
+        self.optimizer = torch.optim.Adam(self.parameters())
 
     @divco.iteration
     def g(self, batch):
-        loss = (self.G(batch["image"]) - batch["image"]).square().mean()
+        loss = (self.G(self.E(batch["image"])) - batch["image"]).square().mean()
         self.optimizer.zero_grad()
         loss.backward()
         self.optimizer.step()

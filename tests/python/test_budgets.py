@@ -221,22 +221,6 @@ class TestOnGpu:
     def test_clipping_averages_and_skips_need_no_wait_and_no_copy(self):
         self.assert_ordinary_steps(Wide, waits=0)
 
-    def test_nor_do_the_guards_of_an_iteration_with_several_shards(self):
-        class Fused(Gan):
-            def prepare(self):
-                self.g = torch.optim.Adam(self.G.parameters(), fused=True)
-                self.d = torch.optim.Adam(self.D.parameters(), fused=True)
-
-            @divco.iteration(max_grad_norm=1)
-            def run(self, batch):
-                return super().run(batch)
-
-        trial = self.start(Fused).train(2, audits=[1])
-        with counting() as counts:
-            compute(trial, "run")
-            apply(trial)
-        assert counts["waits"] == 0
-
     def test_nor_does_an_own_fused_Adam(self):
         self.assert_ordinary_steps(OwnAdam, waits=0)
 

@@ -17,14 +17,13 @@ public sealed class GpuRouteTests : IAsyncDisposable
     public ValueTask DisposeAsync() => _scenario.DisposeAsync();
 
     [Theory]
-    [InlineData("Struck", 1)]
-    [InlineData("Struck", 2)]
-    [InlineData("Iteration", 2)]
-    public async Task One_three_and_eight_GPUs_give_one_hash_on_both_routes(string step, int accumulation)
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task One_three_and_eight_GPUs_give_one_hash_on_both_routes(int accumulation)
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 8);
         await Serve("only", "cuda:0,1,2,3,4,5,6,7");
-        var trial = new TrialText(step, accumulation);
+        var trial = new TrialText(Accumulation: accumulation);
         var alone = await Train("workers: 1", trial);
         foreach (var workers in (int[])[3, 8])
         {
@@ -33,6 +32,21 @@ public sealed class GpuRouteTests : IAsyncDisposable
         }
 
         Assert.Equal(3 + 8, Proofs);
+    }
+
+    [Fact]
+    public async Task An_iteration_has_one_hash_and_goes_direct_once_each_shard_has_a_GPU()
+    {
+        SmallStep.InstallOnGpus(_scenario, gpus: 8);
+        await Serve("only", "cuda:0,1,2,3,4,5,6,7");
+        var trial = new TrialText("Iteration");
+        var alone = await Train("workers: 1", trial);
+        Assert.Equal(alone, await Train("workers: 3", trial, remarked: "the direct route needs 8 workers"));
+        Assert.Equal(alone, await Train("workers: 8, route: grpc", trial));
+        Assert.Equal(0, Proofs);
+
+        Assert.Equal(alone, await Train("workers: 8", trial));
+        Assert.Equal(8, Proofs);
     }
 
     [Theory]
@@ -90,12 +104,13 @@ public sealed class GpuRouteTests : IAsyncDisposable
         _scenario.Server(name, node: node, options: ["--allow-code", "--steps-only", "--devices", devices, .. options]);
 
     /// <param name="fault">A word of the reason for which the trial must leave the direct route. Null if it must not.</param>
-    private async Task<Hashes> Train(string resources, TrialText trial, string? fault = null)
+    private async Task<Hashes> Train(string resources, TrialText trial, string? fault = null, string remarked = "")
     {
         var submitted = await _scenario.Submit(trial.CreateSweep(resources));
         var sweep = await submitted.WaitForSuccess();
         var remark = sweep.Status.Trials.Single().Remark;
         TestContext.Current.TestOutputHelper!.WriteLine($"{resources}: {Hashes.From(sweep)} {remark}");
+        Assert.Contains(remarked, remark, StringComparison.Ordinal);
         if (fault is null)
         {
             Assert.DoesNotContain("gRPC", remark, StringComparison.Ordinal);

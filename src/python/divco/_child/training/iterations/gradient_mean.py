@@ -46,18 +46,22 @@ class _Bucket:
     def __init__(self, weights: list[Tensor], collectives: Collectives):
         self.stamps = {weight: _Stamp(weight) for weight in weights}
         with untraced():
-            vector = torch.cat([_read_dense(weight).flatten() for weight in weights])
-            self._sum = collectives.start_sum(_NAME, [vector.mul_(1 / collectives.shards)])
+            sizes = [weight.numel() for weight in weights]
+            vector = weights[0].new_empty(sum(sizes))
+            self._means = [part.view(weight.shape) for weight, part in zip(weights, vector.split(sizes))]
+            for weight, part in zip(weights, self._means):
+                torch.mul(_read_dense(weight), 1 / collectives.shards, out=part)
+            self._sum = collectives.start_sum(_NAME, [vector])
 
     def assign(self, wanted: set[Tensor]) -> None:
-        [vector] = self._sum.wait()
+        self._sum.wait()
         gradients = []
         means = []
-        for weight, mean in zip(self.stamps, vector.split([weight.numel() for weight in self.stamps])):
+        for weight, mean in zip(self.stamps, self._means):
             if weight in wanted:
                 weight.grad = gradient = _read_dense(weight)
                 gradients.append(gradient.data)
-                means.append(mean.view(weight.shape))
+                means.append(mean)
         if gradients:
             torch._foreach_copy_(gradients, means)
 

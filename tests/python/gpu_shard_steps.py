@@ -1,0 +1,49 @@
+"""An iteration that writes down the counters of its null GPU."""
+
+import ctypes
+import importlib
+import pathlib
+
+import divco
+import torch
+from torch import distributed, nn
+from torch.nn.parallel import DistributedDataParallel
+
+WIDTH = 128
+MATRIX_BYTES = 4 * WIDTH**2
+
+
+class Counted(nn.Module):
+    """Each of its four matrices fills a bucket."""
+
+    def __init__(self, folder, wraps):
+        super().__init__()
+        importlib.import_module("divco._child.training.iterations.gradient_mean")._BUCKET_BYTES = MATRIX_BYTES
+        self.folder = folder
+        self.net = nn.Sequential(nn.Linear(2, WIDTH), *(nn.Linear(WIDTH, WIDTH) for _ in range(4)))
+        if wraps:
+            self.net = DistributedDataParallel(self.net, device_ids=[0], bucket_cap_mb=MATRIX_BYTES / 2**20)
+        self.optimizer = torch.optim.Adam(self.parameters(), fused=True)
+
+    def load_data(self):
+        return [{"x": torch.randn(2)} for _ in range(128)]
+
+    def write_counters(self, moment):
+        if distributed.get_rank() == 0:
+            gpu = torch.cuda.get_device_properties().uuid.bytes[0] % 16
+            text = ctypes.create_string_buffer(1024)
+            ctypes.CDLL(None).nullgpu_counters(gpu, text, ctypes.c_size_t(len(text)))
+            pathlib.Path(self.folder, f"{moment}.json").write_bytes(text.value)
+
+    @divco.iteration
+    def fit(self, batch):
+        step = int(batch["step"])
+        self.write_counters(f"start-{step}")
+        rows = batch["x"].clone().requires_grad_()
+        rows.register_hook(lambda _: self.write_counters(f"pass-{step}"))
+        loss = self.net(rows).square().mean()
+        self.optimizer.zero_grad()
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.parameters(), 1)
+        self.optimizer.step()
+        return loss

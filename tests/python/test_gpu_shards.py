@@ -1,0 +1,62 @@
+"""Tests iterations with several shards on null GPUs. GpuRouteTests compares their hashes on up to eight."""
+
+import json
+import pathlib
+import re
+
+import pytest
+import shard_steps as steps
+import torch
+import workspace
+from gpu_shard_steps import MATRIX_BYTES, Counted
+from test_shards import assert_equal, read_state, train
+
+pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
+
+
+@pytest.fixture(scope="class")
+def server(shared_folder):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("NULLGPU_LOG", str(shared_folder))
+        with workspace.serve("--steps-only", "--devices=cuda:0,1") as address:
+            yield address
+
+
+@pytest.fixture(autouse=True)
+def no_problems(shared_folder):
+    yield
+    log = ""
+    for file in shared_folder.glob("*.jsonl"):
+        log += file.read_text()
+        file.write_text("")
+    assert re.findall('"kind":"(?:refused|no_values|race)".*', log) == []
+
+
+class TestShards:
+    @pytest.mark.parametrize("is_wrapped", [False, True])
+    def test_gradients_leave_during_the_pass_and_avoid_the_host(self, is_wrapped, server, shared_folder):
+        train(server, Counted, route="direct", steps=8, arguments={"folder": str(shared_folder), "wraps": is_wrapped})
+        start, in_pass, end = (
+            json.loads(pathlib.Path(f"{moment}.json").read_text()) for moment in ("start-5", "pass-5", "start-6")
+        )
+        copies = ("up_pinned", "up_pageable", "down_pinned", "down_pageable")
+        assert sum(end[name] - start[name] for name in copies) < 1024  # the rows and the record
+        assert end["waits"] - start["waits"] == 1
+        assert round((end["peer_bytes"] - start["peer_bytes"]) / MATRIX_BYTES) == 4
+        assert round((in_pass["peer_bytes"] - start["peer_bytes"]) / MATRIX_BYTES) >= 2
+
+    def test_sync_batch_norm_in_a_wrapper_sees_the_whole_batch(self, server):
+        whole = train(server, steps.Normalized, shards=1, workers=1, batch_size=2 * steps.ROWS)
+        sharded = train(server, steps.Normalized, route="direct")
+        torch.testing.assert_close(read_state(sharded)[0], read_state(whole)[0])
+
+    @pytest.mark.parametrize("step", [steps.Recomputes, steps.Collects])
+    def test_the_direct_route_changes_no_bit(self, step, server):
+        assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+
+    def test_a_kill_on_the_direct_route_changes_no_bit(self, server, shared_folder):
+        mark = shared_folder / "kill"
+        expected = read_state(train(server, steps.Killed, workers=1, arguments={"file": str(mark)}))
+        mark.mkdir()
+        assert_equal(read_state(train(server, steps.Killed, route="direct", arguments={"file": str(mark)})), expected)
+        assert not mark.exists()
