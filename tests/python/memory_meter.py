@@ -37,7 +37,7 @@ def drop_values():
     change(b"values", b"none")
 
 
-class Large(nn.Module):
+class Layers(nn.Module):
     """On a null GPU, it computes no values, so the GPU's memory takes none of the host's."""
 
     def __init__(self, width=WIDTH):
@@ -53,6 +53,8 @@ class Large(nn.Module):
     def load_data(self):
         return [{"x": torch.randn(self.width)} for _ in range(16)]
 
+
+class Large(Layers):
     @divco.update("net")
     def fit(self, batch):
         return self.net(batch["x"]).square()
@@ -63,6 +65,21 @@ class Large(nn.Module):
 
     def measure(self, batch, sample):
         return {"size": sample["y"].abs().mean()}
+
+
+class LargeIteration(Layers):
+    def __init__(self, width=WIDTH):
+        super().__init__(width)
+        self.optimizer = torch.optim.Adam(self.parameters(), fused=True)
+
+    @divco.iteration
+    def fit(self, batch):
+        loss = self.net(batch["x"]).square().mean()
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        pathlib.Path(f"{torch.distributed.get_rank()}.reserved").write_text(str(torch.cuda.max_memory_reserved()))
+        return loss
 
 
 @dataclasses.dataclass
@@ -126,20 +143,23 @@ def watching():
 
 def train(gpus, width=WIDTH, steps=2, step=Large, resources=None, **settings):
     """Trains with Adam and an EMA, and with a worker on each GPU. Returns the samples of `watching`."""
+    usual = {"batch_size": 2 * len(gpus), "shards": {"data": len(gpus)}, "optimizer": {"ema_decay": 0.99}}
     with watching() as samples:
         divco.run(
             step=step,
             arguments={"width": width},
             steps=steps,
-            batch_size=2 * len(gpus),
-            shards={"data": len(gpus)},
-            optimizer={"ema_decay": 0.99},
             devices=f"cuda:{','.join(map(str, gpus))}",
             resources={"workers": len(gpus), "dataloader_workers": 1} | (resources or {}),
             progress=False,
-            **settings,
+            **usual | settings,
         )
     return samples
+
+
+def train_shards(gpus, shards):
+    """Trains an iteration with Adam."""
+    return train(gpus, step=LargeIteration, batch_size=2 * shards, shards={"data": shards}, optimizer={})
 
 
 def find_peak(samples):

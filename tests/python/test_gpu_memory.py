@@ -1,15 +1,22 @@
 """Measures the GPU's memory for each weight, and runs the program on null GPUs that have too little."""
 
 import gc
+import json
+import pathlib
 import re
+import subprocess
+import sys
 
 import divco
+import memory_meter
 import pytest
 import torch
 from assertions import assert_mentions
 from divco._core import tensors
+from divco._program import find_program
 from stand_in import Trial, send
 from torch import nn
+from workspace import PATIENCE_SECONDS
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu, pytest.mark.filterwarnings("ignore")]
 
@@ -67,8 +74,10 @@ class Iterates(Base):
     @divco.iteration
     def fit(self, batch):
         self.optimizer.zero_grad()
-        self.loss(batch).backward()
+        loss = self.loss(batch)
+        loss.backward()
         self.optimizer.step()
+        return loss
 
 
 @pytest.mark.usefixtures("unchecked_rows")
@@ -96,7 +105,7 @@ class TestBytesForEachWeight:
 
     @pytest.mark.parametrize(
         ("create", "parts"),
-        [(Returns, 1), (Returns, 32), (Counts, 2), (Backpropagates, 2), (HasOwnOptimizer, 2), (Iterates, 2)],
+        [(Returns, 1), (Returns, 32), (Counts, 2), (Backpropagates, 2), (HasOwnOptimizer, 2)],
     )
     def test_accumulation_needs_17_bytes_also_in_audits_and_never_waits(self, create, parts):
         from test_budgets import counting
@@ -158,7 +167,38 @@ class TestShortages:
         assert_mentions(capfd.readouterr(), "needs at least", "ran out of memory on")
         assert follow_advice(**settings, devices="cuda:0", results="alone").state == "succeeded"
 
+    def test_shards_of_an_iteration_take_more_gpus_or_say_how_many(self, monkeypatch, capfd, folder):
+        """A GPU has room for one shard."""
+        monkeypatch.setenv("NULLGPU_MIB", "540")
+        monkeypatch.setenv("NULLGPU_SHARED", str(folder))
+        settings = self.SETTINGS | {"step": Iterates, "arguments": {"width": 1024}, "shards": {"data": 2}}
+        assert divco.run(**settings, devices="cuda:0,1").best.state == "succeeded"
+        assert_mentions(capfd.readouterr(), "needs at least 2 devices")
+        with pytest.raises(RuntimeError, match="ran out of memory.*2 devices, or set trial.shards.data: 1"):
+            divco.run(**settings, devices="cuda:0", results="alone")
+
     def test_the_advice_also_helps_if_one_shard_is_too_large_for_the_check(self, monkeypatch):
         monkeypatch.setenv("NULLGPU_MIB", "230")
         settings = self.SETTINGS | {"step": Hungry, "arguments": {"width": 8}, "shards": {"data": 2}}
         assert follow_advice(**settings, devices="cuda:0").state == "succeeded"
+
+
+@pytest.mark.parametrize(("gpus", "most"), [(4, 24), (1, 80)])
+def test_plan_predicts_the_memory_of_four_shards_on_a_gpu_that_holds_one(gpus, most, monkeypatch, folder):
+    samples = memory_meter.train_shards(range(gpus), shards=4)
+    used = sum(int(file.read_text()) for file in pathlib.Path().glob("*.reserved")) / gpus
+
+    monkeypatch.setenv("NULLGPU_MIB", "2000")
+    monkeypatch.setenv("NULLGPU_SHARED", str(folder))
+    monkeypatch.setenv("DIVCO_PYTHON", sys.executable)
+    trial = {"step": f"{memory_meter.__file__}:LargeIteration", "steps": 8, "batch_size": 8, "shards": {"data": 4}}
+    spec = {"goal": "loss_fit", "resources": {"dataloader_workers": 1}, "trial": trial}
+    sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "large"}, "spec": spec}
+    command = [find_program(), "plan", json.dumps(sweep), f"--devices={gpus}", "-o", "json"]
+    host = memory_meter.find_peak(samples)
+    print(f"bytes for each weight: {used / memory_meter.WEIGHTS:.1f} on a GPU; the host has used {host} bytes")
+    plan = json.loads(subprocess.check_output(command, timeout=PATIENCE_SECONDS))
+    print(plan)
+    assert used / memory_meter.WEIGHTS <= most
+    assert plan["memory_bytes"] == pytest.approx(used, rel=0.1)
+    assert 0.7 * host < plan["host_bytes"] < 1.1 * host  # the samples may miss the peak

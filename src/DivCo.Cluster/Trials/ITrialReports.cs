@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -35,7 +36,7 @@ public interface ITrialReports : ILeaseHolder
     /// <summary>
     /// Records that a worker's device has run out of memory. Returns after the trial has polled its workers, so it knows if that worker is leaving.
     /// </summary>
-    Task ReportShortage(uint epoch, string cause);
+    Task ReportShortage(uint epoch, string cause, StepForm form = StepForm.Unknown);
 
     /// <summary>Records a failure of a step's Python. A call can be repeated.</summary>
     Task ReportFailure(ChildFailure failure);

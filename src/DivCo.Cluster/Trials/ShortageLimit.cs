@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Trials;
 /// <summary>
 /// Pure functions that decide what a trial does after its devices have run out of memory. After the first time, its workers use as little memory as
 /// they can. The third time ends the run, even if there was progress in between: on a GPU, each time restarts a server that other trials share.
-/// Before that, a trial doubles its workers as long as it may, because a GPU with fewer shards holds fewer copies of the gradient.
+/// Before that, a trial doubles its workers as long as it may, because a GPU with fewer shards holds fewer copies of the gradient or the model.
 /// If other programs hold memory of the GPU, <see cref="FaultBlame"/> decides instead.
 /// </summary>
 internal static class ShortageLimit
@@ -16,7 +16,7 @@ internal static class ShortageLimit
     public const int MaxShortages = 3;
 
     /// <summary>Counts a shortage that a worker reports. The workers of a quorum often run short together, so each quorum counts once.</summary>
-    public static TrialState Count(TrialState state, uint epoch, string cause)
+    public static TrialState Count(TrialState state, uint epoch, string cause, StepForm form = StepForm.Unknown)
     {
         if (state.Order is null || state.Phase.HasEnded() || epoch <= state.Shortages.Epoch)
         {
@@ -28,6 +28,7 @@ internal static class ShortageLimit
             Count = state.Shortages.Count + 1,
             Epoch = epoch,
             Cause = cause,
+            Form = form,
             Workers = Math.Max(1, state.Quorum.Members.Count),
         };
         var counted = state with { Shortages = shortages };
@@ -77,7 +78,9 @@ internal static class ShortageLimit
         }
 
         var times = shortages.LeastWorkers > 0 ? $"even on {tried}" : $"{MaxShortages} times";
-        var advice = TrainingWay.Of(order.Trial).AdviseMemory(order.Trial, order.Resources, shortages.Workers);
+        var advice = TrainingWay
+            .Of(order.Trial)
+            .AdviseMemory(order.Trial, order.Resources, shortages.Workers, shortages.Form);
         var reason =
             $"ran out of memory {times} ({shortages.Cause}); {advice}; "
             + $"if other programs took the memory, 'divco resume {lease.TrialId}' continues from the last checkpoint";
@@ -123,4 +126,6 @@ public sealed record MemoryShortages(int Count = 0, uint Epoch = 0, string Cause
 
     /// <summary>The trial's minimum after fewer workers have run short. 0 if it's the sweep's.</summary>
     public int LeastWorkers { get; init; }
+
+    public StepForm Form { get; init; }
 }

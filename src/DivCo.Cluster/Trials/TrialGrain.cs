@@ -156,9 +156,9 @@ internal sealed class TrialGrain(
 
     public Task ReportRouteFault(string cause) => Write(RouteFallback.Record(State, cause));
 
-    public async Task ReportShortage(uint epoch, string cause)
+    public async Task ReportShortage(uint epoch, string cause, StepForm form = StepForm.Unknown)
     {
-        await Write(ShortageLimit.Count(State, epoch, cause));
+        await Write(ShortageLimit.Count(State, epoch, cause, form));
         await Notify();
     }
 

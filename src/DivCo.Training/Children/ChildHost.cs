@@ -1,5 +1,6 @@
 using DivCo.Protocol.V1;
 using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Children;
 
@@ -46,8 +47,10 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Null if the child shares no copies with other workers.</summary>
     public SharedCopies? Copies { get; init; }
 
-    /// <summary>True if no other device takes part, so that all shards of an iteration can start at once.</summary>
-    public bool HasAllShards { get; init; }
+    public HostedShards Shards { get; init; }
+
+    /// <summary>Called when the step has reached its device, before it computes anything.</summary>
+    public Action<StepForm> Opened { get; init; } = _ => { };
 
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 

@@ -68,6 +68,9 @@ public sealed class PythonReplica : Replica
     /// <remarks>Each run creates the untrained state of an iteration's shards anew.</remarks>
     public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
 
+    /// <summary>Number of an iteration's shards that run on this device. 1 for updates.</summary>
+    public int ChildCount => Python.Group.Children.Count;
+
     public StepMemory Memory => _state.Memory;
 
     /// <summary>The step in its child, for samples.</summary>
@@ -455,8 +458,8 @@ public sealed class PythonReplica : Replica
     private PythonState Start(CancellationToken cancel)
     {
         var state = PythonStep.StartAlone(Config, seat => new PythonState(Config, Dataset, _host, seat, cancel));
-        _hasShards = state.IsSharded && _host.HasAllShards;
-        if (!_hasShards || state.Python.Group.Seat is not null)
+        _hasShards = state.IsSharded && _host.Shards != HostedShards.Assigned;
+        if (!_hasShards || _host.Shards == HostedShards.First || state.Python.Group.Seat is not null)
         {
             return state;
         }

@@ -65,6 +65,7 @@ internal sealed class PythonState : IDisposable
             using var ready = seat is null ? CheckedStep.Take(config, dataset, host) : null;
             Python = Own(ready?.Python ?? PythonStep.Open(config, host, seat, loadsData: true, cancel));
             using var onCancel = cancel.Register(Group.Kill);
+            host.Opened(Definition.IsIteration ? StepForm.Iteration : StepForm.Updates);
             DataWarnings = PythonStepData.CheckRanges(Python, dataset);
             Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.DataloaderWorkers));
@@ -571,7 +572,16 @@ internal sealed class PythonState : IDisposable
     {
         using var empty = StateFiles.Create(() => CreateFile(weights), () => CreateFile(optimizer));
         var child = Python.Child.Call(new ChecksRole.MeasureMemory());
-        long[] sizes = [child.Module, empty.Bytes, originals, child.Own, child.Inherited];
+        long[] sizes =
+        [
+            child.Module,
+            child.Gradients,
+            child.Unwrapped,
+            empty.Bytes,
+            originals,
+            child.Own,
+            child.Inherited,
+        ];
         if (sizes.Any(size => size is < 0 or > StepMemory.MaxBytes))
         {
             throw Python.Child.Reject($"its sizes are {string.Join(", ", sizes)} bytes");
@@ -582,7 +592,11 @@ internal sealed class PythonState : IDisposable
             IsOnGpu = _sharesCopies,
             ModuleBytes = child.Module,
             StateBytes = empty.Bytes,
-            GradientBytes = Definition.Updates.Max(update => update.Length) * sizeof(float),
+            Shards = IsSharded ? Config.DataShards : 1,
+            UnwrappedBytes = child.Unwrapped,
+            GradientBytes = IsSharded
+                ? child.Gradients
+                : Definition.Updates.Max(update => update.Length) * sizeof(float),
             ChildBytes = child.Own,
             SharedBytes = child.Inherited + originals + new FileInfo(Config.Step!.File).Length,
         };

@@ -21,7 +21,7 @@ public sealed record StepMemory
     /// <summary>The trained weights, their averages and the optimizers' state.</summary>
     public required long StateBytes { get; init; }
 
-    /// <summary>The sum of the largest update.</summary>
+    /// <summary>The sum of the largest update, or the sums that each shard of an iteration keeps during an audit.</summary>
     public required long GradientBytes { get; init; }
 
     /// <summary>One child with its loaders. On a CPU, that includes its tensors.</summary>
@@ -30,11 +30,24 @@ public sealed record StepMemory
     /// <summary>The imported libraries, the bundle and the copy of frozen weights, which all workers share.</summary>
     public required long SharedBytes { get; init; }
 
+    /// <summary>Number of an iteration's shards, each of which has a child. 1 for updates, which have a child for each worker.</summary>
+    public int Shards { get; init; } = 1;
+
+    /// <summary>The trial's workers in all servers. Null if each shard may get its own.</summary>
+    public int? AllWorkers { get; init; }
+
+    /// <summary>The trained weights that are in no wrapper of DDP.</summary>
+    public long UnwrappedBytes { get; init; }
+
     /// <summary>True if the children should take turns to construct the module.</summary>
     internal bool HasLargeModule => ModuleBytes > 128 << 20;
 
     /// <inheritdoc cref="Loop.Replica.KeepsOneCopy"/>
     internal bool KeepsOneCopy => IsOnGpu && StateBytes > 512 << 20;
+
+    private long WindowBytes => Math.Min(GradientBytes, ShardWindows.Bytes);
+
+    private long ShardBytes => ChildBytes + GradientBytes + WindowBytes;
 
     /// <summary>Returns true if the settings keep GPUs off the direct route.</summary>
     public static bool UsesGrpc(Resources resources) => !SweepSpecRules.WantsDirectRoute(resources, isOnGpus: true);
@@ -53,8 +66,29 @@ public sealed record StepMemory
     /// <inheritdoc cref="CountWorkerBytes"/>
     public long CountBytes(int workers, bool usesGrpc)
     {
+        if (Shards > 1)
+        {
+            return SharedBytes + StateBytes + (CountShards(workers) * ShardBytes);
+        }
+
         var copy = IsOnGpu ? StateBytes : 0;
         return SharedBytes + copy + (workers * CountWorkerBytes(usesGrpc && workers > 1));
+    }
+
+    /// <summary>Returns the memory of the fullest device of a trial with so many workers.</summary>
+    /// <param name="childBytes">The memory of a device with one child that exchanges nothing.</param>
+    public long CountDeviceBytes(long childBytes, int workers, bool usesGrpc)
+    {
+        if (Shards == 1)
+        {
+            return childBytes;
+        }
+
+        // On the direct route, all buckets of a backward pass are under way at once, and two pieces arrive.
+        var shards = (Shards + workers - 1) / workers;
+        var isDirect = IsOnGpu && shards == 1 && !usesGrpc;
+        var exchange = isDirect ? UnwrappedBytes + (2 * WindowBytes) : Math.Min(UnwrappedBytes, WindowBytes);
+        return shards * (childBytes + exchange);
     }
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>
@@ -73,13 +107,12 @@ public sealed record StepMemory
             fixes.Add("set resources.route: direct");
         }
 
-        var fitting = Enumerable.Range(1, workers).LastOrDefault(count => CountBytes(count, usesGrpc) <= limit);
-        fixes.Add(
-            fitting > 0 ? $"set resources.workers: {fitting}" : "train fewer weights, or keep less data in memory"
-        );
-        return $"needs at least {CountText.FormatBytes(needed)} of main memory for {CountText.Format(workers, "worker")}, "
+        fixes.Add(SuggestFewer(limit, workers, usesGrpc) ?? "train fewer weights, or keep less data in memory");
+        var (unit, count) = Shards > 1 ? ("shard", CountShards(workers)) : ("worker", workers);
+        var each = Shards > 1 ? ShardBytes : CountWorkerBytes(usesGrpc && workers > 1);
+        return $"needs at least {CountText.FormatBytes(needed)} of main memory for {CountText.Format(count, unit)}, "
             + $"but this job or machine has {CountText.FormatBytes(limit)}. "
-            + $"Each worker takes {CountText.FormatBytes(CountWorkerBytes(usesGrpc && workers > 1))}, "
+            + $"Each {unit} takes {CountText.FormatBytes(each)}, "
             + $"and a copy of the weights and the optimizers' state has {CountText.FormatBytes(StateBytes)}. {string.Join(", or ", fixes)}";
     }
 
@@ -90,5 +123,21 @@ public sealed record StepMemory
         {
             throw new TrainingConfigException($"trial.step: {shortage}");
         }
+    }
+
+    /// <summary>Returns the fewest shards that so many of the trial's workers have.</summary>
+    private int CountShards(int workers) => workers == AllWorkers ? Shards : workers * (Shards / AllWorkers ?? 1);
+
+    /// <returns>Null if not even one child fits.</returns>
+    private string? SuggestFewer(long limit, int workers, bool usesGrpc)
+    {
+        if (Shards > 1)
+        {
+            var shards = (limit - SharedBytes - StateBytes) / Math.Max(1, ShardBytes);
+            return shards > 0 ? $"lower trial.shards.data to at most {shards} for each machine" : null;
+        }
+
+        var fitting = Enumerable.Range(1, workers).LastOrDefault(count => CountBytes(count, usesGrpc) <= limit);
+        return fitting > 0 ? $"set resources.workers: {fitting}" : null;
     }
 }

@@ -104,9 +104,24 @@ public sealed class ShortageLimitTests
             Shards = new() { Data = shards },
             GradientAccumulation = parts,
         };
-        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = 1 }, workers);
+        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = 1 }, workers, StepForm.Updates);
         Assert.Mentions(advice, [.. words, "docs/memory.md"]);
         Assert.Equal(words.Length > 0, advice.Contains("trial.", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData(2, "8 devices, or set trial.shards.data: 2")]
+    [InlineData(8, "parts of its batch")]
+    public void An_iteration_gets_a_device_for_each_shard_and_no_accumulation(int workers, string words)
+    {
+        var trial = new TrialSpec
+        {
+            BatchSize = 64,
+            Shards = new() { Data = 8 },
+        };
+        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = 1 }, workers, StepForm.Iteration);
+        Assert.Mentions(advice, words);
+        Assert.DoesNotContain("gradient_accumulation", advice, StringComparison.Ordinal);
     }
 
     private static TrialState Next(TrialState state) => TrialLifecycle.Next(state, _view, QuorumTimeouts.Default).State;

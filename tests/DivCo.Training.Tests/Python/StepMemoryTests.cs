@@ -25,6 +25,18 @@ public sealed class StepMemoryTests
     public void GPUs_share_one_copy_of_the_state(bool isOnGpu, int workers, bool usesGrpc, int gibibytes) =>
         Assert.Equal(gibibytes * Gib, (_billion with { IsOnGpu = isOnGpu }).CountBytes(workers, usesGrpc));
 
+    [Theory]
+    [InlineData(1, 1, 8)]
+    [InlineData(3, 3, 8)]
+    [InlineData(2, 4, 4)]
+    [InlineData(2, null, 2)]
+    public void Each_shard_of_an_iteration_has_a_child_and_the_sums_of_an_audit(int here, int? all, int shards)
+    {
+        var memory = _billion with { Shards = 8, AllWorkers = all };
+        Assert.Equal(18 + (5 * shards), memory.CountBytes(here, usesGrpc: false) / Gib);
+        Assert.Mentions(memory.FindShortage(24 * Gib, here, usesGrpc: false)!, $"{shards} shards", "at most 1 ");
+    }
+
     [Fact]
     public void A_shortage_names_only_the_fixes_that_help()
     {

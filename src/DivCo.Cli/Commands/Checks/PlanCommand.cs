@@ -58,11 +58,14 @@ internal static class PlanCommand
         var cacheBytes = CountCacheBytes(spec);
         var workers = Math.Min(WorkerCount.FindMost(spec.Resources, WorkerCount.FindWidest(spec)), plan.Devices);
         var usesGrpc = StepMemory.UsesGrpc(spec.Resources);
-        var hostBytes = measured.Host?.CountBytes(workers, usesGrpc);
+        var firstWorkers = plan.Devices / plan.MaxConcurrent / WorkerCount.FindMostThreads(spec);
+        var memoryBytes = measured.CountDeviceBytes(firstWorkers, usesGrpc);
+        var memory = measured.Host is null ? null : measured.Host with { AllWorkers = workers };
+        var hostBytes = memory?.CountBytes(workers, usesGrpc);
         string[] host = hostBytes is null
             ? []
             : [$"  main memory  at least {FormatSize(hostBytes)} per trial with {CountText.Format(workers, "worker")}"];
-        if (measured.Host?.FindShortage(HostMemory.JobBytes, workers, usesGrpc) is { } shortage)
+        if (memory?.FindShortage(HostMemory.JobBytes, workers, usesGrpc) is { } shortage)
         {
             terminal.Write(new Message(MessageKind.Warning, $"a trial {shortage}"));
         }
@@ -77,7 +80,7 @@ internal static class PlanCommand
                 share_of_steps = plan.Share,
                 wall_seconds = plan.Wall.TotalSeconds,
                 device_hours = plan.DeviceTime.TotalHours,
-                measured.MemoryBytes,
+                memoryBytes,
                 hostBytes,
                 diskBytes,
                 cacheBytes,
@@ -88,7 +91,7 @@ internal static class PlanCommand
                 $"{CountText.Format(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {CountText.Format(plan.Devices, "device")}",
                 $"  wall time    {Display.Format(plan.Wall)}",
                 $"  device time  {plan.DeviceTime.TotalHours:0.##} h",
-                $"  memory       {FormatSize(measured.MemoryBytes)} per device",
+                $"  memory       {FormatSize(memoryBytes)} per device",
                 .. host,
                 $"  disk         {FormatSize(diskBytes)} of checkpoints",
                 $"  cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}",

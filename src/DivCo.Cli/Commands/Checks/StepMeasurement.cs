@@ -15,6 +15,7 @@ using DivCo.Training.Settings;
 namespace DivCo.Cli.Commands;
 
 /// <summary>The cost of a trial's step on one device of this machine. To measure it, divco trains for some seconds in the same way as a server.</summary>
+/// <param name="MemoryBytes">The memory of the device. For an iteration with several shards, that of one shard.</param>
 /// <param name="Host">Null for a built-in task.</param>
 internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes, StepMemory? Host)
 {
@@ -38,13 +39,32 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
+            var taken = slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : Environment.WorkingSet;
             using var replica = CreateReplica(trial, resources, slot, cancel);
-            return Measure(replica, trial, time, slot, folder, cancel);
+            var measured = Measure(replica, trial, time, slot, folder, cancel);
+            return replica is PythonReplica { Memory.Shards: > 1 } sharded ? measured.Scale(sharded, taken) : measured;
         }
         finally
         {
             Deletion.Delete(new WorkingFolder(folder));
         }
+    }
+
+    /// <summary>Returns the memory of the fullest device of a trial with so many workers. Null if it's unknown.</summary>
+    public long? CountDeviceBytes(int workers, bool usesGrpc) =>
+        MemoryBytes is { } bytes ? Host?.CountDeviceBytes(bytes, workers, usesGrpc) ?? bytes : null;
+
+    /// <summary>Returns the time of all shards of an iteration, and the memory of one.</summary>
+    /// <param name="taken">The memory that was in use before any shard started.</param>
+    private StepMeasurement Scale(PythonReplica replica, long? taken)
+    {
+        var shards = replica.Memory.Shards;
+        var explanation = $"with {replica.ChildCount} of its {shards} shards, {Cost.Explanation}";
+        return this with
+        {
+            Cost = new(Cost.StepSeconds * shards / replica.ChildCount, explanation),
+            MemoryBytes = (MemoryBytes - taken) / replica.ChildCount,
+        };
     }
 
     private static Replica CreateReplica(
@@ -64,7 +84,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         var runtime = LocalRuntime.Of(TrainingWay.Of(trial));
         runtime.CheckMemory(config, slot.Gpu);
         var rows = PythonStepCheck.OpenRows(config, trial);
-        return runtime.Open(slot.Gpu).CreateReplica(config, rows, resources, recording: null, cancel);
+        return runtime.OpenToMeasure(slot.Gpu).CreateReplica(config, rows, resources, recording: null, cancel);
     }
 
     private static StepMeasurement Measure(

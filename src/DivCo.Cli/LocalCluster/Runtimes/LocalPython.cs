@@ -27,7 +27,11 @@ internal sealed class LocalPython : LocalRuntime
     public override Task<GpuTestFailure?> TestAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel) =>
         Task.Run(() => GpuTest.RunInPython(gpu, limit, cancel), cancel);
 
-    public override OpenedDevice Open(Gpu? gpu)
+    public override OpenedDevice Open(Gpu? gpu) => Open(gpu, HostedShards.All);
+
+    public override OpenedDevice OpenToMeasure(Gpu? gpu) => Open(gpu, HostedShards.First);
+
+    private static OpenedDevice Open(Gpu? gpu, HostedShards shards)
     {
         var hardwareClass = ChildHardware.DescribeClass(gpu?.Hardware);
         return new(hardwareClass, Create);
@@ -45,7 +49,7 @@ internal sealed class LocalPython : LocalRuntime
                 Gpu = gpu?.Id,
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, devices: 1),
                 Recording = recording,
-                HasAllShards = true,
+                Shards = shards,
                 Kill = cancel,
             };
             return new PythonReplica(config, dataset, host, cancel);

@@ -35,4 +35,7 @@ internal abstract class LocalRuntime
     /// <summary>Opens a device. This process may keep some of a GPU's memory afterwards.</summary>
     /// <param name="gpu">Null for the CPU.</param>
     public abstract OpenedDevice Open(Gpu? gpu);
+
+    /// <summary>Like <see cref="Open"/>, for replicas that only show what a step costs.</summary>
+    public virtual OpenedDevice OpenToMeasure(Gpu? gpu) => Open(gpu);
 }

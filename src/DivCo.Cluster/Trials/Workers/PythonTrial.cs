@@ -45,6 +45,9 @@ internal sealed class PythonTrial(
     /// </summary>
     private CancellationToken _dismissed;
 
+    /// <summary>It outlasts a replica whose first rehearsal runs out of memory.</summary>
+    private StepForm _form;
+
     protected override bool MayBePretrained => true;
 
     public override bool MustRetire => _fault is not null;
@@ -96,6 +99,7 @@ internal sealed class PythonTrial(
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             FoundCarriedState = remark => Deliver(Grain.ReportCarriedState(remark)),
             Remarked = remark => Deliver(Grain.ReportRemark(remark)),
+            Opened = form => _form = form,
             Occupy = () => Owner.Gpu?.Children.Add(),
             Kill = _kill.Token,
             Monitor = Children,
@@ -188,8 +192,17 @@ internal sealed class PythonTrial(
         return base.CreateRun(communicator) with { Route = route };
     }
 
-    protected override void CheckMemory(TrainingConfig config, int workers) =>
-        Replica?.Memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(Resources));
+    protected override void CheckMemory(TrainingConfig config, int workers)
+    {
+        if (Replica is { } replica)
+        {
+            var memory = replica.Memory with
+            {
+                AllWorkers = Resources.Elastic is null ? Assignment?.Members.Count : null,
+            };
+            memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(Resources));
+        }
+    }
 
     protected override long EstimateHostBytes(PythonReplica replica) => replica.PeakChildBytes;
 
@@ -288,7 +301,7 @@ internal sealed class PythonTrial(
         var taken = Owner.ReadTakenBytes();
         if (taken == 0)
         {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage));
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage, _form));
             return shortage;
         }
 

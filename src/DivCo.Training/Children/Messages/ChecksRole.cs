@@ -65,9 +65,11 @@ internal sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string
 
 /// <summary>The sizes of a child, in bytes.</summary>
 /// <param name="Module">All weights and buffers.</param>
+/// <param name="Gradients">The gradients of all trained weights, in float32.</param>
+/// <param name="Unwrapped">The trained weights that are in no wrapper of DDP.</param>
 /// <param name="Own">The main memory of the child and its loaders.</param>
 /// <param name="Inherited">The main memory that all children share with their fork server.</param>
-internal sealed record ChildMemory(long Module, long Own, long Inherited);
+internal sealed record ChildMemory(long Module, long Gradients, long Unwrapped, long Own, long Inherited);
 
 /// <param name="Rates">The learning rate of each of the update's networks.</param>
 internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string, double> Rates);

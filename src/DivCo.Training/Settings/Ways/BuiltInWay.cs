@@ -38,7 +38,7 @@ internal sealed class BuiltInWay : TrainingWay
         $"continues with the activations of one shard at a time and without CUDA graphs ({cause}); "
         + "to start that way, set resources: {activation_memory: one_shard, cuda_graphs: false}";
 
-    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers) =>
+    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form) =>
         "for fewer activations, lower trial.batch_size, or raise trial.shards with resources.activation_memory: one_shard, "
         + "which holds one more copy of the gradient for each doubling; for fewer weights, lower trial.model.width";
 

@@ -41,33 +41,20 @@ internal sealed class PythonWay : TrainingWay
     public override string DescribeRetry(string cause) =>
         $"continues in a new Python after running out of memory ({cause})";
 
-    /// <remarks>It suggests one shard for each worker, because further ones need copies of the gradient, and micro-batches of half the size.</remarks>
-    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers)
+    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form)
     {
         const string Guide = "see docs/memory.md for the memory of weights, optimizers and single rows";
-        var present = WorkerCount.CountShards(trial);
         var least = Math.Max(resources.Workers, resources.Elastic?.Max ?? 1);
         var shards = Enumerable
             .Range(1, Math.Max(least, workers))
-            .LastOrDefault(count => count >= least && trial.BatchSize % count == 0, present);
-        var rows = WorkerCount.CountMicroBatchRows(trial);
-        var parts = WorkerCount.FindAccumulation(trial, shards, rows / 2);
-        var fewer = trial.BatchSize / shards / parts;
-        if (fewer > rows || (fewer == rows && shards == present))
+            .LastOrDefault(count => count >= least && trial.BatchSize % count == 0, WorkerCount.CountShards(trial));
+        var advice = form switch
         {
-            return Guide;
-        }
-
-        var setting = $"set trial.{PythonStepFields.Accumulation}: {parts}";
-        var effect = $"the activations of {CountText.Format(fewer, "row")}";
-        if (shards < present)
-        {
-            setting += $" and trial.shards.data: {shards}";
-            effect += " and fewer copies of the gradient";
-        }
-
-        var sampler = PythonStepFields.HasPythonData(trial) ? " (with a batch_sampler, also halve its batches)" : "";
-        return $"{setting}, so that a device holds only {effect}{sampler}; {Guide}";
+            StepForm.Updates => AdviseUpdates(trial, shards),
+            StepForm.Iteration => AdviseIteration(trial, shards, workers),
+            _ => null,
+        };
+        return advice is null ? Guide : $"{advice}; {Guide}";
     }
 
     /// <remarks>Only the step's code knows its updates. So workers count as if it had the most, and skip the numbers of those that don't run.</remarks>
@@ -105,4 +92,43 @@ internal sealed class PythonWay : TrainingWay
         isRandom
             ? "add DivCo's contrastive term or raise its weight, or lower the weight of a term that compares samples with their targets"
             : "give the generator a random latent";
+
+    /// <summary>Suggests micro-batches of half the size. Null if no setting helps.</summary>
+    /// <param name="shards">One for each worker, because further ones need copies of the gradient.</param>
+    private static string? AdviseUpdates(TrialSpec trial, int shards)
+    {
+        var present = WorkerCount.CountShards(trial);
+        var rows = WorkerCount.CountMicroBatchRows(trial);
+        var parts = WorkerCount.FindAccumulation(trial, shards, rows / 2);
+        var fewer = trial.BatchSize / shards / parts;
+        if (fewer > rows || (fewer == rows && shards == present))
+        {
+            return null;
+        }
+
+        var setting = $"set trial.{PythonStepFields.Accumulation}: {parts}";
+        var effect = $"the activations of {CountText.Format(fewer, "row")}";
+        if (shards < present)
+        {
+            setting += $" and trial.shards.data: {shards}";
+            effect += " and fewer copies of the gradient";
+        }
+
+        var sampler = PythonStepFields.HasPythonData(trial) ? " (with a batch_sampler, also halve its batches)" : "";
+        return $"{setting}, so that a device holds only {effect}{sampler}";
+    }
+
+    private static string AdviseIteration(TrialSpec trial, int shards, int workers)
+    {
+        const string Smaller =
+            "for fewer activations, lower trial.batch_size, or let the iteration call backward() on parts of its batch";
+        var present = WorkerCount.CountShards(trial);
+        if (present <= workers)
+        {
+            return Smaller;
+        }
+
+        var fewer = shards < present ? $", or set trial.shards.data: {shards}" : "";
+        return $"each shard holds its own model and optimizers, so give the trial {present} devices{fewer}; {Smaller}";
+    }
 }

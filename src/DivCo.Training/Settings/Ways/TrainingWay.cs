@@ -46,7 +46,7 @@ public abstract class TrainingWay
     public abstract string DescribeRetry(string cause);
 
     /// <summary>Returns the changes with which a trial needs less memory than it did on so many workers.</summary>
-    public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers);
+    public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form);
 
     /// <inheritdoc cref="Tasks.UpdatesPerStep"/>
     internal abstract int CountUpdates(TrialSpec trial);

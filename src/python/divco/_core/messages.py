@@ -215,6 +215,8 @@ class ListedOriginals(TypedDict):
 
 class ChildMemory(TypedDict):
     module: int
+    gradients: int
+    unwrapped: int
     own: int
     inherited: int
 

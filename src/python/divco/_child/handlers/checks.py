@@ -65,8 +65,12 @@ class Checks(messages.ChecksRole):
 
     def measure_memory(self) -> messages.ChildMemory:
         self.device.release_host_memory()
+        step = self.state.step
+        wrapped = step.leftovers.list_wrapped() if step.leftovers else set()
         return {
-            "module": sum(tensor.numel() * tensor.element_size() for tensor in self.state.step.tensors.values()),
+            "module": sum(tensor.numel() * tensor.element_size() for tensor in step.tensors.values()),
+            "gradients": sum(weight.numel() for weight in step.trained.values()) * torch.float32.itemsize,
+            "unwrapped": sum(weight.numel() * weight.element_size() for weight in set(step.trained.values()) - wrapped),
             "own": host_memory.measure_own(forks.list_family(os.getpid())),
             "inherited": host_memory.measure_inherited(),
         }

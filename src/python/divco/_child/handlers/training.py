@@ -165,7 +165,7 @@ class Trainer(messages.TrainingRole):
         self.latest.record = record
         self._recompilations.check(computed.step)
         self._device.check()
-        if self.collectives.link:
+        if training.step.iteration and self.collectives.shards > 1:
             [record] = download_records([record])
         elif self._device.is_gpu:
             self.unread.append(record)

@@ -44,7 +44,7 @@ class Iteration(Training):
         [self.name] = self.step.updates
         self._calls = StepCalls(self.step, self.optimizers)
         leftovers = require(self.step.leftovers, after="open")
-        wrapped = {weight for wrapper in leftovers.wrappers.values() for weight in wrapper.parameters()}
+        wrapped = leftovers.list_wrapped()
         weights = {name: self.step.parameters[name] for name in self.common if name in self.step.parameters}
         unwrapped = {name: weight for name, weight in weights.items() if weight not in wrapped}
         has_only_wrapped = wrapped.issuperset(self.step.trained.values())

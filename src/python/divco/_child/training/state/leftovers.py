@@ -27,6 +27,9 @@ class Leftovers:
         self.unsynced: set[str] = set()
         """The weights that backward passes have reached under `no_sync`, since the last mean."""
 
+    def list_wrapped(self) -> set[Tensor]:
+        return {weight for wrapper in self.wrappers.values() for weight in wrapper.parameters()}
+
     def capture(self) -> dict[str, dict[str, Any]]:
         """Returns the leftovers by their kinds, with the live gradients.
 

@@ -1,0 +1,14 @@
+namespace DivCo.Training.Children;
+
+/// <summary>The shards of an iteration that a device trains.</summary>
+public enum HostedShards
+{
+    /// <summary>Its part in each run. They start together with those of the other workers.</summary>
+    Assigned,
+
+    /// <summary>All of them, because no other device takes part.</summary>
+    All,
+
+    /// <summary>Only shard 0, if copies of it can stand for the others. That shows the cost of a shard, but gives other weights.</summary>
+    First,
+}
