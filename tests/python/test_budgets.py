@@ -14,7 +14,6 @@ import torch
 from divco._child.training import optimizers
 from divco._child.training.exchange import direct_route
 from ordinary_steps import Base
-from shard_steps import Gan
 from stand_in import Trial, send
 from test_child import assert_as_in_pytorch
 from test_route import connecting, finish
