@@ -1,4 +1,5 @@
 using DivCo.Cli.Commands;
+using DivCo.Cluster.Trials;
 
 namespace DivCo.Cli.Tests;
 
@@ -56,6 +57,18 @@ public sealed class SameCallTests
         Assert.Equal("a-2", SameCall.Decide([first with { IsFinished = false }, longer], true).Sweep!.Id);
     }
 
+    [Theory]
+    [InlineData(null, false, "a-2")]
+    [InlineData(false, false, "a-2")]
+    [InlineData(true, null, "a-2")]
+    [InlineData(true, false, "a")]
+    public void A_call_only_goes_back_to_a_sweep_whose_proof_is_known_to_hold(bool? older, bool? newer, string chosen)
+    {
+        var first = Create("a", 1, differs: true) with { IsFinished = true, HoldsProof = older };
+        var second = Create("a-2", 2, differs: true) with { Continues = "a", HoldsProof = newer };
+        Assert.Equal(chosen, SameCall.Decide([first, second], true).Sweep!.Id);
+    }
+
     [Fact]
     public void An_interrupted_new_training_is_not_answered_with_the_old_result()
     {
@@ -79,6 +92,18 @@ public sealed class SameCallTests
         Assert.Equal("a", SameCall.Decide([old, attempt], null, "a").Sweep!.Id);
         Assert.Equal("a", SameCall.Decide([old, attempt with { Differences = ["x"] }], true, "a").Sweep!.Id);
         Assert.Equal("a", SameCall.Decide([old with { SavedAt = DateTimeOffset.MaxValue }, attempt], true).Sweep!.Id);
+    }
+
+    [Theory]
+    [InlineData(null, "s-0123456789ab", "s-0123456789ab", false)]
+    [InlineData("s-0123456789ab", "s-0123456789ab-2", "s-0123456789ab s-0123456789ab-2", false)]
+    [InlineData(null, "best", "best", true)]
+    [InlineData("s-0123456789ab", "best", "best", true)]
+    public void A_renamed_sweep_continues_under_its_new_name(string? first, string id, string ancestors, bool isChosen)
+    {
+        var earlier = new SweepCall("0123456789abcdef") { Ancestors = first is null ? [] : [first] };
+        var next = new SweepCall("fedcba9876543210").After(id, earlier);
+        Assert.Equal((ancestors, isChosen), (string.Join(' ', next.Ancestors), next.HasChosenId));
     }
 
     private static EarlierSweep Create(string id, int minute, bool differs) =>

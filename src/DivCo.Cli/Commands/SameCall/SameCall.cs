@@ -54,16 +54,20 @@ internal static class SameCall
         }
 
         // If the code is changed back, the work that was trained meanwhile still counts.
-        return valid
+        var ranked = valid
             .Where(old => old.IsFinished || old.IsRunning || !valid.Exists(one => IsSuccessor(one, old)))
             .OrderByDescending(one => one is { IsSame: true, IsRunning: true })
             .ThenByDescending(one => one.HasWork)
             .ThenByDescending(one => one.IsSame)
             .ThenByDescending(one => one.Conflicts.Count == 0)
-            .ThenByDescending(one => one.HoldsProof != false)
             .ThenByDescending(one => one.Steps)
             .ThenByDescending(one => one.SubmittedAt)
-            .FirstOrDefault();
+            .ToList();
+
+        // Going back to an older or shorter sweep leaves trained work behind. Only a proof that's known to hold justifies that.
+        var nearest = ranked.FirstOrDefault();
+        var proven = ranked.Find(one => one is { HasWork: true, Conflicts: [], HoldsProof: true });
+        return nearest is { IsSame: false, HoldsProof: false } && proven is not null ? proven : nearest;
 
         // An attempt to keep trials changes nothing until their proofs have held. Only the same attempt takes it up.
         bool IsAbandoned(EarlierSweep attempt) =>

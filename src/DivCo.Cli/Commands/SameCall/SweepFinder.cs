@@ -20,13 +20,11 @@ internal sealed class SweepFinder(
     CancellationToken cancel
 )
 {
-    private const int Digits = 12;
-
     private string? ChosenId => source.CommandLine.GetValue(Arguments.Id);
 
     /// <summary>Returns a sweep's name with a hash of its settings, such as <c>photos-3fa9c1d27b04</c>.</summary>
     public static string CreateId(string name, SweepCall call) =>
-        $"{name[..Math.Min(name.Length, SweepId.MaxStemLength - 1 - Digits)]}-{call.Settings[..Digits]}";
+        $"{name[..Math.Min(name.Length, SweepId.MaxStemLength - 1 - SweepCall.IdDigits)]}-{call.ShortenSettings()}";
 
     /// <summary>Returns the newest sweep that the call might continue or return. Null if there is none. It needs no check of the step.</summary>
     public async Task<RecordedSweep?> PredictAsync(SweepFile file) =>

@@ -11,6 +11,8 @@ namespace DivCo.Cluster.Trials;
 /// <param name="Settings">A digest of the sweep's name and settings, without the places and the content of its files.</param>
 internal sealed record SweepCall(string Settings)
 {
+    public const int IdDigits = 12;
+
     private const int MaxBytes = 3 << 20;
 
     private static readonly JsonSerializerOptions _json = new(UntrustedJson.Strict)
@@ -103,12 +105,20 @@ internal sealed record SweepCall(string Settings)
     public bool LeavesOpen(string field) => Given?.Contains(field) == false;
 
     /// <summary>Returns this record for a sweep that follows another one in its experiment.</summary>
-    public SweepCall After(string id, SweepCall earlier) =>
-        this with
+    /// <remarks>A sweep whose folder was renamed or copied begins an experiment of its own, under the name that the user has chosen.</remarks>
+    public SweepCall After(string id, SweepCall earlier)
+    {
+        if (earlier.Ancestors is [var first, ..] && SweepId.AreNumberedAlike(first, id))
         {
-            Ancestors = [.. earlier.Ancestors, id],
-            HasChosenId = earlier.HasChosenId,
-        };
+            return this with { Ancestors = [.. earlier.Ancestors, id], HasChosenId = earlier.HasChosenId };
+        }
+
+        var isNamedByDivco = !earlier.HasChosenId && id.Contains(earlier.ShortenSettings(), StringComparison.Ordinal);
+        return this with { Ancestors = [id], HasChosenId = !isNamedByDivco };
+    }
+
+    /// <summary>Returns the digits of <see cref="Settings"/> that divco puts into the ids that it chooses.</summary>
+    public string ShortenSettings() => Settings[..Math.Min(Settings.Length, IdDigits)];
 
     public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, _json);
 
