@@ -96,9 +96,9 @@ public sealed class SweepFollower(
     {
         try
         {
-            var more = await stream.MoveNext(cancel);
+            var sweep = await stream.ReadWholeAsync(cancel);
             _silentSince = null;
-            return more ? stream.Current : null;
+            return sweep;
         }
         catch (RpcException gone) when (gone.StatusCode == StatusCode.NotFound && _first is not null)
         {

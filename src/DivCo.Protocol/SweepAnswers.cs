@@ -1,8 +1,9 @@
 using DivCo.Protocol.V1;
+using Grpc.Core;
 
 namespace DivCo.Protocol;
 
-/// <summary>Pure functions that keep the API's answers about sweeps small, whatever the number of trials.</summary>
+/// <summary>Functions that keep the API's answers about sweeps small, whatever the number of trials.</summary>
 public static class SweepAnswers
 {
     /// <summary>Maximum length of each list of trials in one message.</summary>
@@ -19,16 +20,50 @@ public static class SweepAnswers
         return summary;
     }
 
-    /// <summary>Returns small messages that give the whole sweep when they are merged in order.</summary>
+    /// <summary>Returns small messages that give the whole sweep when they are merged in order. Only the last one has the id.</summary>
     public static IEnumerable<Sweep> Split(Sweep sweep)
     {
+        if (sweep.Status is { Trials.Count: <= MaxListed, Tied.Count: <= MaxListed, Front.Count: <= MaxListed })
+        {
+            return [sweep];
+        }
+
         SweepStatus[] lists =
         [
             .. sweep.Status.Trials.Chunk(MaxListed).Select(part => new SweepStatus { Trials = { part } }),
             .. sweep.Status.Tied.Chunk(MaxListed).Select(part => new SweepStatus { Tied = { part } }),
             .. sweep.Status.Front.Chunk(MaxListed).Select(part => new SweepStatus { Front = { part } }),
         ];
-        return lists.Select(status => new Sweep { Status = status }).Prepend(WithoutLists(sweep));
+        return lists.Select(status => new Sweep { Status = status }).Append(WithoutLists(sweep));
+    }
+
+    /// <summary>Sends a sweep as the parts of <see cref="Split"/>.</summary>
+    public static async Task WriteInPartsAsync(
+        this IAsyncStreamWriter<Sweep> stream,
+        Sweep sweep,
+        CancellationToken cancel
+    )
+    {
+        foreach (var part in Split(sweep))
+        {
+            await stream.WriteAsync(part, cancel);
+        }
+    }
+
+    /// <summary>Reads and merges the parts of the next sweep. Null if the stream ends before its last part.</summary>
+    public static async Task<Sweep?> ReadWholeAsync(this IAsyncStreamReader<Sweep> stream, CancellationToken cancel)
+    {
+        var sweep = new Sweep();
+        while (await stream.MoveNext(cancel))
+        {
+            sweep.MergeFrom(stream.Current);
+            if (sweep.Id != "")
+            {
+                return sweep;
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Returns true if a sweep has the owner and one of the states that a list asks for.</summary>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol.V1;
+using Grpc.Core;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
@@ -33,6 +34,23 @@ public sealed class SimulatedSweepTests
                 await Run("sim:16", spec, kills: 3),
             }
         );
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task Watch_sends_many_trials_in_parts()
+    {
+        await using var scenario = new Scenario();
+        var server = await scenario.Server("lab", options: ["--devices", "sim:16"]);
+        var sweep = await scenario.Submit(Spec(trials: 101, atOnce: 16));
+        await sweep.WaitForSuccess();
+
+        var cancel = TestContext.Current.CancellationToken;
+        var sweeps = new SweepService.SweepServiceClient(server.Calls);
+        using var watch = sweeps.Watch(new() { Id = sweep.Id }, cancellationToken: cancel);
+        var parts = await watch.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
+        Assert.Equal([100, 1], parts.Select(part => part.Status.Trials.Count).Where(count => count > 0));
+        Assert.Equal(State.Succeeded, parts[^1].Status.State);
     }
 
     /// <summary>With Redis, the test kills the server less often, because the name of a killed server stays reserved for half a minute.</summary>

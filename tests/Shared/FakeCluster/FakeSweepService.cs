@@ -169,7 +169,7 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
         for (var seen = request.AfterRevision; ; )
         {
             var sweep = await cluster.WaitForChange(request.Id, seen, breaks, context.CancellationToken);
-            await answers.WriteAsync(sweep);
+            await answers.WriteInPartsAsync(sweep, context.CancellationToken);
             seen = sweep.Status.Revision;
             if (sweep.Status.State is State.Stopped or State.Succeeded or State.Failed)
             {

@@ -100,10 +100,7 @@ internal sealed class SweepService(
     {
         var id = RequireValidId(request.Id);
         var sweep = await Find(id, withTrials: true) ?? throw await ExplainMissing(id);
-        foreach (var part in SweepAnswers.Split(sweep))
-        {
-            await responseStream.WriteAsync(part, context.CancellationToken);
-        }
+        await responseStream.WriteInPartsAsync(sweep, context.CancellationToken);
     }
 
     public override async Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context)
@@ -155,7 +152,7 @@ internal sealed class SweepService(
             {
                 seen = sweep.Status.Revision;
                 isFirst = false;
-                await responseStream.WriteAsync(sweep, context.CancellationToken);
+                await responseStream.WriteInPartsAsync(sweep, context.CancellationToken);
             }
 
             // Each answer ranks all trials, so a larger sweep gets fewer answers.
