@@ -104,7 +104,8 @@ public class ClusterFiles(ClusterApi connection, CancellationToken cancel)
 
         var source = WithSlashes(Path.Combine(id, folder));
         var target = ChooseTarget(to, source);
-        var parts = Directory.CreateDirectory(Path.Combine(to, $".download-{HashName(source)}")).FullName;
+        var parts = FolderBounds.ResolveTree(to, $".download-{HashName(source)}");
+        Directory.CreateDirectory(parts);
         using var locked = File.Open(
             Path.Combine(parts, "lock"),
             FileMode.OpenOrCreate,
@@ -127,7 +128,7 @@ public class ClusterFiles(ClusterApi connection, CancellationToken cancel)
         var complete = Path.Combine(parts, $"{Guid.NewGuid():N}");
         foreach (var path in paths)
         {
-            var place = IsUpload(path) ? Path.Combine(to, path) : FolderBounds.Resolve(complete, path);
+            var place = FolderBounds.Resolve(IsUpload(path) ? to : complete, path);
             Directory.CreateDirectory(Path.GetDirectoryName(place)!);
             File.Move(Path.Combine(parts, HashName(path)), place, overwrite: true);
         }

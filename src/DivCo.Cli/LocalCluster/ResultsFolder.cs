@@ -30,6 +30,7 @@ internal sealed class ResultsFolder : IDisposable
         Run = new RunFolder(System.IO.Path.Combine(Layout.Runs, $"{Guid.NewGuid():N}"));
         try
         {
+            Layout.CheckLinks();
             Directory.CreateDirectory(Run.Root);
             Directory.CreateDirectory(Layout.ServerLogs);
             if (isFollower)

@@ -186,7 +186,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         using var log = new FileStream(options.LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
         log.Position = Math.Max(Math.Min(logStart, log.Length), log.Length - MaxBytes);
 
-        // The log may be a link to a device that never ends.
+        // The log may be a device that never ends.
         var bytes = new byte[MaxBytes];
         var text = Encoding.UTF8.GetString(bytes, 0, log.Read(bytes));
         return [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries).TakeLast(MaxLines)];

@@ -32,9 +32,7 @@ internal static class WritableFolder
     ) => Try(configuration, name, path, full =>
         {
             _ = isPrivate ? Directory.CreateDirectory(full, Owner) : Directory.CreateDirectory(full);
-            var probe = Path.Combine(full, $".writable-{Environment.ProcessId}");
-            File.WriteAllText(probe, "");
-            Deletion.Delete(new WorkingFile(probe));
+            new FolderProbe(full).Dispose();
         });
 
     /// <summary>Returns why this user can't open the private records of a results folder. Null if the user can.</summary>

@@ -59,6 +59,7 @@ internal static class Server
     {
         // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
         using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));
+        new ResultsLayout(Path.GetFullPath(options.Settings.Results)).CheckLinks();
         ChildEnvironment.Configure(options.Settings.Python, options.PythonUser);
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
         progress.Begin($"opening the records in {DescribeStorage(options)}");

@@ -1,3 +1,5 @@
+using System.IO.Enumeration;
+
 namespace DivCo.Protocol;
 
 /// <summary>
@@ -39,12 +41,38 @@ public static class FolderBounds
             resolved = Path.Combine(resolved, name);
             if (IsLink(resolved))
             {
-                throw new OutsideFolderException(
-                    $"{resolved} is a link, and divco follows no links in {folder}; remove the link, or replace it with a copy of its target"
-                );
+                throw CreateRefusal(resolved, folder);
             }
         }
 
         return resolved;
     }
+
+    /// <summary>Like <see cref="Resolve"/>, but also refuses a link anywhere below the path.</summary>
+    /// <inheritdoc cref="Resolve" path="/param|/exception"/>
+    public static string ResolveTree(string folder, string path)
+    {
+        var tree = Resolve(folder, path);
+        if (Directory.Exists(tree) && FindLink(tree) is { } link)
+        {
+            throw CreateRefusal(link, folder);
+        }
+
+        return tree;
+    }
+
+    private static string? FindLink(string tree)
+    {
+        var options = new EnumerationOptions { RecurseSubdirectories = true, AttributesToSkip = FileAttributes.None };
+        var links = new FileSystemEnumerable<string>(tree, (ref entry) => entry.ToFullPath(), options)
+        {
+            ShouldIncludePredicate = (ref entry) => entry.Attributes.HasFlag(FileAttributes.ReparsePoint),
+        };
+        return links.FirstOrDefault();
+    }
+
+    private static OutsideFolderException CreateRefusal(string link, string folder) =>
+        new(
+            $"{HiddenCharacters.Reveal(link)} is a link, and divco follows no links in {folder}; remove the link, or replace it with a copy of its target"
+        );
 }

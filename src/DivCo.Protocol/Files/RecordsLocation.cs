@@ -18,6 +18,8 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
+    private string CopyPath => Path.Combine(Folder, "results.json");
+
     /// <summary>Returns <c>.divco/records</c> inside the results folder.</summary>
     public static string DefaultFolder(string results) => new ResultsLayout(results).Records;
 
@@ -42,9 +44,15 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
     /// <summary>Writes the note, so that later runs with the same results folder find the records.</summary>
     public void WriteMarker(string results)
     {
+        AtomicFile.Write(CopyPath, Encode());
         Directory.CreateDirectory(Path.GetDirectoryName(MarkerPath(results))!);
-        AtomicFile.Write(MarkerPath(results), JsonSerializer.Serialize(this, _options) + "\n");
+        AtomicFile.Write(MarkerPath(results), Encode());
     }
+
+    /// <summary>Returns true if the records have a copy of this note. A stranger's note can name any folder, but can't put a copy there.</summary>
+    public bool IsConfirmed() => File.Exists(CopyPath) && File.ReadAllText(CopyPath) == Encode();
+
+    private string Encode() => JsonSerializer.Serialize(this, _options) + "\n";
 
     private static bool IsSame(string folder, string other) =>
         Path.TrimEndingDirectorySeparator(folder) == Path.TrimEndingDirectorySeparator(other);

@@ -58,6 +58,21 @@ public sealed record ResultsLayout(string Root)
 
     public TrialFolders GetTrial(TrialId trial) => GetSweep(trial.Sweep).GetTrial(trial.Index);
 
+    /// <summary>Checks divco's own folders beside the sweeps, before a run or a server writes there. The results may be a stranger's.</summary>
+    /// <inheritdoc cref="FolderBounds.Resolve" path="/exception"/>
+    public void CheckLinks()
+    {
+        foreach (var folder in (string[])[Bookkeeping, Uploads, FeatureNets])
+        {
+            FolderBounds.ResolveTree(Root, folder);
+        }
+
+        if (Directory.Exists(FolderBounds.Resolve(Root, Simulated.Root)))
+        {
+            Simulated.CheckLinks();
+        }
+    }
+
     /// <summary>Lists the folders whose names are valid ids of sweeps, whatever they contain.</summary>
     public IEnumerable<SweepFolder> ListSweeps() => ListFolders().Where(folder => SweepId.IsValid(folder.Id));
 

@@ -37,6 +37,29 @@ public sealed class ClusterClientTests
         await using var server = await FakeCluster.Start(large);
         using var cluster = Connect(server);
         Assert.Equal(large, await cluster.GetSweep("demo", withTrials: true));
+        var cancel = TestContext.Current.CancellationToken;
+        Assert.Equal(large, await cluster.Follow("demo", cancel).FirstAsync(cancel));
+    }
+
+    [Fact]
+    public async Task A_download_follows_no_link_in_its_folder()
+    {
+        var transfers = new FakeTransferService();
+        transfers.AddFile($"{ResultsLayout.UploadsName}/{Convert.ToHexStringLower(SHA256.HashData([3]))}.bundle", [3]);
+        transfers.AddFile("demo/trials.csv", [2]);
+        await using var server = await FakeCluster.Start(FakeSweep.Demo(), transfers);
+        using var cluster = Connect(server);
+        using var folder = new TemporaryFolder();
+        using var outside = new TemporaryFolder();
+        var uploads = File.CreateSymbolicLink(new ResultsLayout(folder.Path).Uploads, outside.Path);
+        await Assert.ThrowsAsync<OutsideFolderException>(() => cluster.Download("demo", folder.Path));
+
+        uploads.Delete();
+        var lockFile = Path.Combine(Assert.Single(Directory.GetDirectories(folder.Path)), "lock");
+        File.Delete(lockFile);
+        File.CreateSymbolicLink(lockFile, Path.Combine(outside.Path, "lock"));
+        await Assert.ThrowsAsync<OutsideFolderException>(() => cluster.Download("demo", folder.Path));
+        Assert.Empty(Directory.GetFileSystemEntries(outside.Path));
     }
 
     [Fact]

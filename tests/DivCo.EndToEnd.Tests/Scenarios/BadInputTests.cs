@@ -76,6 +76,24 @@ public sealed class BadInputTests
         Assert.Contains("--results", server.Errors.Text);
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_server_refuses_results_with_a_link_in_its_own_folders()
+    {
+        await using var scenario = new Scenario();
+        Directory.CreateDirectory(scenario.Results);
+        File.CreateSymbolicLink(Path.Combine(scenario.Results, ".uploads"), scenario.Data);
+        string[] ports = ["api", "exchange", "admin", "silo", "gateway"];
+        var anyPorts = ports.SelectMany(port => new[] { $"--{port}-port", "0" });
+        var server = scenario.Start(
+            "server",
+            Installation.Divco,
+            [.. Installation.Serve, "--results", scenario.Results, .. anyPorts]
+        );
+        Assert.Equal(2, await server.WaitForExit());
+        Assert.Contains(".uploads is a link", server.Errors.Text);
+    }
+
     [Theory]
     [InlineData("198.51.100.7", "--insecure")]
     [InlineData("0.0.0.0", "other servers can't connect to this address")]

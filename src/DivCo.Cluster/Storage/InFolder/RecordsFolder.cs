@@ -22,15 +22,23 @@ internal static class RecordsFolder
     /// disk.
     /// </summary>
     /// <param name="userData">The user's folder for application data.</param>
-    /// <exception cref="FolderStoreException">Another machine has the records, or no disk is suitable.</exception>
+    /// <exception cref="FolderStoreException">The note names another machine or a wrong folder, or no disk is suitable.</exception>
     public static string Choose(string results, string userData)
     {
         var usual = RecordsLocation.DefaultFolder(results);
         if (RecordsLocation.ReadMarker(results) is { } saved)
         {
-            if (Directory.Exists(saved.Folder))
+            if (saved.IsConfirmed())
             {
                 return saved.Folder;
+            }
+
+            if (Directory.Exists(saved.Folder))
+            {
+                throw new FolderStoreException(
+                    $"{new ResultsLayout(results).RecordsNote} names '{HiddenCharacters.Reveal(saved.Folder)}', where this user has no records of these results; "
+                        + "choose a folder with --records FOLDER, or delete that file if the results are a copy"
+                );
             }
 
             if (saved.Host != Environment.MachineName)
@@ -75,6 +83,7 @@ internal static class RecordsFolder
     public static void Create(string folder, string results)
     {
         var usual = RecordsLocation.DefaultFolder(results);
+        Directory.CreateDirectory(folder, Owner);
         if (
             folder != usual
             && !Directory.Exists(usual)
@@ -83,8 +92,6 @@ internal static class RecordsFolder
         {
             new RecordsLocation(folder, Environment.MachineName, results).WriteMarker(results);
         }
-
-        Directory.CreateDirectory(folder, Owner);
     }
 
     /// <summary>
