@@ -36,7 +36,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
         CancellationToken cancel
     )
     {
-        var folder = new ResultsFolder(path);
+        var folder = new ResultsFolder(path, cancel);
         try
         {
             var options = DeviceAssignment

@@ -38,7 +38,7 @@ internal static class SweepBench
         var ideal = length * ((trials + slots - 1) / slots);
         var report = new BenchReport("sweep");
         using var temporary = new BenchFolder();
-        using var folder = new ResultsFolder(Path.Combine(temporary.Path, "results"));
+        using var folder = new ResultsFolder(Path.Combine(temporary.Path, "results"), cancel);
         await folder.ReserveSweepAsync(Id, terminal.WriteInfo, cancel);
         var server = new LocalServerOptions(Executable: null, Silo, folder, $"sim:{slots}")
         {

@@ -150,7 +150,7 @@ public sealed class RunTests : IAsyncLifetime
         )!;
         var cancel = TestContext.Current.CancellationToken;
         await left.StandardOutput.ReadLineAsync(cancel);
-        using var folder = new ResultsFolder(Results);
+        using var folder = new ResultsFolder(Results, TestContext.Current.CancellationToken);
         await folder.ReserveSweepAsync("other", Assert.Fail, cancel);
 
         var told = new List<string>();
@@ -159,7 +159,7 @@ public sealed class RunTests : IAsyncLifetime
         left.StandardInput.Close();
         await reserving;
 
-        using var next = new ResultsFolder(Results);
+        using var next = new ResultsFolder(Results, TestContext.Current.CancellationToken);
         Assert.False(Directory.Exists(run.Root));
     }
 
@@ -345,7 +345,7 @@ public sealed class RunTests : IAsyncLifetime
     public async Task Two_runs_share_a_results_folder_but_never_a_sweep()
     {
         var cancel = TestContext.Current.CancellationToken;
-        using var first = new ResultsFolder(Results);
+        using var first = new ResultsFolder(Results, TestContext.Current.CancellationToken);
         await first.ReserveSweepAsync("one", Assert.Fail, cancel);
         var same = await RunAsync(cancel, "--id", "one");
         Assert.Equal(2, same.Code);
@@ -355,6 +355,17 @@ public sealed class RunTests : IAsyncLifetime
         _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
         Assert.Equal(0, (await RunAsync(cancel, "--id", "two")).Code);
         Assert.False(File.Exists(first.Log("silo-0")));
+        Assert.Equal([first.Run.Root], Directory.GetDirectories(first.Layout.Runs));
+    }
+
+    [Fact]
+    public void A_run_that_waits_for_its_turn_can_be_cancelled_and_leaves_no_folder()
+    {
+        using var first = new ResultsFolder(Results, TestContext.Current.CancellationToken);
+        using var turn = File.Open(first.Layout.ReservationLock, FileMode.Open, FileAccess.Write, FileShare.None);
+        var cancelled = new CancellationToken(canceled: true);
+
+        Assert.Throws<OperationCanceledException>(() => new ResultsFolder(Results, cancelled));
         Assert.Equal([first.Run.Root], Directory.GetDirectories(first.Layout.Runs));
     }
 

@@ -187,7 +187,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             return null;
         }
 
-        var folder = new ResultsFolder(results);
+        var folder = new ResultsFolder(results, cancel);
         try
         {
             await folder.ReserveSweepAsync(id, terminal.WriteInfo, cancel);

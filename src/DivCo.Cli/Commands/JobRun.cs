@@ -45,7 +45,7 @@ internal sealed class JobRun(
     )
     {
         await job.ThrowIfEndedAsync(cancel);
-        using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, isFollower: job.Rank > 0);
+        using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, cancel, isFollower: job.Rank > 0);
         var sweep = string.Join(' ', [arguments.GetValue(Arguments.Source), .. SweepSource.ListChanges(arguments)]);
         using var folder = new JobFolder(job, results.Path, sweep);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);

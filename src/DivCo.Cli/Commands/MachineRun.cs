@@ -121,7 +121,8 @@ internal sealed class MachineRun(
         var planned = DeviceAssignment.Complete(run.Amendment?.Planned ?? spec);
         var devices = folder.ReserveDevices(
             () => ChooseDevices(planned),
-            DeviceAssignment.CountUsable(planned, _machine.Count)
+            DeviceAssignment.CountUsable(planned, _machine.Count),
+            cancel
         );
         _remarks = [.. DescribeDevices(planned, devices)];
         var options = devices.Select(
@@ -202,7 +203,11 @@ internal sealed class MachineRun(
 
     private DeviceChoice ChooseGpus(DeviceChoice before, ResultsFolder folder)
     {
-        var chosen = folder.ReserveDevices(() => [LocalMachine.ChooseAgain(before, folder.Layout)], before.Count)[0];
+        var chosen = folder.ReserveDevices(
+            () => [LocalMachine.ChooseAgain(before, folder.Layout)],
+            before.Count,
+            cancel
+        )[0];
         foreach (var line in LocalMachine.DescribeAvoided(chosen, folder.Layout))
         {
             terminal.WriteInfo(line);

@@ -24,7 +24,7 @@ internal sealed class ResultsFolder : IDisposable
 
     /// <param name="isFollower">True for the further tasks of a job, which have no records and reserve nothing.</param>
     /// <exception cref="CommandException">The folder can't be written.</exception>
-    public ResultsFolder(string path, bool isFollower = false)
+    public ResultsFolder(string path, CancellationToken cancel, bool isFollower = false)
     {
         Path = System.IO.Path.GetFullPath(path);
         Run = new RunFolder(System.IO.Path.Combine(Layout.Runs, $"{Guid.NewGuid():N}"));
@@ -37,8 +37,8 @@ internal sealed class ResultsFolder : IDisposable
                 return;
             }
 
-            _lock = Lock(Run.LockFile);
-            Reserve(others => _note with { Number = FindFreeNumber(others) });
+            _lock = Lock(Run.LockFile, cancel);
+            Reserve(others => _note with { Number = FindFreeNumber(others) }, cancel);
             _ = BeatAsync();
             RemoveKilledRuns();
             Records = RecordsFolder.FindDiskProblem(Run.Records) is null
@@ -49,6 +49,11 @@ internal sealed class ResultsFolder : IDisposable
         {
             Dispose();
             throw new CommandException(ExitCode.Usage, $"--results {path}: cannot be written: {failure.Message}");
+        }
+        catch (OperationCanceledException)
+        {
+            Dispose();
+            throw;
         }
     }
 
@@ -68,17 +73,19 @@ internal sealed class ResultsFolder : IDisposable
     /// <exception cref="CommandException">Another command has the sweep, or those servers don't end.</exception>
     public async Task ReserveSweepAsync(string id, Action<string> log, CancellationToken cancel)
     {
-        Reserve(others =>
-            others.Find(other => other.Sweep == id) is { } holder
-                ? throw new CommandException(ExitCode.Usage, holder.DescribeRefusal())
-                : _note with
-                {
-                    Sweep = id,
-                }
+        Reserve(
+            others =>
+                others.Find(other => other.Sweep == id) is { } holder
+                    ? throw new CommandException(ExitCode.Usage, holder.DescribeRefusal())
+                    : _note with
+                    {
+                        Sweep = id,
+                    },
+            cancel
         );
         if (await FindUnlockedRivalAsync(id, cancel) is { } rival)
         {
-            Reserve(_ => _note with { Sweep = null });
+            Reserve(_ => _note with { Sweep = null }, cancel);
             throw new CommandException(ExitCode.Usage, rival.DescribeRefusal());
         }
 
@@ -109,15 +116,22 @@ internal sealed class ResultsFolder : IDisposable
 
     /// <summary>Chooses devices while no other run does, and reserves the GPUs among them that will train.</summary>
     /// <param name="used">The number of devices that will train. Further ones only replace those that fail.</param>
-    public IReadOnlyList<DeviceChoice> ReserveDevices(Func<IReadOnlyList<DeviceChoice>> choose, int used)
+    public IReadOnlyList<DeviceChoice> ReserveDevices(
+        Func<IReadOnlyList<DeviceChoice>> choose,
+        int used,
+        CancellationToken cancel
+    )
     {
         IReadOnlyList<DeviceChoice> chosen = [];
-        Reserve(_ =>
-        {
-            chosen = choose();
-            var gpus = LocalMachine.Rank(chosen.SelectMany(LocalMachine.ListGpus).Distinct(), Layout);
-            return _note with { Gpus = [.. gpus.Take(used).Select(gpu => gpu.Id)] };
-        });
+        Reserve(
+            _ =>
+            {
+                chosen = choose();
+                var gpus = LocalMachine.Rank(chosen.SelectMany(LocalMachine.ListGpus).Distinct(), Layout);
+                return _note with { Gpus = [.. gpus.Take(used).Select(gpu => gpu.Id)] };
+            },
+            cancel
+        );
         return chosen;
     }
 
@@ -135,7 +149,7 @@ internal sealed class ResultsFolder : IDisposable
     private static int FindFreeNumber(List<RunNote> others) =>
         Enumerable.Range(1, others.Count + 1).Except(others.Select(other => other.Number)).First();
 
-    private static FileStream Lock(string file)
+    private static FileStream Lock(string file, CancellationToken cancel)
     {
         var start = Stopwatch.GetTimestamp();
         while (true)
@@ -146,9 +160,8 @@ internal sealed class ResultsFolder : IDisposable
             }
             catch (IOException e) when (e.HResult == Errno.WouldBlock && Stopwatch.GetElapsedTime(start) < _turnTimeout)
             {
-#pragma warning disable RS0030 // the wait for a file lock has no deadline of its own
-                Thread.Sleep(_poll);
-#pragma warning restore RS0030
+                cancel.WaitHandle.WaitOne(_poll);
+                cancel.ThrowIfCancellationRequested();
             }
         }
     }
@@ -166,9 +179,9 @@ internal sealed class ResultsFolder : IDisposable
     }
 
     /// <summary>Changes this run's note, given those of the others. Runs take turns, so that no two reserve the same.</summary>
-    private void Reserve(Func<List<RunNote>, RunNote> decide)
+    private void Reserve(Func<List<RunNote>, RunNote> decide, CancellationToken cancel)
     {
-        using var turn = Lock(Layout.ReservationLock);
+        using var turn = Lock(Layout.ReservationLock, cancel);
         _note = decide(RunFolder.ListAlive(Layout, except: Run.Name));
         Run.Write(_note);
     }

@@ -53,7 +53,7 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
             _created.Add(path);
         }
 
-        return new ResultsFolder(results);
+        return new ResultsFolder(results, cancel);
     }
 
     private async Task StopAsync()

@@ -31,7 +31,7 @@ internal sealed class VerificationRun(
     /// <exception cref="CommandException">The run didn't reach its last step, or no process was killed although the plan requires it.</exception>
     public async Task<VerifiedRun> RunAsync(CancellationToken cancel)
     {
-        using var folder = new ResultsFolder(Path.Combine(root, plan.Name));
+        using var folder = new ResultsFolder(Path.Combine(root, plan.Name), cancel);
         await folder.ReserveSweepAsync(Id, terminal.WriteInfo, cancel);
         var seconds = 0.0;
         var trial = new Trial();
