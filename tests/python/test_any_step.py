@@ -171,7 +171,7 @@ class Folders(Way):
         with adding("images/0/new.png", lambda file: write_image(file, 99)):
             self.assert_only_approximates(address, "data in .*images")
             assert self.export(address)[0].code == 1
-            with pytest.raises(RuntimeError, match="images.*approximate"):
+            with pytest.raises(RuntimeError, match="images.*inexact=True"):
                 self.sweep[0].batch(6)
         self.assert_opens(address, find_checkpoint(self.reference, 6))
 

@@ -183,8 +183,10 @@ class TestMending:
         assert saved.parts[1] == sweep.id
         assert_mentions(shown, sweep.id, "compared")
         assert expected.best.weights_sha256 == sweep.best.weights_sha256
-        assert sweep.id == run(clips, **settings)[0].id
+        assert sweep.id == run(clips, resume=True, **settings)[0].id
 
-        # Another row in the sample makes another sweep.
+        # Another row in the sample is a difference.
         pathlib.Path(clips.files[0]).write_text("7")
-        assert sweep.id != run(clips, **settings)[0].id
+        other, shown = run(clips, **settings)
+        assert other.id != sweep.id
+        assert_mentions(shown, sweep.id, "differs")

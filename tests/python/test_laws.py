@@ -105,7 +105,7 @@ def test_every_step_can_be_measured_and_continued(case):
 
 
 def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
-    """Returns a trial for each case. Only sweeps of one name reuse each other's work."""
+    """Returns a trial for each case. Only sweeps of one name continue each other."""
     trials = {}
     for shards in sorted(set(map(count_shards, cases))):
         own = [case for case in cases if count_shards(case) == shards]

@@ -381,7 +381,7 @@ class TestCluster:
         generator = Generator()
         step = create_step(generator)
         sweep = run(wait=False)
-        assert (run().id, sweep.state) == (sweep.id, "succeeded")
+        assert (run(resume=True).id, sweep.state) == (sweep.id, "succeeded")
         assert len(sweep.extend(1).trials()) == 2
         assert sweep.best.picture().png[:4] == PNG
         assert sweep.download("copy").best.weights_sha256 == sweep.best.weights_sha256

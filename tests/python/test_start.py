@@ -92,7 +92,7 @@ def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
 
     shutil.rmtree(f"results/{sweep.id}/trials/0/checkpoints")
     with pytest.raises(Exception, match="checkpoint of trial 0 is gone"):
-        run()
+        run(resume=True)
 
 
 def test_the_checked_child_trains_beside_a_new_one_with_another_rate():

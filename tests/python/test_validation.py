@@ -147,7 +147,7 @@ class TestRows:
         history = short.history()
         assert history["subset/noise"][20] == history["noise"][10]
 
-        longer = run(data, Counted, steps=21, results="results2", **settings).best
+        longer = run(data, Counted, steps=21, results="results2", resume=True, **settings).best
         assert longer.history()["measured_rows"].dropna().to_dict() == {0: 256, 10: 256, 20: 256, 21: 300}
         few = run(data, Counted, validation_rows=7, results="results2", **settings).best
         assert set(few.history()["measured_rows"].dropna()) == {7}
@@ -176,7 +176,7 @@ class TestLosses:
         whole = run(data, Fit, steps=50, report_every=1).best
         assert whole.value == pytest.approx(whole.history()["loss_fit"].loc[46:50].mean(), abs=5e-13)
         run(data, Fit, steps=47, results="results2")
-        assert run(data, Fit, steps=50, workers=2).best.value == whole.value
+        assert run(data, Fit, steps=50, workers=2, resume=True).best.value == whole.value
 
     def test_a_search_over_a_weight_needs_another_goal(self):
         class Sampling(Fit):

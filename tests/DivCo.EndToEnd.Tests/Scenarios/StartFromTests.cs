@@ -33,7 +33,9 @@ public sealed class StartFromTests
         (await scenario.Run([.. run, "--id", "parent"])).MustSucceed();
 
         AddClass(scenario, "moons");
-        Assert.Mentions((await scenario.Run([.. run, "--id", "again"])).Errors, "images", "start_from: parent/0");
+        var refused = await scenario.Run([.. run, "--id", "parent"]);
+        refused.MustEndWith(2);
+        Assert.Mentions(refused.Errors, "parent", "images");
         scenario.Write("sweep.yaml", Photos("steps: 4, start_from: parent"));
         Assert.Mentions((await scenario.Run("validate", "sweep.yaml")).Errors, "trial.steps", "8");
         scenario.Write("sweep.yaml", Photos("steps: 12, start_from: parent, optimizer: {lr: 0.001}"));

@@ -45,7 +45,7 @@ public sealed class SweepFolderTests
     {
         await using var scenario = new Scenario();
         await scenario.Server("lab");
-        var spec = Spec(steps: 4).Replace("max_trials: 1", "max_trials: 2", StringComparison.Ordinal);
+        var spec = Spec(steps: 8).Replace("max_trials: 1", "max_trials: 2", StringComparison.Ordinal);
         var sweep = await scenario.Submit(spec, "--id", "s");
         var whole = (await sweep.WaitForSuccess()).Status;
         var best = TrialId.Parse(whole.Best).Index;

@@ -218,7 +218,7 @@ public sealed class TransferTests
         Assert.Equal([".images", ".pack", ".pack"], Uploads(scenario, "*").Select(Path.GetExtension).Order());
 
         var before = port.Bytes;
-        await laptop.Run(submit);
+        await laptop.Run([.. submit, "--resume"]);
         Assert.InRange(port.Bytes - before, 0, MiB);
 
         // Kill a download, and damage a file that it has received.
