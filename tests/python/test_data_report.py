@@ -157,7 +157,7 @@ class TestReport:
 
 @pytest.mark.long
 class TestMending:
-    def test_a_trial_keeps_its_last_checkpoint_and_goes_on_with_the_mended_file(self):
+    def test_a_trial_keeps_its_last_good_step_and_goes_on_with_the_mended_file(self):
         """The sample before the training leaves out a sixth of these rows."""
         clips = data_steps.write_clips("clips", 6000)
         settings = {"step": data_steps.Filter, "steps": 50, "batch_size": 120, "checkpoint": {"every": 15}}
@@ -173,10 +173,12 @@ class TestMending:
         file.write_text("noise")
         error = refuse(RuntimeError, run, clips, **settings)
         assert_mentions(error, f"row {bad} ({file})", "ValueError", "fix the data")
-        [saved] = pathlib.Path("results").glob("*/trials/0/checkpoints/step-*")
-        assert re.search("step-0+15-", saved.name)
+
+        # The other worker has had no error, so its state is whole.
+        saved = max(pathlib.Path("results").glob("*/trials/0/checkpoints/step-*"))
+        assert re.search("step-0+19-", saved.name)
         [trial] = _program.call("get", saved.parts[1], "--results", "results")["status"]["trials"]
-        assert trial["checkpoint"]["step"] == 15
+        assert trial["checkpoint"]["step"] == 19
 
         file.write_text(f"{content}.0")  # the same row from other bytes
         sweep, shown = run(clips, **settings)
