@@ -232,7 +232,10 @@ class TestMeasuring:
         expected = {"error": errors[2], "judged": 1.0}
         evaluated = trial.evaluate(at_step=2, using=more, against="train")
         torch.testing.assert_close({name: evaluated[name] for name in expected}, expected)
-        again = run(more, name="tuned", resume=True, **settings).best
+
+        # A class with another name would be another training.
+        edited = create(type("Tuned", (MeasuredMore,), {}))
+        again = run(edited, resume=True, **settings).best
         assert f"step 4 of {trial.id}" in again.remark
         assert "from the beginning" not in again.remark
         assert again.weights_sha256 == trial.weights_sha256
