@@ -54,7 +54,7 @@ class TestExamination:
         precision = "fp16" if case is cases.HalfOverflow else "float32"
         trial = stand_in.Trial(case, precision=precision).train(BAD_STEP + 1)
         for seconds in (None, 60):
-            assert examine(trial, BAD_STEP, 0, seconds) == {"fault": None, "obstacle": None}
+            assert examine(trial, BAD_STEP, 0, seconds) == {"fault": None, "obstacle": None, "finite_calls": 0}
             fault = examine(trial, BAD_STEP, BAD_SHARD, seconds)["fault"]
             assert terms == fault["terms"]
             assert ("buffer level" if case is cases.BufferOnly else "gradient of G") in fault["target"]

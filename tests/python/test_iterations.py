@@ -11,8 +11,8 @@ import stand_in
 import torch
 from assertions import assert_mentions
 from divco._core.errors import StepError
-from law_steps import Fit
 from stand_in import send
+from test_accumulation import Returns
 from test_start_from import start
 from torch import nn
 from torch.utils.data import default_collate
@@ -93,7 +93,7 @@ def test_one_shard_has_a_process_group_too():
 
 
 def test_updates_from_a_function_see_no_process_group():
-    class Asking(Fit):
+    class Asking(Returns):
         def __init__(self):
             super().__init__()
             self.has_group = torch.distributed.is_initialized()
@@ -257,7 +257,7 @@ class TestNotFinite:
         before = trial.train(1).hash()
         examine = functools.partial(send, trial.worker.checks.examine, step=0, update="run", shard=0, redraw=0)
         assert_mentions(examine(batch=bad, seconds=600)["fault"], "G.0.weight", 'batch["x"]')
-        assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "obstacle": None}
+        assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "obstacle": None, "finite_calls": 0}
         assert trial.hash() == before
 
     def test_a_spoiled_buffer_is_found_and_traced(self):

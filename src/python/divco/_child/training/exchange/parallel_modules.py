@@ -2,7 +2,7 @@
 
 import contextlib
 import functools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 from unittest import mock
 
@@ -11,7 +11,7 @@ from torch import Tensor, distributed, nn
 from torch.nn.parallel import DistributedDataParallel
 
 _wrap = DistributedDataParallel.__init__
-_create_buckets = DistributedDataParallel._ddp_init_helper
+_create_buckets: Callable[..., None] = DistributedDataParallel._ddp_init_helper
 _normalize_on_gpus = nn.SyncBatchNorm.forward
 
 
@@ -62,7 +62,10 @@ class _Sum(torch.autograd.Function):
 
     @staticmethod
     def backward(context: Any, *gradients: Tensor) -> Any:
-        return _Sum.apply(*gradients)
+        return _add_up(*gradients)
+
+
+_add_up: Callable[..., Tensor] = _Sum.apply
 
 
 def _normalize(layer: Any, input: Tensor) -> Tensor:
@@ -74,10 +77,10 @@ def _normalize(layer: Any, input: Tensor) -> Tensor:
 
     values = input.movedim(1, -1).to(torch.promote_types(input.dtype, torch.float32))
     rows = values.flatten(end_dim=-2)
-    sums = _Sum.apply(torch.cat([rows.sum(0), rows.new_tensor([len(rows)])]))
+    sums = _add_up(torch.cat([rows.sum(0), rows.new_tensor([len(rows)])]))
     count = sums[-1].detach()
     mean = sums[:-1] / count
-    variance = _Sum.apply((rows - mean).square().sum(0)) / count
+    variance = _add_up((rows - mean).square().sum(0)) / count
     if layer.track_running_stats:
         _track(layer, mean, variance * count / (count - 1))
 

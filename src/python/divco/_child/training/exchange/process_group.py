@@ -239,4 +239,4 @@ def _fill(targets: list[Tensor], values: list[Tensor]) -> Any:
 
 
 def _to_work(future: Future[list[Tensor]]) -> Any:
-    return torch._C._distributed_c10d._create_work_from_future(future)
+    return torch._C._distributed_c10d._create_work_from_future(future)  # type: ignore[attr-defined]

@@ -50,7 +50,7 @@ class Comparison:
         """Returns what shard 0 adds to the optimizer's file. All shards must call it, but the others get nothing."""
         first, *others = self._listings
         own = _join(files)
-        parts = {}
+        parts: dict[str, Tensor] = {}
         for shard, listing in enumerate(others, 1):
             forms = {key: entry[0] for key, entry in listing.items() if entry != first.get(key)}
             received = self._receive(shard, forms, own)
