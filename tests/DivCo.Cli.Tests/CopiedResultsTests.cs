@@ -30,7 +30,9 @@ public sealed class CopiedResultsTests : IDisposable
     public void A_run_names_a_link_before_it_writes(string path, string target)
     {
         Link(path, target);
-        var refusal = Assert.Throws<CommandException>(() => new ResultsFolder(_results.Path));
+        var refusal = Assert.Throws<CommandException>(() =>
+            new ResultsFolder(_results.Path, TestContext.Current.CancellationToken)
+        );
         Assert.Mentions(refusal.Message, $"{path} is a link");
         Assert.Empty(Directory.GetFileSystemEntries(_outside.Path));
     }
@@ -39,8 +41,11 @@ public sealed class CopiedResultsTests : IDisposable
     public void The_results_and_a_sweep_may_be_links()
     {
         Link("linked", target: "");
-        using var withLinkedSweep = new ResultsFolder(_results.Path);
-        using var linked = new ResultsFolder(Path.Combine(_results.Path, "linked"));
+        using var withLinkedSweep = new ResultsFolder(_results.Path, TestContext.Current.CancellationToken);
+        using var linked = new ResultsFolder(
+            Path.Combine(_results.Path, "linked"),
+            TestContext.Current.CancellationToken
+        );
         Assert.True(Directory.Exists(new ResultsLayout(_outside.Path).Runs));
     }
 

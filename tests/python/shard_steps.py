@@ -152,7 +152,8 @@ class Branches(nn.Module):
         self.table = nn.Embedding(8, 1, sparse=True)
 
     def forward(self, rows):
-        return self.experts[int(rows[0, 0] > 0)](rows) + self.table((rows[:, 0] > 0).long())
+        # DDP averages a sparse gradient in place. Without the factor, it would share its memory with the expert's.
+        return self.experts[int(rows[0, 0] > 0)](rows) + 2 * self.table((rows[:, 0] > 0).long())
 
 
 class Branched(Gan):

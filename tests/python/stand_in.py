@@ -110,6 +110,7 @@ class Child:
                 cudnn_workspace_mib=None,
             )
 
+        assert shards == 1 or not self.opened["is_iteration"], "each shard of an iteration needs its own process"
         rows = self.opened["rows"]
         assert rows is not None
         length = max(update["length"] for update in self.opened["updates"])

@@ -104,7 +104,6 @@ class TestOtherNames:
         ("function", "keyword", "meant"),
         [
             (divco.update, "clip", "max_grad_norm"),
-            (divco.iteration, "clip", "max_grad_norm"),
             (divco.Data, "held_out", "validation"),
             (divco.Data, "loaders", "divco.run"),
             (divco.Trial.load, "step", "at_step"),

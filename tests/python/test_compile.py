@@ -103,7 +103,7 @@ class Iterating(Named):
         self.optimizer.step()
 
 
-FORMS = [(Updating, 2), (Iterating, 1), (Iterating, 2)]
+FORMS = [(Updating, 2), (Iterating, 1)]
 
 
 class TestNames:
@@ -221,7 +221,7 @@ class TestRecompilations:
         [
             (Varying, 2, "length", "axis 1 of tokens"),
             (VaryingIteration, 1, "factor", "factor varies"),
-            (VaryingIteration, 2, "length", "axis 1 of tokens"),
+            (VaryingIteration, 1, "length", "axis 1 of tokens"),
         ],
     )
     def test_one_early_remark_says_what_varies(self, kind, shards, varies, cause):

@@ -229,18 +229,17 @@ class TestOnGpu:
     def test_a_class_trains(self, step):
         assert_resumes(step, 1, "cuda")
 
-    @pytest.mark.parametrize("shards", [1, 2])
-    def test_an_iteration_trains_with_a_default_device(self, shards, unchecked_rows):
-        assert_resumes(as_iteration(cuda_steps.DefaultDevice), shards, "cuda")
+    def test_an_iteration_trains_with_a_default_device(self, unchecked_rows):
+        assert_resumes(as_iteration(cuda_steps.DefaultDevice), 1, "cuda")
 
     @pytest.mark.parametrize("step", [cuda_steps.PlainTensors, cuda_steps.NamedByString, cuda_steps.OwnGenerator])
-    @pytest.mark.parametrize(("shards", "device"), [(1, "cuda"), (2, "cuda"), (1, "cpu")])
-    def test_an_instance_trains_on_after_a_plain_loop(self, step, shards, device, unchecked_rows):
+    @pytest.mark.parametrize("device", ["cuda", "cpu"])
+    def test_an_instance_trains_on_after_a_plain_loop(self, step, device, unchecked_rows):
         instance = as_iteration(step)()
         rows = torch.ones(16, 4, device=instance.net[0].weight.device)
         instance.fit({"x": rows})
         source = pack(instance, torch.utils.data.StackDataset(x=rows))
-        assert_resumes(source, shards, device)
+        assert_resumes(source, 1, device)
         assert source.data[0]["x"].is_cpu
 
     def test_data_parallel_on_several_gpus_is_sent_to_shards(self):

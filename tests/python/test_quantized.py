@@ -34,7 +34,7 @@ PARTS = [
     from_library("bitsandbytes", "4", "AdamW8bit"),
     from_library("bitsandbytes", "8", "AdamW8bit"),
 ]
-each_form = pytest.mark.parametrize(("form", "shards"), [(WithUpdate, 2), (WithIteration, 1), (WithIteration, 2)])
+each_form = pytest.mark.parametrize(("form", "shards"), [(WithUpdate, 2), (WithIteration, 1)])
 
 
 def run_loop(create, steps, shards):
@@ -101,7 +101,9 @@ class TestQuantized:
             step.G.base = ScaledLinear()
             return step
 
-        assert checksum(Trial(create).train(2, audits=[1]).worker.step.module) == checksum(run_loop(create, 2, 2))
+        assert checksum(Trial(create, shards=1).train(2, audits=[1]).worker.step.module) == checksum(
+            run_loop(create, 2, 1)
+        )
 
     def test_another_base_or_rate_cannot_resume(self):
         def create_other():
@@ -185,7 +187,7 @@ def create_step(form, optimizer, dtype=torch.float32, lr=0.0):
 class Test16Bits:
     @pytest.mark.parametrize(
         ("form", "shards", "optimizer"),
-        [(WithUpdate, 2, Descent), (WithIteration, 1, torch.optim.AdamW), (WithIteration, 2, WithNoise)],
+        [(WithUpdate, 2, Descent), (WithIteration, 1, torch.optim.AdamW), (WithIteration, 1, WithNoise)],
     )
     def test_bf16_gets_a_warning_and_fp16_is_refused(self, form, shards, optimizer):
         [warning] = Trial(lambda: create_step(form, optimizer, torch.bfloat16), shards).probed["warnings"]
@@ -204,7 +206,7 @@ class Test16Bits:
         [
             (WithUpdate, 1, WithMaster, torch.float16),
             (WithIteration, 1, WithMaster, torch.bfloat16),
-            (WithIteration, 2, WithKahanSum, torch.bfloat16),
+            (WithIteration, 1, WithKahanSum, torch.bfloat16),
             (WithUpdate, 2, RoundingAtRandom, torch.bfloat16),
         ],
     )
@@ -243,7 +245,7 @@ class TestUnsaved:
         [
             (SteppingLate, 1, object()),
             (WithUpdate, 2, torch.eye(2).to_sparse()),
-            (SteppingLate, 2, torch.ones(1).cdouble()),
+            (SteppingLate, 1, torch.ones(1).cdouble()),
             (WithUpdate, 1, torch.Tensor._make_wrapper_subclass(Opaque, [2])),
         ],
         ids=["object", "sparse", "complex128", "subclass"],

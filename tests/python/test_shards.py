@@ -126,6 +126,6 @@ class TestShards:
     @pytest.mark.long
     @pytest.mark.needs("pandas")
     def test_a_nan_is_traced_to_its_shard_and_its_line(self, server):
-        [skip] = train(server, steps.Faulty, arguments={"mistake": "root"}, steps=20).skips["explanation"]
+        [skip] = train(server, steps.Faulty, arguments={"mistake": "root"}, steps=20).skips()["explanation"]
         assert "in shard 1" in skip
         assert find_line("return loss.neg().sqrt()") in skip

@@ -1,5 +1,3 @@
-using DivCo.EndToEnd.Tests.Processes;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Real servers train the shards of tests/python/shard_steps.py, and one of them leaves or dies.</summary>
