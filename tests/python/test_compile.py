@@ -91,6 +91,8 @@ class Updating(Named):
 
 
 class Iterating(Named):
+    follow = None
+
     def __init__(self, way=None):
         super().__init__(way)
         self.optimizer = torch.optim.Adam(self.model.decoder.parameters())
@@ -101,6 +103,8 @@ class Iterating(Named):
         self.optimizer.zero_grad()
         self.compute_loss(batch).backward()
         self.optimizer.step()
+        with torch.no_grad():
+            Named.follow(self, batch["step"])
 
 
 FORMS = [(Updating, 2), (Iterating, 1)]

@@ -340,6 +340,10 @@ class TestAttributes:
         odd = [Strict(), weakref.proxy(nn.Module()), chain, ["caption"] * 10**6, {"\udc80": 1}, torch.empty(0), torch]
         assert len("".join(descriptions.describe(hold(odd))).encode()) < 20_000
 
+    def test_a_list_from_a_set_may_have_another_order(self):
+        assert compare(hold(["a", "b"]), hold(["b", "a"])) == []
+        assert compare(hold(["a", "b"]), hold(["a", "c"])) != []
+
     def test_strings_stay_secret(self):
         assert "hunter2" not in str(descriptions.describe(hold(["hunter2"])))
 
