@@ -13,6 +13,7 @@ namespace DivCo.EndToEnd.Tests.Fuzz;
 /// </summary>
 public sealed partial class FuzzTests
 {
+    private const string HonestCall = "divco.v1.SweepService/List";
     private const int Seed = 20261123,
         Workers = 32;
 
@@ -121,9 +122,7 @@ public sealed partial class FuzzTests
         await Deadline.Until<string>(
             "an honest caller to be served",
             async () =>
-                await api.Send(Target.Api[2].Method, _tokens[0], [0, 0, 0, 0, 0], timeout: "10S") is "grpc 0"
-                    ? "served"
-                    : null,
+                await api.Send(HonestCall, _tokens[0], [0, 0, 0, 0, 0], timeout: "10S") is "grpc 0" ? "served" : null,
             instead: server.Process.ToString
         );
     }
@@ -304,7 +303,7 @@ public sealed partial class FuzzTests
         Log(
             $"meanwhile, with {open.Count(stream => stream is not null)} streams begun: resident {Memory(server) >> 20} MiB"
         );
-        var answer = await api.Send(Target.Api[2].Method, _tokens[1], [0, 0, 0, 0, 0], timeout: "10S");
+        var answer = await api.Send(HonestCall, _tokens[1], [0, 0, 0, 0, 0], timeout: "10S");
         Assert.True(answer == "grpc 0", $"an honest caller meanwhile: {answer}. {server.Process}");
         open.ForEach(stream => stream?.Dispose());
         Array.ForEach(sockets, socket => socket.Dispose());
