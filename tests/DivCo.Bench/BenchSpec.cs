@@ -33,8 +33,7 @@ internal static class BenchSpec
         one.Confirm = null;
         one.Metrics.Clear();
         one.Resources ??= new Resources();
-        one.Resources.Workers = workers;
-        one.Resources.Elastic = null;
+        one.Resources.Workers = WorkerCount.Exactly(workers);
         one.Trial.Evaluation = null;
         one.Metric = null;
         one.Trial.ReportEvery = Math.Min(steps, SweepDefaults.Apply(spec).Trial.ReportEvery);

@@ -107,7 +107,7 @@ def time_kill(photos):
         return follow(Job(find_program(), "run", sweep, "--devices=cpu:1", "--processes=2"), "silo-1")
 
     first, restarted = follow_ours(workers=2)
-    _, alone = follow_ours(workers=2, elastic={"min": 1, "max": 2})
+    _, alone = follow_ours(workers=[1, 2])
     torchrun = [sys.executable, "-m", "torch.distributed.run", "--nproc-per-node=2", "--max-restarts=3"]
     their_first, theirs = follow(Job(*torchrun, peer.__file__, "ddp", photos), "LOCAL_RANK=1")
     return {

@@ -58,7 +58,7 @@ public sealed class MalformedFileTests : IDisposable
             """
             {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "s"}, "spec": {"method": "tpe", "seed": 1,
              "goal": {"loss_g": "minimize"}, "limits": {"max_trials": 4}, "early_terminate": {"type": "asha", "min_steps": 2},
-             "parameters": {"tau": {"values": [1, 2]}, "radius": {"distribution": "uniform", "min": 0.1, "max": 1}}, "resources": {"elastic": {"min": 1, "max": 2}},
+             "parameters": {"tau": {"values": [1, 2]}, "radius": {"distribution": "uniform", "min": 0.1, "max": 1}}, "resources": {"workers": [1, 2]},
              "trial": {"dataset": {"name": "modes"}, "model": {"width": 4, "image_size": [32, 32]}, "steps": 8, "shards": {"data": 2}, "checkpoint": {"every": 2}}}}
             """u8.ToArray();
         return Mutate("sweep.yaml", FileMutations.OfJsonFile(valid, 150), path =>

@@ -130,7 +130,7 @@ public sealed class OptionLimitTests : IDisposable
                     MaxTrials = SweepLimits.MaxTrials - SweepLimits.MaxSeeds,
                     MaxConcurrent = SweepLimits.MaxConcurrent,
                 },
-                Resources = new Resources { Workers = SweepLimits.MaxWorkers },
+                Resources = new Resources { Workers = WorkerCount.Exactly(SweepLimits.MaxWorkers) },
                 Trial = new TrialSpec
                 {
                     Steps = (int)Largest("trial.steps"),

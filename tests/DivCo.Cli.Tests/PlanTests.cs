@@ -108,7 +108,7 @@ public sealed class PlanTests : IDisposable
         Assert.Null(DeviceAssignment.ExplainIdle(open, [DeviceChoice.Cpu(4)]));
         Assert.Mentions(DeviceAssignment.ExplainIdle(open, [DeviceChoice.Cpu(8)]), "4", "8", "trial.shards.data: 8");
 
-        spec.Resources = new() { Workers = 1 };
+        spec.Resources = new() { Workers = WorkerCount.Exactly(1) };
         Assert.Equal(1, DeviceAssignment.CountUsable(DeviceAssignment.Complete(spec), devices: 8));
         Assert.Null(DeviceAssignment.ExplainIdle(DeviceAssignment.Complete(spec), [DeviceChoice.Cuda([0, 1])]));
     }

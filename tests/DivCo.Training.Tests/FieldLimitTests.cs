@@ -54,11 +54,7 @@ public sealed class FieldLimitTests
             TrainOnWaves
         ),
         ["batch"] = ("trial.batch_size", "shards.data=1", Train),
-        ["data shards"] = (
-            "trial.shards.data resources.workers resources.elastic.min resources.elastic.max",
-            "batch_size=1024",
-            Train
-        ),
+        ["data shards"] = ("trial.shards.data resources.workers", "batch_size=1024", Train),
         ["threads"] = ("trial.threads", "", AddOnAllThreads),
         ["workspace"] = ("trial.cudnn_workspace_mib", $"step=train.py:Step@sha256:{new string('a', 64)}", spec =>
             Assert.Equal(1_000_000, TrainingConfig.Parse(spec.Trial, step => step).CudnnWorkspaceMib)
@@ -228,6 +224,7 @@ public sealed class FieldLimitTests
         {
             FieldRule.Range range => range.BelowMax ? Math.BitDecrement(range.Max) : range.Max,
             FieldRule.Size size => size.Max,
+            FieldRule.CountOrRange count => count.Max,
             _ => throw new InvalidOperationException($"{path} has no limit"),
         };
 

@@ -78,7 +78,7 @@ class TestProgram:
             method="grid",
             parameters={"arguments.fault": ["nowhere raise 0", *faults]},
             devices="cpu:4",
-            resources={"workers": workers, "grow": False},
+            resources={"workers": workers},
             limits={"max_concurrent": 4},
             **SETTINGS,
         )

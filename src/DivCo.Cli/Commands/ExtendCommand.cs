@@ -44,7 +44,7 @@ internal static class ExtendCommand
     );
     public static readonly Option<int?> Priority = Arguments.Number(
         "--priority",
-        "Priority of the sweep; free devices go to the highest priority first (default: 0)",
+        "Priority of the sweep; trials with a lower one pause for it (default: 0)",
         "number",
         -SweepLimits.MaxPriority,
         SweepLimits.MaxPriority

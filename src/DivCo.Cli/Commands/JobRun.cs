@@ -8,6 +8,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -32,9 +33,6 @@ internal sealed class JobRun(
 
     /// <summary>The sweep's code. The followers learn it from the leader.</summary>
     private SweepCode _code = SweepCode.None;
-
-    /// <inheritdoc cref="TaskNote.GrowsTrials"/>
-    private bool _growsTrials;
 
     public static async Task<ExitCode> RunAsync(
         SlurmJob job,
@@ -148,8 +146,7 @@ internal sealed class JobRun(
         var chosen = await _run.PrepareAsync(sweep =>
         {
             _code = SweepCode.Of(sweep).Add(amendment?.Planned);
-            _growsTrials = sweep.Resources.Grow;
-            folder.Write(note => note with { Code = _code, GrowsTrials = _growsTrials });
+            folder.Write(note => note with { Code = _code });
             return ListDevicesAsync(stop.Token);
         });
         var complete = DeviceAssignment.Complete(chosen.Spec);
@@ -206,7 +203,7 @@ internal sealed class JobRun(
             _servers,
             results
         );
-        var needed = complete.Resources.Elastic?.Min ?? complete.Resources.Workers;
+        var needed = WorkerCount.FindLeast(complete.Resources);
         HashSet<int> lost = [];
         while (
             await Task.WhenAny(training, Task.Delay(JobTask.PollPeriod)) != training && !stop.IsCancellationRequested
@@ -255,7 +252,6 @@ internal sealed class JobRun(
     {
         await WaitUntilAsync(() => folder.Tasks[0].Note?.Code is not null, cancel);
         _code = folder.Tasks[0].Note!.Code!;
-        _growsTrials = folder.Tasks[0].Note!.GrowsTrials;
         await ListDevicesAsync(cancel);
         await WaitUntilAsync(() => folder.Tasks[0].Note is { IsReady: true, HasEnded: false }, cancel);
         var leader = folder.Tasks[0].Note!;
@@ -360,11 +356,6 @@ internal sealed class JobRun(
     {
         var server = _run.CreateServer(results, NameOf(job.Rank), devices, job.Rank == 0);
         string[] inJob = ["--job", Path.GetFileName(folder.Path), "--tls", folder.Path, "--listen", $"{address}"];
-        return server with
-        {
-            Code = _code,
-            GrowsTrials = _growsTrials,
-            ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more],
-        };
+        return server with { Code = _code, ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more] };
     }
 }

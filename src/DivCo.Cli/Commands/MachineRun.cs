@@ -133,7 +133,6 @@ internal sealed class MachineRun(
                     ChooseDevices = ChoosesAtEachStart(planned)
                         ? () => ChooseGpus(AssignFree(planned)[0], folder)
                         : null,
-                    GrowsTrials = planned.Resources.Grow,
                 }
         );
         return servers.BeginAsync([.. options]);
@@ -156,7 +155,11 @@ internal sealed class MachineRun(
     {
         var reserved = LocalMachine.ListReserved(servers.Folder.Layout);
         var free = ChoosesGpus
-            ? LocalMachine.AvoidReserved([.. LocalMachine.ListGpus(_machine)], reserved, planned.Resources.Workers)
+            ? LocalMachine.AvoidReserved(
+                [.. LocalMachine.ListGpus(_machine)],
+                reserved,
+                WorkerCount.FindLeast(planned.Resources)
+            )
             : _machine;
         return AssignDevices(planned, free);
     }

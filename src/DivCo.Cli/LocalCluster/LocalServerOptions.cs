@@ -18,9 +18,6 @@ internal sealed record LocalServerOptions(string? Executable, string Name, Resul
     /// <summary>The code that the server may run.</summary>
     public SweepCode Code { get; init; } = SweepCode.None;
 
-    /// <summary>The server's default for <c>resources.grow</c>.</summary>
-    public bool GrowsTrials { get; init; }
-
     /// <summary>After this step, trials save a checkpoint and stop. Null to train to the end.</summary>
     public int? StopAfterStep { get; init; }
 

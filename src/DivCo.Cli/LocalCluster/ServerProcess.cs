@@ -75,7 +75,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
             .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-steps", string.Join(',', hashes)] : (string[])[],
-            .. options.GrowsTrials ? ["--grow-trials"] : (string[])[],
+            "--grow-trials",
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };

@@ -6,9 +6,6 @@ internal sealed record TaskNote(string Host)
     /// <summary>In the leader's note: the sweep's code. Null until the leader has read the sweep.</summary>
     public SweepCode? Code { get; init; }
 
-    /// <summary>In the leader's note: the default of all servers for <c>resources.grow</c>.</summary>
-    public bool GrowsTrials { get; init; }
-
     /// <summary>The devices that the task can use. Null until it has looked for them.</summary>
     public IReadOnlyList<VisibleDevice>? Devices { get; init; }
 

@@ -11,7 +11,7 @@ internal static class DeviceAssignment
     public static SweepSpec Complete(SweepSpec given)
     {
         var complete = SweepDefaults.Apply(given);
-        complete.Resources.Grow |= WorkerCount.IsOpen(given);
+        complete.Resources = WorkerCount.OpenIfAbsent(complete.Resources);
         return complete;
     }
 
@@ -29,7 +29,7 @@ internal static class DeviceAssignment
     {
         var threads = WorkerCount.FindMostThreads(spec);
         var fitting = devices / threads;
-        var workers = Math.Max(spec.Resources.Workers, Math.Min(CountMostWorkers(spec), fitting));
+        var workers = Math.Max(WorkerCount.FindLeast(spec.Resources), Math.Min(CountMostWorkers(spec), fitting));
         return Math.Min(CountUsable(workers, CountConcurrent(spec), fitting) * threads, DeviceChoice.MaxDevices);
     }
 
@@ -82,10 +82,7 @@ internal static class DeviceAssignment
 
         // If the user has set the workers, more shards wouldn't bring more.
         var workersOfTrial = (CountFitting(spec, servers) + trials - 1) / trials;
-        if (
-            spec.Resources is { Grow: true, Elastic: null }
-            && WorkerCount.SuggestMoreShards(spec, workersOfTrial) is { } shards
-        )
+        if (WorkerCount.IsOpen(spec.Resources) && WorkerCount.SuggestMoreShards(spec, workersOfTrial) is { } shards)
         {
             settings.Add(shards);
         }

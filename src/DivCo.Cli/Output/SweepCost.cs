@@ -26,12 +26,12 @@ internal sealed record SweepCost(
     public static SweepCost Estimate(SweepSpec spec, int devices, TrialCost cost)
     {
         var trials = SweepEstimate.CountPlannedTrials(spec);
-        var workers = spec.Resources.Workers;
+        var workers = WorkerCount.FindLeast(spec.Resources);
         var threads = WorkerCount.FindMostThreads(spec);
         var fitting = devices / threads;
         var steps = Steps(spec);
         var atOnce = Math.Min(Math.Min(fitting / workers, spec.Limits.MaxConcurrent), trials);
-        if (spec.Resources.Grow)
+        if (WorkerCount.IsRange(spec.Resources))
         {
             var widest = WorkerCount.FindWidest(spec);
             var offered = Math.Min(fitting / atOnce, WorkerCount.FindMost(spec.Resources, widest));

@@ -197,9 +197,9 @@ internal static class SpecSchema
                     .. names.Members.Select(name => JsonValue.Create(name)),
                 ]);
                 break;
-            case FieldRule.Size size:
+            case FieldRule.Size or FieldRule.CountOrRange:
                 schema["minimum"] = 1;
-                schema["maximum"] = size.Max;
+                schema["maximum"] = rule is FieldRule.Size size ? size.Max : ((FieldRule.CountOrRange)rule).Max;
                 if (type == FieldType.Message)
                 {
                     schema["minItems"] = 2;

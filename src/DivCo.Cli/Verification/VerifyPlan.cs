@@ -97,9 +97,11 @@ internal static class VerifyPlan
         one.EarlyTerminate = null;
         one.Confirm = null;
         one.Resources ??= new Resources();
-        one.Resources.Workers = run.Last.Workers;
         // Only a run with a kill or a resume may train on fewer devices. Every other run must have all its devices.
-        one.Resources.Elastic = run.Killed || run.Resumed ? new Elastic { Min = 1, Max = run.Last.Workers } : null;
+        one.Resources.Workers =
+            run.Killed || run.Resumed
+                ? WorkerCount.Between(1, run.Last.Workers)
+                : WorkerCount.Exactly(run.Last.Workers);
         return one;
     }
 

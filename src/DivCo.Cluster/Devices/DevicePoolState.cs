@@ -11,6 +11,35 @@ public sealed record DevicePoolState
 
     /// <summary>Leases by the id of the trial that holds them.</summary>
     public Dictionary<string, Lease> Leases { get; set; } = [];
+
+    internal DevicePoolState Copy() => this with { Leases = new(Leases) };
+
+    /// <summary>Returns the state in which the trials have the free devices that are assigned to them.</summary>
+    internal DevicePoolState Follow(IEnumerable<Assignment> assignments, DateTimeOffset now)
+    {
+        var next = Copy();
+        foreach (var assignment in assignments)
+        {
+            var trialId = assignment.Request.TrialId;
+            if (Leases.TryGetValue(trialId, out var lease) || assignment.Added.Count > 0)
+            {
+                var token = next.LastToken + 1;
+                lease ??= new Lease(trialId, token, []) { Since = now };
+                lease = lease.Follow(assignment, token, now);
+                next.Leases[trialId] = lease;
+                next.LastToken = Math.Max(next.LastToken, lease.Token);
+            }
+        }
+
+        return next;
+    }
+
+    /// <summary>Returns the devices that no trial leases.</summary>
+    internal List<Device> FindFree(IEnumerable<Device> devices)
+    {
+        var leased = Leases.Values.SelectMany(lease => lease.ListHeld()).ToHashSet();
+        return [.. devices.Where(device => !leased.Contains(device.Id))];
+    }
 }
 
 /// <summary>Gauges for the numbers of devices and waiting trials.</summary>
@@ -23,10 +52,20 @@ internal sealed class PoolGauges
     private readonly GrainGauge _heldBack = CreateWaitingGauge("limit");
     private readonly GrainGauge _wanted = new(ClusterTelemetry.WantedDevices);
 
-    public void Set(DevicePoolState state, IReadOnlyCollection<Device> announced, IReadOnlyList<WaitingTrial> waiting)
+    /// <summary>
+    /// Returns how many devices would serve all trials that no limit holds back. Trials count even if the
+    /// cluster has no devices yet, so that an autoscaler can start from zero.
+    /// </summary>
+    public static int CountWanted(IEnumerable<Assignment> assignments) =>
+        assignments
+            .Where(trial => trial.Wait?.Cause != WaitCause.Limit)
+            .Sum(trial => Math.Max(trial.Held.Count + trial.Added.Count, trial.Request.Min) * trial.Request.Threads);
+
+    public void Set(DevicePoolState state, IReadOnlyCollection<Device> announced, List<Assignment> assignments)
     {
-        var unleased = DeviceLeases.FindFree(state, announced);
-        var eligible = DeviceLeases.FindEligible(state, waiting).Count;
+        var unleased = state.FindFree(announced);
+        var waiting = assignments.FindAll(trial => !state.Leases.ContainsKey(trial.Request.TrialId));
+        var eligible = waiting.Count(trial => trial.Wait?.Cause != WaitCause.Limit);
         _free.Set(unleased.Count(device => device.QuarantineReason is null));
         _quarantined.Set(unleased.Count(device => device.QuarantineReason is not null));
         _leased.Set(announced.Count - unleased.Count);
@@ -34,7 +73,7 @@ internal sealed class PoolGauges
         _heldBack.Set(waiting.Count - eligible);
 
         // Autoscalers read this metric.
-        _wanted.Set(DeviceLeases.CountWanted(state, waiting));
+        _wanted.Set(CountWanted(assignments));
     }
 
     private static GrainGauge CreateDeviceGauge(string state) =>

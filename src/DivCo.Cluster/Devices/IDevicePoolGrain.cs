@@ -6,7 +6,7 @@ namespace DivCo.Cluster.Devices;
 public interface IDevicePoolGrain : IGrainWithIntegerKey
 {
     /// <summary>
-    /// Announces a silo's devices. The announcement expires unless the silo repeats it within <see cref="DevicePoolGrain.RenewalTimeout"/>.
+    /// Announces a silo's devices. The announcement expires unless the silo repeats it within <see cref="DevicePool.RenewalTimeout"/>.
     /// </summary>
     Task Announce(string silo, IReadOnlyList<Device> devices);
 
@@ -17,19 +17,16 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <summary>Removes the devices of a silo that shuts down.</summary>
     Task Withdraw(string silo);
 
-    /// <summary>
-    /// Requests devices. About once a second, the pool leases devices and notifies the trials that got devices. A
-    /// notified trial calls this method again. A waiting trial repeats the call from time to time, to keep its place in the queue.
-    /// </summary>
-    Task<LeaseDecision> Acquire(WaitingTrial waiter);
+    /// <summary>Requests devices, or renews the request and its lease. The pool notifies the trial when it has a new answer.</summary>
+    /// <param name="token">The token of the trial's lease. 0 if the trial knows of none.</param>
+    Task<PoolAnswer> Request(DeviceRequest request, long token);
 
-    /// <summary>Renews a lease and replaces its lost devices. Can also add devices, up to <paramref name="max"/> in total.</summary>
-    Task<LeaseExtension> Extend(string trialId, long token, int max, bool exclusive, DeviceNeeds needs);
-
-    /// <summary>Returns some devices of a lease to the pool.</summary>
+    /// <summary>Returns some devices of a lease to the pool. A lease without devices ends.</summary>
     Task Shrink(string trialId, long token, IReadOnlyList<string> deviceIds);
 
-    Task Release(string trialId, long token);
+    /// <summary>Ends a lease, unless the token belongs to an earlier one.</summary>
+    /// <param name="keepsPlace">True if the trial waits for other devices. Otherwise, its request ends too.</param>
+    Task Release(string trialId, long token, bool keepsPlace);
 
     /// <summary>Returns all devices, including those that are quarantined.</summary>
     Task<IReadOnlyList<DeviceUse>> List();
@@ -72,7 +69,7 @@ public sealed record ServerUse(string Name, string Build, int Devices, int Lease
         IEnumerable<(string Name, string Build)> silos
     )
     {
-        var free = DeviceLeases.FindFree(state, devices).CountBy(device => device.Silo).ToDictionary();
+        var free = state.FindFree(devices).CountBy(device => device.Silo).ToDictionary();
         var all = devices.CountBy(device => device.Silo).ToDictionary();
         return
         [

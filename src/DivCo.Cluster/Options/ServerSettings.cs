@@ -47,7 +47,7 @@ internal sealed class ServerSettings
     )]
     public bool StepsOnly { get; init; }
 
-    [Description("Make true the default of resources.grow; used by 'divco run'")]
+    [Description("Let trials without resources.workers use all devices; used by 'divco run'")]
     [Browsable(false)]
     public bool GrowTrials { get; init; }
 

@@ -18,7 +18,7 @@ internal sealed class SiloHealth(
         CancellationToken cancellationToken = default
     )
     {
-        var timeout = DevicePoolGrain.RenewalTimeout;
+        var timeout = DevicePool.RenewalTimeout;
         var problem = members.CurrentStatus switch
         {
             _ when lifetime.ApplicationStopping.IsCancellationRequested => "this silo is shutting down",

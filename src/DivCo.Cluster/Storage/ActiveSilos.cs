@@ -9,6 +9,8 @@ internal sealed class ActiveSilos(IClusterMembershipService membership, ISiloMet
     public IEnumerable<(string Name, string Build)> Builds =>
         Members.Select(member => (member.Name, ControlPlacement.BuildOf(metadata.GetSiloMetadata(member.SiloAddress))));
 
+    public IEnumerable<string> Names => Members.Select(member => member.Name);
+
     private IEnumerable<ClusterMember> Members =>
         membership.CurrentSnapshot.Members.Values.Where(member => member.Status == SiloStatus.Active);
 

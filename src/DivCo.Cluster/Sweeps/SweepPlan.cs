@@ -139,7 +139,7 @@ internal static class SweepPlan
             };
     }
 
-    /// <param name="grows">The server's default for <c>resources.grow</c>. It isn't stored, so a sweep that moves to a cluster takes no more than it asks for.</param>
+    /// <param name="grows">True if trials without <c>resources.workers</c> may use all devices. It isn't stored, so a sweep that moves to a cluster takes no more than it asks for.</param>
     public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial, bool grows = false)
     {
         var resources = state.Spec!.Resources;
@@ -148,7 +148,7 @@ internal static class SweepPlan
             trial.Run,
             TrialHash.Of(resolved),
             resolved,
-            grows && !resources.HasGrow ? new(resources) { Grow = true } : resources,
+            grows ? WorkerCount.OpenIfAbsent(resources) : resources,
             trial.Stop,
             [.. trial.Checkpoints.Reverse()]
         )

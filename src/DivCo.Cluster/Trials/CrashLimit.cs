@@ -42,9 +42,20 @@ internal static class CrashLimit
             return new(state, "");
         }
 
-        return state is { Phase: TrialPhase.Running, Crashes.IsLastTry: true } && !lease.IsExclusive
-            ? new(state, ExclusiveLeases.Waiting) { IsWaiting = true }
-            : null;
+        if (state is not { Phase: TrialPhase.Running, Crashes.IsLastTry: true } || lease.IsExclusive)
+        {
+            return null;
+        }
+
+        const string Waiting = $"waiting for {DeviceWait.OwnServer}";
+        return view.PauseReason is null
+            ? new(state, Waiting) { IsWaiting = true }
+            : new(state, "")
+            {
+                LeavesPool = true,
+                KeepsPlace = true,
+                Done = TrialLifecycle.Requeue(state, Waiting),
+            };
     }
 
     /// <summary>Adds to a decision which servers work for the trial now, and forgets the crashes if the trial has made progress.</summary>

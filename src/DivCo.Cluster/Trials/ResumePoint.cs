@@ -111,37 +111,25 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             );
 
     /// <summary>Returns the trial's request for devices.</summary>
-    public WaitingTrial CreateRequest(string trialId, TrialState state) =>
-        new(trialId, state.Size.Min, state.Order!.Resources.Priority)
+    public DeviceRequest CreateRequest(string trialId, TrialState state) =>
+        state.CreateRequest(trialId) with
         {
-            Max = state.Size.Max,
-            Threads = WorkerCount.CountThreads(state.Order.Trial),
-            MaxConcurrent = state.Order.MaxConcurrent,
-            WasInterrupted = state.WasInterrupted,
-            Needs = state.GetNeeds(),
-            IsExclusive = state.Crashes.IsLastTry,
-            Runtime = TrainingWay.Of(state.Order.Trial).Runtime,
             HardwareClass = HardwareClass,
-            AcceptsOtherClass = state.Order.Inexact,
+            AcceptsOtherClass = state.Order!.Inexact,
         };
 
     /// <summary>Returns the view of a queued trial, given the pool's answer to its request.</summary>
-    public TrialView CreateView(TrialState state, LeaseDecision answer, DateTimeOffset now)
+    public TrialView CreateView(TrialState state, PoolAnswer answer, DateTimeOffset now)
     {
         var order = state.Order!;
-        if (On(answer.Lease?.GetClass() ?? answer.OtherClass, order) is { Problem: not null } blocked)
+        if (On(answer.Lease?.GetClass() ?? answer.Wait?.OtherClass, order) is { Problem: not null } blocked)
         {
             return TrialView.Blocked(blocked, now);
         }
 
         var isAlone =
             answer.Lease is { Devices.Count: 1 } && state.Size.Max == 1 && state.Quorum.Phase == QuorumPhase.Idle;
-        return new TrialView(answer.Lease, answer.Reason, null, now)
-        {
-            HasProblem = answer.HasProblem,
-            HasNoFitServers = answer.HasNoFitServers,
-            Alone = isAlone ? ToSource(order) : null,
-        };
+        return TrialView.Create(answer, null, now) with { Alone = isAlone ? ToSource(order) : null };
     }
 
     public QuorumSource ToSource(TrialOrder order) =>

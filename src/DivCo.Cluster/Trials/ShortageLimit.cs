@@ -107,10 +107,11 @@ internal static class ShortageLimit
     {
         var order = state.Order!;
         var gpus = view.Announced.Count(device =>
-            device is { SiloCores: 0, QuarantineReason: null } && lease.CanUse(device)
+            device is { SiloCores: 0, QuarantineReason: null }
+            && device.GetClass(lease.Request.Runtime) == lease.GetClass()
+            && !state.GetNeeds().IsUnfit(device)
         );
-        var mayChangeWeights = order is { Trial: { HasExact: true, Exact: false }, Resources.Elastic: null };
-        var most = mayChangeWeights ? 1 : Math.Clamp(gpus, 1, order.Size.Max);
+        var most = TrialGrowth.MayChangeWeights(order) ? 1 : Math.Clamp(gpus, 1, order.Size.Max);
         return WorkerCount.RoundDown(Math.Clamp(2 * state.Shortages.Workers, 1, most), order.Trial);
     }
 }

@@ -4,7 +4,7 @@ using DivCo.Cluster.Storage;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>The facts that a trial's decision is based on.</summary>
-/// <param name="Lease">The devices on which the trial may train now. Null if it has none, or has to return them.</param>
+/// <param name="Lease">The devices on which the trial may train now. Null if it has none.</param>
 /// <param name="Pool">The reason why the trial has no devices, as shown to users.</param>
 /// <param name="Quorum">The workers on the leased devices. Null until the lease is saved in the trial's record.</param>
 internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, DateTimeOffset Now)
@@ -12,7 +12,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <summary>True if the trial has no devices because of a problem, which <see cref="Pool"/> names.</summary>
     public bool HasProblem { get; init; }
 
-    /// <inheritdoc cref="LeaseDecision.HasNoFitServers"/>
+    /// <inheritdoc cref="WaitCause.UnfitServers"/>
     public bool HasNoFitServers { get; init; }
 
     public TrialConflict Conflict { get; init; }
@@ -26,11 +26,28 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <summary>All devices of the cluster. Empty unless the trial has <see cref="DeviceFaults.Open"/> faults, <see cref="HasNoFitServers"/>, or keeps running out of memory.</summary>
     public IReadOnlyList<Device> Announced { get; init; } = [];
 
-    /// <inheritdoc cref="LeaseExtension.MakeRoomFor"/>
-    public string? MakeRoomFor { get; init; }
+    /// <inheritdoc cref="DeviceRequest.ArrivedAt"/>
+    public DateTimeOffset? ArrivedAt { get; init; }
 
-    /// <inheritdoc cref="LeaseExtension.Offer"/>
-    public DeviceOffer? Offer { get; init; }
+    /// <inheritdoc cref="Assignment.PauseReason"/>
+    public string? PauseReason { get; init; }
+
+    /// <inheritdoc cref="Assignment.Surplus"/>
+    public IReadOnlyList<string> Surplus { get; init; } = [];
+
+    /// <inheritdoc cref="Assignment.SurplusTaker"/>
+    public string? SurplusTaker { get; init; }
+
+    public static TrialView Create(PoolAnswer answer, QuorumView? quorum, DateTimeOffset now) =>
+        new(answer.Lease, answer.Wait?.Reason ?? "", quorum, now)
+        {
+            HasProblem = answer.Wait?.Cause == WaitCause.Problem,
+            HasNoFitServers = answer.Wait?.Cause == WaitCause.UnfitServers,
+            ArrivedAt = answer.ArrivedAt,
+            PauseReason = answer.PauseReason,
+            Surplus = answer.Surplus,
+            SurplusTaker = answer.SurplusTaker,
+        };
 
     /// <summary>Returns the view of a trial that must not have devices, because it can't continue from its checkpoints.</summary>
     public static TrialView Blocked(ResumePoint resume, DateTimeOffset now) =>
@@ -53,6 +70,9 @@ internal sealed record TrialDecision(TrialState State, string Reason)
 
     /// <summary>True if the trial leaves the device pool. It then returns its lease, or gives up its place in the queue if it has no lease.</summary>
     public bool LeavesPool { get; init; }
+
+    /// <summary>True if the trial only returns its lease, and waits for other devices.</summary>
+    public bool KeepsPlace { get; init; }
 
     public IReadOnlyList<QuorumCommand> Commands { get; init; } = [];
 

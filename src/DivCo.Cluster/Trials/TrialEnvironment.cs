@@ -21,7 +21,7 @@ internal sealed class TrialEnvironment(
     private readonly WorkerRoster _workers = new(metrics, grains, silos, time);
     private readonly CheckpointScan _scan = new(folders, time, claim);
     private readonly string _trial = id.ToString();
-    private LeaseExtension? _extension;
+    private PoolAnswer? _answer;
     private Lease? _seen;
 
     /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if all are used.</summary>
@@ -45,7 +45,7 @@ internal sealed class TrialEnvironment(
     /// </summary>
     public void Refresh()
     {
-        _extension = null;
+        _answer = null;
         _seen = null;
     }
 
@@ -78,25 +78,14 @@ internal sealed class TrialEnvironment(
 
         if (state.Phase == TrialPhase.Queued)
         {
-            var decision = await Pool.Acquire(resume!.CreateRequest(_trial, state));
+            var decision = await Pool.Request(resume!.CreateRequest(_trial, state), token: 0);
             return resume.CreateView(state, decision, now);
         }
 
-        _extension ??= await Pool.Extend(
-            _trial,
-            state.Lease!.Token,
-            state.Size.Max,
-            state.Crashes.IsLastTry,
-            state.GetNeeds()
-        );
-        if (_extension is not { Yield: false, Lease: { } lease })
+        _answer ??= await Pool.Request(state.CreateRenewal(_workers.Reports), state.Lease!.Token);
+        if (!state.Lease!.HasSameDevices(_answer.Lease))
         {
-            return new TrialView(null, _extension.Reason, null, now);
-        }
-
-        if (lease.Token != state.Lease!.Token || !lease.Devices.SequenceEqual(state.Lease.Devices))
-        {
-            return new TrialView(lease, _extension.Reason, null, now);
+            return TrialView.Create(_answer, null, now);
         }
 
         if (!ReferenceEquals(_seen, state.Lease))
@@ -105,11 +94,7 @@ internal sealed class TrialEnvironment(
             _seen = state.Lease;
         }
 
-        return new TrialView(lease, _extension.Reason, BuildQuorumView(state, _extension, resume), now)
-        {
-            MakeRoomFor = _extension.MakeRoomFor,
-            Offer = _extension.Offer,
-        };
+        return TrialView.Create(_answer, BuildQuorumView(state, _answer, resume), now);
     }
 
     /// <summary>Carries out a decision that was already saved.</summary>
@@ -120,7 +105,7 @@ internal sealed class TrialEnvironment(
         await _workers.Dismiss(_trial, decision.Dismiss, decision.WorkersSave);
         if (decision.LeavesPool)
         {
-            await Pool.Release(_trial, lease?.Token ?? 0);
+            await Pool.Release(_trial, lease?.Token ?? 0, decision.KeepsPlace);
         }
         else if (decision.Dismiss.Count > 0)
         {
@@ -130,12 +115,12 @@ internal sealed class TrialEnvironment(
         return decision.Commands.Count > 0 && await _workers.SendCommands(_trial, decision.State, decision.Commands);
     }
 
-    private QuorumView BuildQuorumView(TrialState state, LeaseExtension extension, ResumePoint? resume)
+    private QuorumView BuildQuorumView(TrialState state, PoolAnswer answer, ResumePoint? resume)
     {
         var lease = state.Lease!;
         var gone = lease.Devices.Where(device => !silos.Contains(device.Silo)).Select(device => device.Id);
         var avoided = lease.Devices.Where(state.Servers.IsUnfit).Select(device => device.Id).ToList();
-        var lost = extension.Lost.Concat(gone).Concat(avoided).ToHashSet();
+        var lost = answer.Lost.Concat(gone).Concat(avoided).ToHashSet();
         var durable = resume?.ToSource(state.Order!) ?? QuorumSource.Beginning; // only used while members are chosen
         return new QuorumView(lease.Devices, lost, _workers.Reports, durable, state.Order!.Stop, time.GetUtcNow())
         {

@@ -115,9 +115,7 @@ internal static class TrialLifecycle
         var isKnown =
             order.Stop == state.Order.Stop
             && order.Inexact == state.Order.Inexact
-            && order.Resources.Grow == state.Order.Resources.Grow
-            && order.Resources.Priority == state.Order.Resources.Priority
-            && (state.Phase != TrialPhase.Queued || order.Resources.Equals(state.Order.Resources))
+            && order.Resources.Equals(state.Order.Resources)
             && order.MaxConcurrent == state.Order.MaxConcurrent
             && order
                 .Checkpoints.Select(checkpoint => checkpoint.Name)
@@ -153,11 +151,7 @@ internal static class TrialLifecycle
         }
 
         var proposals = state.Proposals.Where(known => known.Name != checkpoint.Name).Append(checkpoint);
-        return state with
-        {
-            Proposals = [.. proposals.OrderBy(entry => (entry.Epoch, entry.Step))],
-            WasInterrupted = state.WasInterrupted && checkpoint.Epoch < state.Quorum.Epoch,
-        };
+        return state with { Proposals = [.. proposals.OrderBy(entry => (entry.Epoch, entry.Step))] };
     }
 
     private static TrialDecision NextWhileQueued(TrialState state, TrialView view)
@@ -165,6 +159,11 @@ internal static class TrialLifecycle
         if (state.Order is { Stop: true })
         {
             return new(state, "") { LeavesPool = true, Done = StopWaiting(state) };
+        }
+
+        if (state.ArrivedAt is null && view.ArrivedAt is not null)
+        {
+            state = state with { ArrivedAt = view.ArrivedAt };
         }
 
         if (view.Lease is not { } lease)
@@ -187,18 +186,32 @@ internal static class TrialLifecycle
             return new(state, "") { LeavesPool = true, Done = Requeue(state, view.Pool) };
         }
 
-        if (state.MakesRoomFor is null && view.MakeRoomFor is { } other)
-        {
-            return new(state with { MakesRoomFor = other }, "");
-        }
-
         if (view.Quorum is not { } quorum)
         {
             return new(state with { Lease = view.Lease }, "");
         }
 
-        quorum = quorum with { Stop = quorum.Stop || state.MakesRoomFor is not null };
-        var growth = view.Offer is { } offer ? TrialGrowth.Next(state, quorum, offer) : state.Growth;
+        // After the last step, the devices are soon free anyway, and a new quorum would repeat the last evaluation.
+        var isEnding = state.IsAtLastStep(quorum);
+        var pause = isEnding ? null : state.PauseReason ?? view.PauseReason;
+        if (pause != state.PauseReason)
+        {
+            return new(state with { PauseReason = pause, PausedAt = view.Now }, "");
+        }
+
+        // The pool may not know yet that the trial is losing the devices that it should keep.
+        var kept = quorum
+            .GetPresentDevices()
+            .Where(device =>
+                quorum.FindReport(device) is { Report.Leaving: false } seen && view.Now - seen.At <= timeouts.Silence
+            )
+            .Count(device => !view.Surplus.Contains(device.Id));
+        quorum = quorum with
+        {
+            Stop = quorum.Stop || pause is not null,
+            Surplus = isEnding || kept < state.Size.Min ? [] : view.Surplus,
+        };
+        var growth = TrialGrowth.Next(state, quorum, view.SurplusTaker);
         return growth == state.Growth
             ? AdvanceQuorum(state, quorum, timeouts)
             : new(state with { Growth = growth }, "");
@@ -262,16 +275,26 @@ internal static class TrialLifecycle
             next = StopWaiting(next) with { Reason = "stopped on request while it read its images" };
         }
 
+        // Without a quorum that could write a checkpoint, each worker saves what it has.
+        var isWaiting = quorum.IsShort || quorum.Reading is not null;
+        var givesUp = isWaiting && next is { Phase: TrialPhase.Running, PauseReason: not null };
+        if (givesUp)
+        {
+            next = Requeue(next, $"gave up its devices, because {next.PauseReason}");
+        }
+
         var isRequeued = next.Phase == TrialPhase.Queued;
         return new(next, quorum.Reading ?? (quorum.Reason == next.Reason ? "" : quorum.Reason))
         {
             Dismiss = isRequeued ? state.Lease!.Devices : quorum.Release,
+            WorkersSave = givesUp,
             LeavesPool = isRequeued,
+            KeepsPlace = isRequeued,
             Commands = next.Phase == TrialPhase.Running ? quorum.Commands : [],
             Cause = quorum.Cause,
             Obstacle = quorum.Obstacle,
             Warning = quorum.Warning,
-            IsWaiting = quorum.IsShort || quorum.Reading is not null,
+            IsWaiting = isWaiting,
         };
     }
 
@@ -302,8 +325,7 @@ internal static class TrialLifecycle
         {
             Phase = TrialPhase.Queued,
             Lease = null,
-            WasInterrupted = true,
-            MakesRoomFor = null,
+            PauseReason = null,
         };
 
     /// <param name="member">The phase that the member with rank 0 reports. In a finished quorum, all members report the same phase.</param>
@@ -320,13 +342,13 @@ internal static class TrialLifecycle
         {
             _ when decision.IsVacated => Requeue(next, decision.Reason),
             { Phase: QuorumPhase.Finished }
-                when member == QuorumMemberPhase.Stopped && state is { MakesRoomFor: { } other, Order.Stop: false } =>
+                when member == QuorumMemberPhase.Stopped && state is { PauseReason: { } pause, Order.Stop: false } =>
                 Requeue(
                     next with
                     {
                         Quorum = next.Quorum with { Phase = QuorumPhase.Idle },
                     },
-                    $"saved a checkpoint and gave up its devices, because {other} must run alone for a while"
+                    $"saved a checkpoint and gave up its devices, because {pause}"
                 ),
             { Phase: QuorumPhase.Finished } => next with
             {

@@ -54,6 +54,5 @@ public sealed record TrialOrder(
     public TrialTimes? Times { get; init; }
 
     /// <summary>The numbers of devices that the sweep allows the trial.</summary>
-    internal QuorumSize Size =>
-        new(Resources.Elastic?.Min ?? Resources.Workers, WorkerCount.FindMost(Resources, Trial));
+    internal QuorumSize Size => new(WorkerCount.FindLeast(Resources), WorkerCount.FindMost(Resources, Trial));
 }

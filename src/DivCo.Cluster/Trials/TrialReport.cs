@@ -63,7 +63,7 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.Remark"/>
     public string? Remark { get; init; }
 
-    /// <inheritdoc cref="GrowthState.Describe"/>
+    /// <inheritdoc cref="GrowthState.Reason"/>
     public string? DevicesReason { get; init; }
 
     /// <summary>A warning about the trial's settings, with a better value. Null if there is none.</summary>
@@ -103,7 +103,7 @@ public sealed record TrialReport(
             StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
             Remark = state.Remark,
-            DevicesReason = state.Growth.Describe(),
+            DevicesReason = state.Growth.Reason,
             Advice = state.Order is { } order
                 ? ContrastMargin.Advise(metrics.MeanContrast.Step, metrics.MeanContrast.Loss, order.Trial)
                 : null,

@@ -1,6 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -47,10 +48,14 @@ public sealed record TrialState
     /// <summary>Time that the trial had spent in each state when this record was written. Null until the record is first written.</summary>
     public TrialTimes? Times { get; init; }
 
-    /// <summary>
-    /// True if the trial has lost its devices since its last checkpoint. It then gets new devices before trials that haven't started.
-    /// </summary>
-    public bool WasInterrupted { get; init; }
+    /// <inheritdoc cref="DeviceRequest.ArrivedAt"/>
+    public DateTimeOffset? ArrivedAt { get; init; }
+
+    /// <inheritdoc cref="DeviceRequest.PausedAt"/>
+    public DateTimeOffset? PausedAt { get; init; }
+
+    /// <inheritdoc cref="DeviceRequest.PauseReason"/>
+    public string? PauseReason { get; init; }
 
     public ServerCrashes Crashes { get; init; } = new();
 
@@ -64,9 +69,6 @@ public sealed record TrialState
     public bool HasRouteFailed { get; init; }
 
     public ServerFindings Servers { get; init; } = new();
-
-    /// <summary>The trial for which this one saves a checkpoint and gives up its devices. Null if there is none.</summary>
-    public string? MakesRoomFor { get; init; }
 
     public GrowthState Growth { get; init; } = new();
 
@@ -82,20 +84,49 @@ public sealed record TrialState
     {
         get
         {
-            var allowed = Order!.Size with
-            {
-                Min = Math.Max(Order.Size.Min, Math.Min(Shortages.LeastWorkers, Order.Size.Max)),
-            };
-            if (!Order.Resources.Grow)
-            {
-                return allowed;
-            }
+            var allowed = Order!.Size;
+            var min = Math.Clamp(Shortages.LeastWorkers, allowed.Min, allowed.Max);
 
-            // A lease keeps its minimum even if the sweep is extended with a lower one.
-            var min = Math.Max(allowed.Min, Lease?.Min ?? 0);
-            return new(min, Math.Max(min, Growth.Workers)) { Grows = true };
+            // If the user has named no maximum, the first workers show how many fit in the main memory.
+            var first = WorkerCount.IsOpen(Order.Resources) ? min : allowed.Max;
+            var most = Crashes.IsLastTry ? min : Growth.Most ?? first;
+            return new(min, Math.Clamp(most, min, allowed.Max));
         }
     }
+
+    /// <summary>Returns the trial's request for devices of any hardware class.</summary>
+    internal DeviceRequest CreateRequest(string trialId) =>
+        new(trialId, Size.Min, Order!.Resources.Priority)
+        {
+            Max = Size.Max,
+            Shards = WorkerCount.CountShards(Order.Trial),
+            Threads = WorkerCount.CountThreads(Order.Trial),
+            Owner = Order.Owner ?? "",
+            MaxConcurrent = Order.MaxConcurrent,
+            ArrivedAt = ArrivedAt,
+            PausedAt = PausedAt,
+            PauseReason = PauseReason,
+            HasUndeclaredState = CarriedRemark is not null,
+            MustRunAlone = Crashes.IsLastTry,
+            Runtime = TrainingWay.Of(Order.Trial).Runtime,
+            Needs = GetNeeds(),
+        };
+
+    /// <summary>Returns the request with which a running trial renews its lease.</summary>
+    /// <param name="reports">The workers' latest reports, by device id.</param>
+    internal DeviceRequest CreateRenewal(IReadOnlyDictionary<string, ReceivedReport> reports)
+    {
+        var first =
+            Quorum.Phase == QuorumPhase.Running ? reports.GetValueOrDefault(Quorum.Members[0].Id)?.Report : null;
+        var isTraining = first?.Promised == Quorum.Epoch && first.Updates > Quorum.Source!.Commit.Updates;
+        return CreateRequest(Lease!.TrialId).On(Lease) with { IsTraining = isTraining };
+    }
+
+    /// <summary>Returns true if the workers have trained the last step of this run, and only have to evaluate and save it.</summary>
+    internal bool IsAtLastStep(QuorumView view) =>
+        Quorum is { Phase: QuorumPhase.Running, Members: [var first, ..] }
+        && view.FindReport(first, Quorum.Epoch) is { Updates: > 0 } report
+        && report.Updates / Tasks.UpdatesPerStep(Order!.Trial) >= (Order.PauseStep ?? Order.Trial.Steps);
 
     /// <summary>Returns the devices that the trial stays away from.</summary>
     internal DeviceNeeds GetNeeds() =>

@@ -24,13 +24,13 @@ internal sealed class RunSteps(
 
         metrics.BeginStep();
         clock.BeginStep();
-        run.Timer.BeginStep();
+        run.StepFlag.BeginStep();
         _isStopped = runner.Run(run.StopRequested, abort);
 
         var wantsRecovery = clock.EndStep();
         var due = DueWork.After(run.Replica.Step, run.Replica.Config, isLast: HaveEnded, wantsRecovery);
         var elapsed = metrics.EndStep(due.Reading || due.Recovery);
-        run.Timer.EndStep(elapsed, due.Reading);
+        run.StepFlag.EndStep();
         return due;
     }
 }

@@ -123,7 +123,7 @@ public sealed record TrainingRun
     /// <summary>The source of the token that aborts the run. Null if nobody continues from an aborted run.</summary>
     public HaltGate? Halt { get; init; }
 
-    public StepTimer Timer { get; init; } = new();
+    public StepFlag StepFlag { get; init; } = new();
 
     /// <summary>
     /// The run ends early after this step, as if a stop was requested. Must be the same on all ranks. Null to train to the trial's last step.

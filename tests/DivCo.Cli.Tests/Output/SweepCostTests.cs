@@ -62,7 +62,7 @@ public sealed class SweepCostTests
                     },
                 },
                 Limits = new Limits { MaxTrials = trials, MaxConcurrent = concurrent },
-                Resources = new Resources { Workers = workers },
+                Resources = new Resources { Workers = WorkerCount.Exactly(workers) },
                 Trial = new TrialSpec
                 {
                     Steps = 100,

@@ -54,7 +54,7 @@ public sealed class SweepFileTests
                 MaxConcurrent = 2,
                 MaxFailed = 3,
             },
-            Resources = new Resources { Workers = 2 },
+            Resources = new Resources { Workers = WorkerCount.Exactly(2) },
             Trial = new TrialSpec
             {
                 Task = "class_conditional",

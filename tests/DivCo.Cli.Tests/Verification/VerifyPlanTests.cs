@@ -11,11 +11,7 @@ public sealed class VerifyPlanTests
         new()
         {
             Name = "mine",
-            Resources = new Resources
-            {
-                Workers = 4,
-                Elastic = new Elastic { Min = 2, Max = 4 },
-            },
+            Resources = new Resources { Workers = WorkerCount.Between(2, 4) },
             Trial = new TrialSpec
             {
                 Steps = 100,
@@ -52,12 +48,9 @@ public sealed class VerifyPlanTests
             );
             Assert.Equal(
                 (1, 1, run.Last.Workers),
-                (planned.Limits.MaxTrials, planned.Limits.MaxConcurrent, planned.Resources.Workers)
+                (planned.Limits.MaxTrials, planned.Limits.MaxConcurrent, WorkerCount.FindAsked(planned.Resources))
             );
-            Assert.Equal(
-                run.Killed || run.Resumed ? new Elastic { Min = 1, Max = 3 } : null,
-                planned.Resources.Elastic
-            );
+            Assert.Equal(run.Killed || run.Resumed ? 1 : run.Last.Workers, WorkerCount.FindLeast(planned.Resources));
             Assert.Empty(SweepSpecRules.Check(planned));
         }
     }

@@ -2,6 +2,7 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Simulation;
@@ -42,6 +43,7 @@ internal sealed class SimulatedCluster
     private readonly bool _isWatched,
         _changesClasses,
         _killsNodes,
+        _preempts,
         _shouldContinue;
     private Action? _restore;
     private SimulatedSweep? _sweep;
@@ -80,12 +82,9 @@ internal sealed class SimulatedCluster
         var dataHangs = _chance.Next(8) == 0 && !growsTrials;
         _isWatched = _chance.Next(2) == 0;
         _shouldContinue = _chance.Next(2) == 0;
-        var elastic = new Resources
-        {
-            Workers = 1,
-            Elastic = new Elastic { Min = 1, Max = dataHangs ? 1 : _chance.Next(1, 3) },
-        };
-        _resources = growsTrials ? new Resources { Workers = 1, Grow = true } : elastic;
+        var most = dataHangs ? 1 : _chance.Next(1, 3);
+        _resources = growsTrials ? WorkerCount.OpenIfAbsent(new()) : new() { Workers = WorkerCount.Between(1, most) };
+        _preempts = growsTrials && seed % 2 == 1;
         _training = new SimulatedTraining(this, _chance, _workers, dataHangs, mistake);
         Invariants = new Invariants(
             this,
@@ -101,7 +100,7 @@ internal sealed class SimulatedCluster
         );
     }
 
-    /// <summary>True if the trials have <c>resources.grow</c>.</summary>
+    /// <summary>True if the trials train for longer, and may use all devices.</summary>
     public bool GrowsTrials { get; }
 
     public DateTimeOffset Now { get; private set; } = DateTimeOffset.UnixEpoch;
@@ -228,7 +227,12 @@ internal sealed class SimulatedCluster
         FaultyDevices?.Disturb(IsFaulty);
         _training.Train();
         _training.SendReports();
-        Pool.Expire();
+        if (_preempts)
+        {
+            Pool.SetUrgentTrial(isPresent: _ticks < 3 * Faults && _ticks % 30 >= 20);
+        }
+
+        Pool.RunTurn();
         RunGrains();
     }
 

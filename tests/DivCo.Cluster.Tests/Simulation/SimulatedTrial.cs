@@ -103,7 +103,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 
         _unwritten = null; // like the grain, show a failed write only until the next turn
         Waits = State is { Order: not null, Phase: TrialPhase.Queued } ? Waits + 1 : 0;
-        LeaseExtension? extension = null;
+        PoolAnswer? answer = null;
         Lease? seen = null;
         var shouldContinue = State.Order is not null;
         for (var round = 0; shouldContinue && !IsOvertaken && round < MaxRounds; round++)
@@ -115,7 +115,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             }
 
             var state = State;
-            var view = Observe(found, ref extension, ref seen);
+            var view = Observe(found, ref answer, ref seen);
             _last = TrialLifecycle.Next(state, view with { Announced = cluster.Devices }, QuorumTimeouts.Default);
             if (!Write(_last.State))
             {
@@ -156,10 +156,9 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             );
     }
 
-    private TrialView Observe(FoundCheckpoints? found, ref LeaseExtension? extension, ref Lease? seen)
+    private TrialView Observe(FoundCheckpoints? found, ref PoolAnswer? answer, ref Lease? seen)
     {
         var order = State.Order!;
-        var size = State.Size;
         if (State.Phase.HasEnded() || (State.Phase == TrialPhase.Queued && order.Stop))
         {
             return new TrialView(State.Lease, "", null, cluster.Now);
@@ -179,25 +178,16 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         {
             return resume!.CreateView(
                 State,
-                cluster.Pool.Acquire(resume.CreateRequest($"{index}", State)),
+                cluster.Pool.Request(resume.CreateRequest($"{index}", State), token: 0),
                 cluster.Now
             );
         }
 
-        extension ??= cluster.Pool.Extend(
-            $"{index}",
-            State.Lease!.Token,
-            size.Max,
-            State.Crashes.IsLastTry,
-            State.GetNeeds()
-        );
-        if (
-            extension is not { Yield: false, Lease: { } lease }
-            || lease.Token != State.Lease!.Token
-            || !lease.Devices.SequenceEqual(State.Lease.Devices)
-        )
+        var lease = State.Lease!;
+        answer ??= cluster.Pool.Request(State.CreateRenewal(_reports), lease.Token);
+        if (!lease.HasSameDevices(answer.Lease))
         {
-            return new TrialView(extension.Yield ? null : extension.Lease, extension.Reason, null, cluster.Now);
+            return TrialView.Create(answer, null, cluster.Now);
         }
 
         if (!ReferenceEquals(seen, State.Lease))
@@ -206,29 +196,13 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
             lease.Devices.ToList().ForEach(device => Send(device, null));
         }
 
-        var lost = extension
+        var lost = answer
             .Lost.Concat(lease.Devices.Where(device => !cluster.IsUp(device)).Select(device => device.Id))
             .ToHashSet();
-        return new TrialView(
-            lease,
-            extension.Reason,
-            new QuorumView(
-                lease.Devices,
-                lost,
-                _reports,
-                resume?.ToSource(order) ?? QuorumSource.Beginning,
-                order.Stop,
-                cluster.Now
-            ),
-            cluster.Now
-        )
-        {
-            MakeRoomFor = extension.MakeRoomFor,
-            Offer =
-                mistake == Mistake.KeepsWhatItHasGrownTo && extension.Offer is { Waiter: not null }
-                    ? new(lease.Devices.Count)
-                    : extension.Offer,
-        };
+        var durable = resume?.ToSource(order) ?? QuorumSource.Beginning;
+        var quorum = new QuorumView(lease.Devices, lost, _reports, durable, order.Stop, cluster.Now);
+        var view = TrialView.Create(answer, quorum, cluster.Now);
+        return mistake == Mistake.KeepsWhatItHasGrownTo ? view with { Surplus = [] } : view;
     }
 
     private bool Execute(TrialDecision decision, Lease? lease)
@@ -240,7 +214,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
 
         if (decision.LeavesPool)
         {
-            cluster.Pool.Release($"{index}", lease?.Token ?? 0);
+            cluster.Pool.Release($"{index}", lease?.Token ?? 0, decision.KeepsPlace);
         }
         else if (decision.Dismiss.Count > 0)
         {

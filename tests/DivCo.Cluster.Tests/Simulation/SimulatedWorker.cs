@@ -97,7 +97,7 @@ internal sealed class SimulatedWorker(int node, int index)
         {
             Leaving = IsLeaving,
             Updates = Holds?.Updates ?? 0,
-            Pace = Participant.Phase == QuorumMemberPhase.Running ? MeasurePace(trial) : null,
+            Room = Participant.Phase == QuorumMemberPhase.Running ? 8 : null,
         };
     }
 
@@ -120,15 +120,6 @@ internal sealed class SimulatedWorker(int node, int index)
 
     public void Leave(QuorumExit how, string reason, string? lostPeer = null) =>
         Participant = Participant.AfterExit(how, Holds, reason, lostPeer);
-
-    /// <summary>Makes up times by which trial 1 is fastest on two workers, and the others gain from each worker.</summary>
-    private WorkerPace MeasurePace(int trial)
-    {
-        var workers = Participant.Assignment!.Members.Count;
-        var minute = TimeSpan.FromMinutes(1);
-        var step = trial == 1 && workers > 2 ? minute : minute / workers;
-        return new(step, Measured: minute, Preparation: TimeSpan.Zero, Room: 8);
-    }
 
     private static Device NewDevice(int node, int index, int life, string hardwareClass) =>
         new(

@@ -50,7 +50,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void A_mistake_with_faulty_devices_is_found(Mistake mistake) =>
         Assert.NotNull(Search(mistake, 0, 300, disturbsDevices: true));
 
-    /// <summary>One more invariant: no trial waits for long while another one has more devices than it needs.</summary>
+    /// <summary>One more invariant: no trial waits for long while another one has more devices than it needs. In every second schedule, an urgent trial pauses the others.</summary>
     [Fact]
     public void A_hundred_schedules_with_growing_trials_keep_the_invariants() =>
         Assert.Null(Search(Mistake.None, 0, 100, growsTrials: true));

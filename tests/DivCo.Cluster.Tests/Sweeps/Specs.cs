@@ -32,7 +32,7 @@ internal static class Specs
                     MaxConcurrent = maxConcurrent,
                     MaxFailed = maxFailed,
                 },
-                Resources = new Resources { Workers = 1 },
+                Resources = new Resources { Workers = WorkerCount.Exactly(1) },
                 Trial = new TrialSpec
                 {
                     Task = "class_conditional",

@@ -2,6 +2,7 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;
@@ -103,53 +104,18 @@ public sealed class CrashLimitTests
     }
 
     [Fact]
-    public void The_last_try_waits_for_a_server_of_its_own_and_the_others_make_room()
-    {
-        Device[] devices = [On("a", 0), On("a", 0, cpu: 1), On("b", 0), On("b", 0, cpu: 1), On("b", 0, cpu: 2)];
-        Lease[] leases = [new("t/0", 1, [devices[0]]), new("t/1", 2, [devices[2], devices[3]])];
-        var pool = leases.Aggregate(new DevicePoolState(), DeviceLeases.Grant);
-        WaitingTrial[] waiting = [new("t/2", 1) { IsExclusive = true }, new("t/0", 1), new("t/3", 1)];
-        Assert.Empty(DeviceLeases.GrantWaiting(pool, devices, [waiting[0], waiting[2]]).Granted);
-        Assert.Equal(
-            ["t/2", null],
-            leases.Select(lease =>
-                LeaseGrowth.Decide(pool, devices, waiting, lease.TrialId, lease.Token, 2).MakeRoomFor
-            )
-        );
-        Assert.True(
-            LeaseGrowth
-                .Decide(
-                    DeviceLeases.Grant(pool, new("t/4", 3, [devices[1]])),
-                    devices,
-                    [],
-                    "t/4",
-                    3,
-                    1,
-                    exclusive: true
-                )
-                .Yield
-        );
-
-        (pool, var granted) = DeviceLeases.GrantWaiting(DeviceLeases.Release(pool, "t/0", 1), devices, waiting);
-        Assert.Equal([("t/2", "a"), ("t/0", "b")], granted.Select(lease => (lease.TrialId, lease.Devices[0].Silo)));
-        Assert.Equal(2, LeaseGrowth.Decide(pool, devices, [], "t/1", 2, 3).Lease!.Devices.Count);
-
-        pool = DeviceLeases.Grant(pool, LeaseGrowth.Decide(pool, devices, [], "t/2", granted[0].Token, 1).Lease!);
-        Assert.Single(DeviceLeases.GrantWaiting(pool, devices, [waiting[2]]).Granted);
-    }
-
-    [Fact]
     public void A_trial_that_makes_room_saves_a_checkpoint_and_is_queued_again()
     {
         var device = On("a", 0);
         var lease = new Lease("t/0", 1, [device]);
         Apply(new TrialView(lease, "", null, _now) { Alone = QuorumSource.Beginning });
-        Apply(View(lease, QuorumMemberPhase.Running) with { MakeRoomFor = "t/1" });
+        Apply(View(lease, QuorumMemberPhase.Running) with { PauseReason = "t/1 has a higher priority" });
         Assert.Contains(Apply(View(lease, QuorumMemberPhase.Running)).Commands, command => command is RequestStop);
 
         var last = Apply(View(lease, QuorumMemberPhase.Stopped));
         Assert.Equal((true, device), (last.LeavesPool, last.Dismiss.Single()));
-        Assert.Equal((TrialPhase.Queued, null), (_state.Phase, _state.MakesRoomFor));
+        Assert.Equal((TrialPhase.Queued, null), (_state.Phase, _state.PauseReason));
+        Assert.True(last.KeepsPlace);
         Assert.Empty(_state.Crashes.Watched);
     }
 
@@ -200,5 +166,5 @@ public sealed class CrashLimitTests
         new($"{server}/cpu{cpu}", server, "cpu", new Uri("http://127.0.0.1:1"), $"{life}");
 
     private static TrialOrder Order(int run) =>
-        new(run, "hash", new TrialSpec(), new Resources { Workers = 1 }, false, []);
+        new(run, "hash", new TrialSpec(), new Resources { Workers = WorkerCount.Exactly(1) }, false, []);
 }

@@ -1,6 +1,8 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Tests.Devices;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;
@@ -12,7 +14,14 @@ public sealed class FaultBlameTests
 
     private TrialState _state = TrialLifecycle.ApplyOrder(
         new TrialState(),
-        new(1, "hash", new TrialSpec { Task = "class_conditional" }, new Resources { Workers = 1 }, Stop: false, [])
+        new(
+            1,
+            "hash",
+            new TrialSpec { Task = "class_conditional" },
+            new Resources { Workers = WorkerCount.Exactly(1) },
+            Stop: false,
+            []
+        )
     );
 
     [Theory]
@@ -106,7 +115,7 @@ public sealed class FaultBlameTests
         Assert.Equal("one_shard", ShortageLimit.ChooseResources(_state).ActivationMemory);
 
         Meet(crowded, DeviceFaultKind.Crowded);
-        Assert.Mentions(Acquire(crowded).Reason, "other programs", "25600 MiB", "a/gpu0");
+        Assert.Mentions(Acquire(crowded).Wait!.Reason, "other programs", "25600 MiB", "a/gpu0");
         Assert.Equal((0, 0, null), (_state.Shortages.Count, _state.Crashes.Count, _state.Remark));
         Assert.Same(
             _state.Order!.Resources,
@@ -119,8 +128,8 @@ public sealed class FaultBlameTests
     {
         var broken = Gpu(0) with { QuarantineReason = "ECC error" };
         Assert.Equal([Gpu(2)], Acquire(broken, Gpu(1) with { TakenBytes = 9 * Gibi }, Gpu(2)).Lease!.Devices);
-        Assert.Mentions(Acquire(broken).Reason, "a/gpu0", "ECC error");
-        Assert.True(Acquire(broken).HasProblem);
+        Assert.Mentions(Acquire(broken).Wait!.Reason, "a/gpu0", "ECC error");
+        Assert.Equal(WaitCause.Problem, Acquire(broken).Wait!.Cause);
     }
 
     [Fact]
@@ -139,8 +148,8 @@ public sealed class FaultBlameTests
     private static Device Gpu(int number) =>
         new($"a/gpu{number}", "a", "gpu", new Uri("http://127.0.0.1:1"), "1") { MemoryBytes = 80 * Gibi };
 
-    private LeaseDecision Acquire(params Device[] devices) =>
-        DeviceLeases.Decide(new(), devices, [new("t/0", 1) { Needs = _state.Faults.Needs }], "t/0", 1, 1);
+    private PoolAnswer Acquire(params Device[] devices) =>
+        new TestPool(devices).Ask(new("t/0", 1) { Needs = _state.Faults.Needs });
 
     /// <summary>Lets the trial meet a fault, and the device's server restart. Returns true if the fault counts against the device.</summary>
     private bool Meet(Device device, DeviceFaultKind kind, bool passesTest = true, bool isInChild = false)

@@ -37,17 +37,21 @@ public sealed class QuorumWireTests
             (read.Phase, read.Source!.Commit, read.Members[0], read.Since)
         );
 
-        var lease = new Lease("t/0", 5, [_a]) { First = 2, Min = 3 };
+        var lease = new Lease("t/0", 5, [_a])
+        {
+            First = 2,
+            Request = new("t/0", 3) { Needs = new() { Suspects = ["a"] } },
+        };
         var again = JsonSerializer.Deserialize<Lease>(
             JsonSerializer.Serialize(lease, StateJson.Options),
             StateJson.Options
         )!;
-        Assert.Equal((5L, 2L, 3), (again.Token, again.First, again.Min));
+        Assert.Equal((5L, 2L, lease.Request), (again.Token, again.First, again.Request));
         var old = JsonSerializer.Deserialize<Lease>(
             """{"trial_id": "t/0", "token": 5, "devices": []}""",
             StateJson.Options
         )!;
-        Assert.Equal((5L, 0), (old.First, old.Min));
+        Assert.Equal((5L, 0), (old.First, old.Request.Min));
     }
 
     [Fact]

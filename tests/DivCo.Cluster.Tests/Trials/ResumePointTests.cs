@@ -3,6 +3,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -124,7 +125,14 @@ public sealed class ResumePointTests : IDisposable
     private static TrialState Queued(params CheckpointEntry[] recorded) =>
         TrialLifecycle.ApplyOrder(
             new TrialState(),
-            new TrialOrder(1, TrialHash.Of(_trial), _trial, new Resources { Workers = 1 }, false, recorded)
+            new TrialOrder(
+                1,
+                TrialHash.Of(_trial),
+                _trial,
+                new Resources { Workers = WorkerCount.Exactly(1) },
+                false,
+                recorded
+            )
         );
 
     private static void Damage(WrittenCheckpoint checkpoint) =>

@@ -2,6 +2,7 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -21,7 +22,7 @@ public sealed class RetryLimitTests
 
     private TrialState _state = new()
     {
-        Order = new(1, "hash", _trial, new Resources { Workers = 1 }, false, []),
+        Order = new(1, "hash", _trial, new Resources { Workers = WorkerCount.Exactly(1) }, false, []),
         Phase = TrialPhase.Running,
         Lease = _lease,
         Quorum = new() { Phase = QuorumPhase.Halting },

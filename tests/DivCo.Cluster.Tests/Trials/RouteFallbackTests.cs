@@ -1,5 +1,6 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -8,7 +9,7 @@ public sealed class RouteFallbackTests
     [Fact]
     public void After_a_fault_all_workers_use_gRPC_until_a_user_resumes_the_trial()
     {
-        var resources = new Resources { Workers = 2, Route = "direct" };
+        var resources = new Resources { Workers = WorkerCount.Exactly(2), Route = "direct" };
         var order = new TrialOrder(1, "hash", new TrialSpec { Task = "tensors" }, resources, Stop: false, []);
         var state = RouteFallback.Record(TrialLifecycle.ApplyOrder(new TrialState(), order), "first cause");
         Assert.Equal("grpc", RouteFallback.Apply(state, resources).Route);

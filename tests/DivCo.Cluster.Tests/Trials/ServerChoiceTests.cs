@@ -1,6 +1,8 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Tests.Devices;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;
@@ -111,7 +113,10 @@ public sealed class ServerChoiceTests
     private List<string> Start(int workers)
     {
         var trial = new TrialSpec { Step = "train.py:Step" };
-        _state = TrialLifecycle.ApplyOrder(new(), new(1, "hash", trial, new() { Workers = workers }, Stop: false, []));
+        _state = TrialLifecycle.ApplyOrder(
+            new(),
+            new(1, "hash", trial, new() { Workers = WorkerCount.Exactly(workers) }, Stop: false, [])
+        );
         return Continue();
     }
 
@@ -122,7 +127,7 @@ public sealed class ServerChoiceTests
         {
             var resume = new ResumePoint(Checkpoint: null);
             var request = resume.CreateRequest("t/0", _state);
-            var answer = DeviceLeases.Decide(new(), _cluster.Keys, [request], "t/0", request.Min, request.Max);
+            var answer = new TestPool([.. _cluster.Keys]).Ask(request);
             var view = resume.CreateView(_state, answer, _now) with { Announced = [.. _cluster.Keys] };
             var decision = TrialLifecycle.Next(_state, view, QuorumTimeouts.Default);
             _state = decision.Done ?? decision.State;

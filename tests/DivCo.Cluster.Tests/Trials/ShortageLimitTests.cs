@@ -20,7 +20,7 @@ public sealed class ShortageLimitTests
         state = ShortageLimit.Count(state, epoch: 1, "needed 2 GiB");
         var expected = new Resources
         {
-            Workers = 2,
+            Workers = WorkerCount.Exactly(2),
             ActivationMemory = "one_shard",
             CudaGraphs = false,
         };
@@ -61,10 +61,7 @@ public sealed class ShortageLimitTests
         string tries
     )
     {
-        var order = Order(run: 1) with
-        {
-            Resources = new() { Workers = 1, Grow = grows },
-        };
+        var order = Order(run: 1) with { Resources = grows ? WorkerCount.OpenIfAbsent(new()) : new() };
         order.Trial.Shards = new() { Data = shards };
         var view = _view with { Announced = [.. Enumerable.Repeat(_device with { SiloCores = cores }, devices)] };
         var state = TrialLifecycle.ApplyOrder(new TrialState(), order);
@@ -104,7 +101,7 @@ public sealed class ShortageLimitTests
             Shards = new() { Data = shards },
             GradientAccumulation = parts,
         };
-        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = 1 }, workers, StepForm.Updates);
+        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = WorkerCount.Exactly(1) }, workers, StepForm.Updates);
         Assert.Mentions(advice, [.. words, "docs/memory.md"]);
         Assert.Equal(words.Length > 0, advice.Contains("trial.", StringComparison.Ordinal));
     }
@@ -131,7 +128,7 @@ public sealed class ShortageLimitTests
             run,
             "hash",
             new TrialSpec { Task = "class_conditional" },
-            new Resources { Workers = 2, ActivationMemory = "all_shards" },
+            new Resources { Workers = WorkerCount.Exactly(2), ActivationMemory = "all_shards" },
             Stop: false,
             []
         );

@@ -1,190 +1,140 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Tests.Devices;
 using DivCo.Cluster.Trials;
-using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 using TrialSpec = DivCo.Protocol.V1.TrialSpec;
 
 namespace DivCo.Cluster.Tests.Trials;
 
-/// <summary>A trial of 10,000 steps with 8 shards, whose workers need 20 s to start.</summary>
+/// <summary>A trial's side of a range of workers: how many it asks for, and how it follows the scheduler.</summary>
 public sealed class TrialGrowthTests
 {
-    private static readonly Device[] _devices =
-    [
-        .. Enumerable.Range(0, 8).Select(i => new Device($"a/cpu{i}", "a", "same", new("http://127.0.0.1:1"), "1")),
-    ];
+    private static readonly Device[] _devices = TestPool.CreateServer("a", 8);
 
     private readonly TrialSpec _trial = new()
     {
-        Task = "paired",
-        Model = new(),
-        Steps = 10_000,
-        BatchSize = 32,
+        Task = "class_conditional",
+        Steps = 100,
         Shards = new() { Data = 8 },
     };
-
     private TrialState _state;
-    private QuorumReport _report = new("1", 1, QuorumMemberPhase.Running, null, false, null, "");
-    private DeviceOffer _offer = new(16);
-    private DateTimeOffset _now = DateTimeOffset.UnixEpoch;
+    private PoolAnswer _answer = new(Lease: null);
 
     public TrialGrowthTests() =>
         _state = new()
         {
-            Order = new(1, "", _trial, new() { Workers = 1, Grow = true }, Stop: false, []),
             Phase = TrialPhase.Running,
+            Order = new(1, "", _trial, WorkerCount.OpenIfAbsent(new()), Stop: false, []),
+        };
+
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(5, 4)]
+    [InlineData(99, 8)]
+    public void A_trial_asks_for_the_workers_that_fit_in_the_main_memory(int room, int most)
+    {
+        Assert.Equal(1, _state.Size.Max);
+        Start(workers: 1);
+        Decide(room: room);
+        Assert.Equal(most, _state.Size.Max);
+    }
+
+    [Fact]
+    public void An_inexact_trial_only_grows_within_a_range_that_the_user_has_set()
+    {
+        _trial.Exact = false;
+        Start(workers: 1);
+        Decide();
+        Assert.Equal(1, _state.Size.Max);
+        Assert.Mentions(_state.Growth.Reason, "exact", "resources.workers");
+        _state.Order!.Resources.Workers = WorkerCount.Between(1, 4);
+        Assert.Equal(4, _state.Size.Max);
+    }
+
+    [Fact]
+    public void A_trial_that_keeps_failing_returns_to_its_minimum_for_good()
+    {
+        Start(workers: 4);
+        _state = _state with { Quorum = _state.Quorum with { Failures = TrialLifecycle.MaxFailures - 1 } };
+        Decide();
+        Assert.True(_state is { Size.Max: 1, Growth.IsOver: true });
+    }
+
+    [Fact]
+    public void The_next_quorum_forms_without_the_surplus_and_then_returns_it()
+    {
+        Start(workers: 3);
+        _answer = _answer with { Surplus = ["a/cpu0"], SurplusTaker = "u/0" };
+        Assert.Equal(QuorumCause.Leave, Decide().Cause);
+        Assert.Empty(Decide(QuorumMemberPhase.Halted).Dismiss);
+        Assert.Equal(_devices[1..3], _state.Quorum.Members);
+        Decide(QuorumMemberPhase.Ready);
+        Assert.Equal([_devices[0]], Decide().Dismiss);
+        Assert.Mentions(_state.Growth.Reason, "2 devices", "u/0");
+        Assert.Null(_state.Incidents);
+    }
+
+    [Fact]
+    public void A_trial_that_reaches_the_end_of_its_run_during_a_pause_is_not_queued_again()
+    {
+        Start(workers: 1);
+        _state = _state with { Order = _state.Order! with { PauseStep = 50 } };
+        _answer = _answer with { PauseReason = "u/0 has its turn" };
+        Assert.Contains(Decide(step: 49).Commands, command => command is RequestStop);
+        Decide(QuorumMemberPhase.Stopped, step: 50);
+        Assert.Equal(TrialPhase.Stopped, _state.Phase);
+    }
+
+    [Fact]
+    public void Workers_that_are_too_few_for_a_quorum_save_by_themselves_when_they_must_pause()
+    {
+        Start(workers: 1);
+        _state.Order!.Resources.Workers = WorkerCount.Exactly(2);
+        _state = _state with { Quorum = _state.Quorum with { Phase = QuorumPhase.Halting } };
+        _answer = _answer with { PauseReason = "u/0 can use them" };
+        Assert.True(Decide(QuorumMemberPhase.Halted) is { WorkersSave: true, KeepsPlace: true, Dismiss: [_] });
+    }
+
+    private void Start(int workers)
+    {
+        var members = _devices[..workers];
+        _answer = new(new Lease("t/0", 1, members));
+        _state = _state with
+        {
+            Lease = _answer.Lease,
+            Growth = new() { Most = workers > 1 ? workers : null },
             Quorum = new()
             {
                 Epoch = 1,
                 Phase = QuorumPhase.Running,
+                Members = members,
                 Source = QuorumSource.Beginning,
-                Since = _now,
             },
         };
-
-    private string? Reason => _state.Growth.Describe();
-
-    [Fact]
-    public void A_trial_doubles_while_it_gets_faster_until_its_shards_are_the_limit()
-    {
-        Assert.Equal(1, Train(workers: 1, milliseconds: 100, measuredSeconds: 2));
-        Assert.Equal(2, Train(workers: 1, milliseconds: 100));
-        Assert.Equal(4, Train(workers: 2, milliseconds: 60));
-        Assert.Equal(8, Train(workers: 4, milliseconds: 40));
-        Assert.Equal(8, Train(workers: 8, milliseconds: 30));
-        Assert.Mentions(Reason, "8 shards", "trial.shards.data", "100.0", "60.0", "40.0", "30.0");
     }
 
-    [Fact]
-    public void A_trial_that_got_slower_gives_devices_back_and_retries_much_later()
+    /// <summary>Lets the trial decide until it has noted all news, and returns the decision that follows.</summary>
+    private TrialDecision Decide(QuorumMemberPhase phase = QuorumMemberPhase.Running, int step = 10, int room = 99)
     {
-        Train(workers: 1, milliseconds: 20);
-        Assert.Equal(2, Train(workers: 2, milliseconds: 25, measuredSeconds: 5));
-        Assert.Equal(1, Train(workers: 2, milliseconds: 25));
-        Assert.Equal(QuorumCause.Leave, Decide(View(leased: 2)).Cause);
-        Assert.Equal(1, Train(workers: 1, milliseconds: 26));
-        Assert.Mentions(Reason, "slower", "20.0 ms on 1", "25.0 ms on 2");
-
-        _now += TimeSpan.FromHours(1);
-        Assert.Equal(2, Train(workers: 1, milliseconds: 20));
-    }
-
-    [Fact]
-    public void A_trial_whose_steps_became_heavier_grows_again()
-    {
-        Train(workers: 1, milliseconds: 20);
-        Assert.Equal(1, Train(workers: 2, milliseconds: 50));
-        Assert.Equal(2, Train(workers: 1, milliseconds: 90));
-    }
-
-    [Fact]
-    public void A_trial_makes_room_for_a_waiting_one_and_grows_again_afterwards()
-    {
-        Train(workers: 1, milliseconds: 100);
-        Train(workers: 2, milliseconds: 60);
-        Train(workers: 4, milliseconds: 40);
-        _offer = new(7, "other/3");
-        Assert.Equal(4, Train(workers: 8, milliseconds: 30));
-        Assert.Mentions(Reason, "other/3");
-
-        _offer = new(8);
-        Assert.Equal(8, Train(workers: 4, milliseconds: 40));
-    }
-
-    [Fact]
-    public void A_trial_near_its_end_neither_starts_a_worker_nor_waits_for_one()
-    {
-        _report = _report with { Updates = 9_700 };
-        Assert.Equal(1, Train(workers: 1, milliseconds: 100));
-        Assert.Equal(2, Train(workers: 1, milliseconds: 200));
-        _report = _report with { Updates = 9_995 };
-        Assert.Equal(1, Train(workers: 1, milliseconds: 200));
-        Assert.Equal([_devices[1]], Decide(View(leased: 2)).Dismiss);
-    }
-
-    [Fact]
-    public void The_others_train_on_until_a_new_worker_has_its_networks()
-    {
-        Train(workers: 1, milliseconds: 100);
-        Assert.Equal(QuorumCause.Join, Decide(View(leased: 2)).Cause);
-        _report = _report with { IsPreloading = true };
-        Assert.Null(Decide(View(leased: 2)).Cause);
-    }
-
-    [Fact]
-    public void A_trial_grows_only_into_free_memory_and_not_again_after_running_out_of_it()
-    {
-        Assert.Equal(1, Train(workers: 1, milliseconds: 100, room: 0));
-        Assert.Mentions(Reason, "memory");
-        Assert.Equal(2, Train(workers: 1, milliseconds: 100));
-        _state = _state with { Shortages = new(Count: 2) };
-        Assert.Equal(1, Train(workers: 2, milliseconds: 60));
-        Assert.Equal(1, Train(workers: 1, milliseconds: 100));
-    }
-
-    [Fact]
-    public void A_new_worker_that_refuses_does_not_end_the_trial()
-    {
-        Train(workers: 1, milliseconds: 100);
-        _state = _state with { Quorum = _state.Quorum with { Phase = QuorumPhase.Syncing } };
-        _report = _report with { Phase = QuorumMemberPhase.Refused, Reason = "port in use" };
-        Assert.Equal(1, Train(workers: 2, milliseconds: 100));
-        Assert.Equal(TrialPhase.Running, Decide(View(leased: 2)).State.Phase);
-        Assert.Mentions(Reason, "port in use");
-    }
-
-    [Fact]
-    public void A_trial_whose_weights_may_depend_on_its_workers_does_not_grow()
-    {
-        _trial.Exact = false;
-        Assert.Equal(1, Train(workers: 1, milliseconds: 100));
-        Assert.Mentions(Reason, "exact", "resources.workers");
-    }
-
-    [Fact]
-    public void The_time_of_a_step_includes_the_wait_for_a_GPU_but_neither_the_start_nor_a_disturbance()
-    {
-        var timer = new StepTimer();
-        foreach (var wait in (int[])[9_000, 3_000, 991, 991, 2_000])
+        var before = _state;
+        var updates = step * Tasks.UpdatesPerStep(_trial);
+        var report = new QuorumReport("a", before.Quorum.Epoch, phase, new(1, updates, "hash"), false, null, "")
         {
-            for (var step = 0; step < 9; step++)
-            {
-                timer.EndStep(TimeSpan.FromMilliseconds(1), isRead: false);
-            }
-
-            timer.EndStep(TimeSpan.FromMilliseconds(wait), isRead: true);
-        }
-
-        Assert.Equal((TimeSpan.FromMilliseconds(100), TimeSpan.FromMilliseconds(7_018)), timer.Read());
-    }
-
-    /// <summary>Reports a measurement, checks that the decisions come to rest, and returns the number of workers that the trial then wants.</summary>
-    private int Train(int workers, int milliseconds, int measuredSeconds = 10, int room = 100)
-    {
-        var step = TimeSpan.FromMilliseconds(milliseconds);
-        _report = _report with
-        {
-            Pace = new(step, TimeSpan.FromSeconds(measuredSeconds), TimeSpan.FromSeconds(20), room),
+            Updates = updates,
+            Room = room,
         };
-        _state = _state with { Quorum = _state.Quorum with { Members = _devices[..workers] } };
-        for (var round = 0; round < 2; round++)
-        {
-            _state = _state with { Growth = TrialGrowth.Next(_state, View(workers), _offer) };
-        }
-
-        Assert.Equal(_state.Growth, TrialGrowth.Next(_state, View(workers), _offer));
-        return _state.Size.Max;
-    }
-
-    private QuorumView View(int leased)
-    {
-        var reports = _devices.ToDictionary(device => device.Id, _ => new ReceivedReport(_report, _now));
-        return new(_devices[..leased], new HashSet<string>(), reports, QuorumSource.Beginning, Stop: false, _now);
-    }
-
-    private TrialDecision Decide(QuorumView quorum)
-    {
-        var lease = new Lease("t/0", 1, quorum.Leased) { Min = 1 };
-        var view = new TrialView(lease, "", quorum, _now) { Offer = _offer };
-        return TrialLifecycle.Next(_state with { Lease = lease }, view, QuorumTimeouts.Default);
+        var reports = _devices.ToDictionary(device => device.Id, _ => new ReceivedReport(report, default));
+        var quorum = new QuorumView(
+            before.Lease!.Devices,
+            new HashSet<string>(),
+            reports,
+            QuorumSource.Beginning,
+            false,
+            default
+        );
+        var decision = TrialLifecycle.Next(before, TrialView.Create(_answer, quorum, default), QuorumTimeouts.Default);
+        _state = decision.State;
+        var hasNoted = _state.Growth != before.Growth || _state.PauseReason != before.PauseReason;
+        return hasNoted && !decision.LeavesPool ? Decide(phase, step, room) : decision;
     }
 }

@@ -3,6 +3,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -45,10 +46,10 @@ public sealed class TrialLifecycleTests
     [Fact]
     public void A_waiting_trial_takes_a_changed_number_of_workers_at_once()
     {
-        var more = Order(run: 1) with { Resources = new Resources { Workers = 2 } };
+        var more = Order(run: 1) with { Resources = new Resources { Workers = WorkerCount.Exactly(2) } };
         var waiting = TrialLifecycle.ApplyOrder(new TrialState(), Order(run: 1));
         var next = TrialLifecycle.ApplyOrder(waiting, more);
-        Assert.Equal(2, next.Order!.Resources.Workers);
+        Assert.Equal(2, next.Size.Min);
         Assert.Same(next, TrialLifecycle.ApplyOrder(next, more));
     }
 
@@ -83,12 +84,16 @@ public sealed class TrialLifecycleTests
     }
 
     [Fact]
-    public void A_trial_counts_as_interrupted_from_the_loss_of_its_devices_until_its_next_run()
+    public void A_trial_keeps_its_arrival_until_its_next_run()
     {
-        Assert.False(Running().WasInterrupted);
-        var queued = TrialLifecycle.Requeue(Running(), "the lease is over");
-        Assert.True(queued.WasInterrupted);
-        Assert.False(TrialLifecycle.ApplyOrder(queued, Order(run: 2)).WasInterrupted);
+        var arrival = DateTimeOffset.UnixEpoch;
+        var view = new TrialView(_lease, "", null, arrival.AddHours(1)) { ArrivedAt = arrival };
+        var running = TrialLifecycle
+            .Next(TrialLifecycle.ApplyOrder(new(), Order(run: 1)), view, QuorumTimeouts.Default)
+            .State;
+        var queued = TrialLifecycle.Requeue(running, "the lease is over");
+        Assert.Equal(arrival, queued.CreateRequest("t/0").ArrivedAt);
+        Assert.Null(TrialLifecycle.ApplyOrder(queued, Order(run: 2)).ArrivedAt);
     }
 
     [Fact]
@@ -365,5 +370,5 @@ public sealed class TrialLifecycleTests
         );
 
     private static TrialOrder Order(int run, params CheckpointEntry[] checkpoints) =>
-        new(run, "hash", new TrialSpec(), new Resources { Workers = 1 }, false, checkpoints);
+        new(run, "hash", new TrialSpec(), new Resources { Workers = WorkerCount.Exactly(1) }, false, checkpoints);
 }

@@ -58,7 +58,7 @@ public sealed class TrialTimesTests
         var reportedAt = _now + TimeSpan.FromMinutes(30);
         Pass(8 * 3600, Leased(2, QuorumPhase.Running), step: 70, reportedAt: reportedAt);
 
-        var lease = Seconds(DevicePoolGrain.RenewalTimeout);
+        var lease = Seconds(DevicePool.RenewalTimeout);
         Assert.Equal(100 + 1800, Seconds(_times.Training));
         Assert.Equal(lease, Seconds(_times.Blocked));
         Assert.Equal(2 * (100 + 1800 + lease), Seconds(_times.DeviceTime));

@@ -13,7 +13,7 @@ internal sealed class BaselineRun
     public static readonly BaselineRun Elastic = new(
         Specs
             .Tiny(steps: 400, every: 100)
-            .Replace("{workers: 2}", "{workers: 2, elastic: {min: 1, max: 3}}")
+            .Replace("{workers: 2}", "{workers: [1, 3]}")
             .Replace("report_every: 2", "report_every: 1")
     );
 

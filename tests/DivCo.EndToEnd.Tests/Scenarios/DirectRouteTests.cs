@@ -61,7 +61,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
     {
         await Serve("north", devices: 2);
         await Serve("south", devices: 1);
-        var trial = await Train("workers: 3, elastic: {min: 2, max: 3}, route: direct", $"exchange: {fault}");
+        var trial = await Train("workers: [2, 3], route: direct", $"exchange: {fault}");
         Assert.DoesNotContain("gRPC", trial.Remark, StringComparison.Ordinal);
         Assert.True(File.Exists(Path.Combine(_scenario.Folder, $"struck-{fault}")));
         Assert.InRange(Proofs, 3 + 2, int.MaxValue);

@@ -47,7 +47,7 @@ public sealed class EvaluationTests
         await scenario.Server("north", devices: 2);
         var spec = Specs
             .Translation(task, dataset, steps: 2)
-            .Replace(", elastic: {min: 1, max: 2} ", "")
+            .Replace("workers: [1, 2] ", "workers: 2")
             .Replace("batch_size: 4", "batch_size: 8");
         var two = await (await scenario.Submit(spec)).WaitForSuccess();
         var one = await (await scenario.Submit(spec.Replace("workers: 2", "workers: 1"))).WaitForSuccess();

@@ -20,7 +20,7 @@ public sealed class GpuHashTests
             count: 4,
             kill: "device=south/gpu-a4a4a4a4,update=9,phase=before_send"
         );
-        Assert.Equal(alone, await Train(scenario, "{workers: 8, elastic: {min: 4, max: 8}}"));
+        Assert.Equal(alone, await Train(scenario, "{workers: [4, 8]}"));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal([4, 5, 6, 7], TrainedGpus(scenario, south));
         Assert.Empty(scenario.GpuLog.Problems);
@@ -76,7 +76,7 @@ public sealed class GpuHashTests
             kill: "device=south/,update=5,phase=after_first_chunk",
             options: [.. secure, "--devices", "cuda:1"]
         );
-        var sweep = await scenario.Submit(spec.Replace("{workers: 1}", "{workers: 2, elastic: {min: 1, max: 2}}"));
+        var sweep = await scenario.Submit(spec.Replace("{workers: 1}", "{workers: [1, 2]}"));
         Assert.Equal(Hashes.From(alone), Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Empty(scenario.GpuLog.Problems);

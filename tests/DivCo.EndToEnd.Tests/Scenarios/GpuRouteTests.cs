@@ -90,7 +90,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
         SmallStep.InstallOnGpus(_scenario, gpus: 3);
         using var network = new Network();
         await Serve("north", "cuda:0,1", network.Node("north"), "--direct-route", "network");
-        await _scenario.Submit(new TrialText(Steps: 100_000).CreateSweep("workers: 2, elastic: {min: 2, max: 3}"));
+        await _scenario.Submit(new TrialText(Steps: 100_000).CreateSweep("workers: [2, 3]"));
         await Deadline.Until("the proofs on one machine", () => Proofs == 2, Deadline.Training);
 
         await Serve("south", "cuda:2", network.Node("south"), "--direct-route", "network");

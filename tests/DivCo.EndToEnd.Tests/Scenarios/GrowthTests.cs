@@ -14,10 +14,10 @@ public sealed class GrowthTests(ITestOutputHelper output)
         await using var scenario = new Scenario();
         scenario.Write("open.yaml", CreateSweep(hasStep: false, steps: 5_000).Replace("resources: {workers: 1}", ""));
         var run = scenario.Divco("run", "open.yaml", "--id", "open", "--devices", "cpu:2");
-        await run.WaitForLine("ms on 2 devices", Deadline.Training);
+        await run.WaitForLine("uses 2 devices", Deadline.Training);
         run.Send(Signal.Interrupt);
         await run.WaitForExit(Deadline.Training);
-        Assert.Mentions((await scenario.Run("why", "open/0")).Output, "ms on 1 device", "ms on 2 devices");
+        Assert.Mentions((await scenario.Run("why", "open/0")).Output, "uses 2 devices");
 
         var grown = await scenario.Run("get", "open", "-o", "json");
         var step = grown.Json.GetProperty("status").GetProperty("trials")[0].GetProperty("step").GetInt32();
@@ -33,37 +33,60 @@ public sealed class GrowthTests(ITestOutputHelper output)
     public async Task One_hash_after_growing_making_room_and_a_kill(bool hasStep)
     {
         await using var scenario = new Scenario();
-        if (hasStep)
-        {
-            TestPython.Require("torch");
-            SmallStep.Install(scenario, TestPython.Program);
-        }
-
-        string[] options = ["--allow-code", "--devices", "cpu:1"];
-        await scenario.Server("north", options: options);
-        var south = await scenario.Server("south", options: options);
-        var sweep = await scenario.Submit(CreateSweep(hasStep, Steps).Replace("{workers: 1}", "{grow: true}"));
+        var south = await StartTwoServers(scenario, hasStep);
+        var sweep = await scenario.Submit(CreateSweep(hasStep, Steps).Replace("{workers: 1}", "{workers: [1, 2]}"));
         await WaitForStepsOn(sweep, devices: 2);
 
         var other = await scenario.Submit(Specs.Tiny(steps: 2, workers: 1));
         await other.WaitForSuccess();
 
-        // A busy machine may have been slower with two workers. A new run forgets that.
-        await sweep.Stop();
-        await sweep.Resume();
         await WaitForStepsOn(sweep, devices: 2);
         await south.Kill();
         await WaitForStepsOn(sweep, devices: 1);
         var grown = await sweep.Stop();
         var why = (await scenario.Run("why", $"{sweep.Id}/0")).Output;
         output.WriteLine(why);
-        Assert.Mentions(why, "worker_joined", "worker_left", "worker_joined");
+        Assert.Mentions(why, "worker_left", "worker_joined");
 
         var alone = await scenario.Submit(CreateSweep(hasStep, grown.Status.Trials[0].Checkpoint.Step));
         Assert.Equal(Hashes.From(await alone.WaitForSuccess()), Hashes.From(grown));
     }
 
-    /// <summary>Null GPUs compute on the processor, so its cores decide whether more of them are faster.</summary>
+    /// <summary>An urgent trial takes the device, and the other server's trial ends. So the paused trial changes its server each time.</summary>
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task One_hash_after_five_pauses_and_moves(bool hasStep)
+    {
+        await using var scenario = new Scenario();
+        await StartTwoServers(scenario, hasStep);
+        var sweep = await scenario.Submit(CreateSweep(hasStep, Steps));
+        var device = await WaitForStepsOn(sweep, devices: 1);
+        var urgentSpec = CreateSweep(hasStep: false, Steps).Replace("{workers: 1}", "{priority: 1}");
+        var neighbour = await scenario.Submit(urgentSpec, "--id", "neighbour");
+        for (var move = 0; move < 5; move++)
+        {
+            var urgent = await scenario.Submit(urgentSpec, "--id", $"urgent{move}");
+            await WaitForStepsOn(urgent, devices: 1);
+            var paused = await sweep.WaitUntil("pause", now =>
+                now.Status.Trials is [{ State: State.Queued, Checkpoint: not null }]
+            );
+            Assert.InRange(paused.Status.Trials[0].Step, 1, paused.Status.Trials[0].Checkpoint.Step);
+            await neighbour.Stop();
+            neighbour = urgent;
+            var next = await WaitForStepsOn(sweep, devices: 1);
+            Assert.NotEqual(device, next);
+            device = next;
+        }
+
+        var moved = await sweep.Stop();
+        await neighbour.Stop();
+        output.WriteLine((await scenario.Run("why", $"{sweep.Id}/0")).Output);
+        var alone = await scenario.Submit(CreateSweep(hasStep, moved.Status.Trials[0].Checkpoint.Step));
+        Assert.Equal(Hashes.From(await alone.WaitForSuccess()), Hashes.From(moved));
+    }
+
     [Fact]
     [Trait("speed", "long")]
     public async Task The_quick_start_uses_four_GPUs_or_says_why_not()
@@ -82,7 +105,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
         // Several GPUs only pass their tests with values, and these take too long at the full width.
         scenario.Environment["NULLGPU_VALUES"] = "all";
         var run = scenario.Divco("run", "photos.yaml", "--id", "first", "--set", "model.width=4");
-        string[] outcomes = ["grew to 4 devices", "were slower"];
+        string[] outcomes = ["uses 4 devices", "no room for more workers"];
         await Deadline.Until(
             "a choice of devices",
             () => outcomes.Any(run.Output.Text.Contains),
@@ -96,10 +119,26 @@ public sealed class GrowthTests(ITestOutputHelper output)
     private static string CreateSweep(bool hasStep, int steps) =>
         hasStep ? SmallStep.CreateSweep(steps) : Specs.Tiny(steps, workers: 1, every: steps);
 
-    private static async Task WaitForStepsOn(SweepDriver sweep, int devices)
+    /// <returns>The second server.</returns>
+    private static async Task<Server> StartTwoServers(Scenario scenario, bool hasStep)
+    {
+        if (hasStep)
+        {
+            TestPython.Require("torch");
+            SmallStep.Install(scenario, TestPython.Program);
+        }
+
+        string[] options = ["--allow-code", "--devices", "cpu:1"];
+        await scenario.Server("north", options: options);
+        return await scenario.Server("south", options: options);
+    }
+
+    /// <returns>The trial's first device.</returns>
+    private static async Task<string> WaitForStepsOn(SweepDriver sweep, int devices)
     {
         var formed = await sweep.WaitUntil($"train on {devices} devices", Has);
         await sweep.WaitForStep(formed.Status.Trials[0].Step + 10);
+        return formed.Status.Trials[0].Devices[0];
 
         bool Has(Sweep now) => now.Status.Trials is [{ State: State.Running } trial] && trial.Devices.Count == devices;
     }

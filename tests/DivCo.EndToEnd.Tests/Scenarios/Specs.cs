@@ -42,7 +42,7 @@ internal static class Specs
               parameters:
                 lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
               limits: {max_trials: 1, max_concurrent: 1, max_failed: 2}
-              resources: {workers: 2, elastic: {min: 1, max: 2} }
+              resources: {workers: [1, 2] }
               trial:
                 task: {{task}}
                 objective: divco

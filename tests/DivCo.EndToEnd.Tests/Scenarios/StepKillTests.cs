@@ -52,7 +52,7 @@ public sealed class StepKillTests
         await east.Stop();
         var south = await Serve("south", gpu: 1, $"device=south/,update={FirstUpdate + 1},phase=after_first_chunk");
         var west = await Serve("west", gpu: 2, $"device=west/,update={FirstUpdate + 2},phase=after_commit");
-        Assert.Equal(alone, await Train("workers: 3, dataloader_workers: 2, elastic: {min: 1, max: 3}", kills: false));
+        Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 2", kills: false));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal(128 + (int)Signal.Kill, await west.Process.WaitForExit());
         await WaitForEndOfChildren(scenario);

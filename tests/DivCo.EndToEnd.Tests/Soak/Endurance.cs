@@ -19,7 +19,7 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
         new(
             Specs
                 .Tiny(steps: 120, every: 20)
-                .Replace("{workers: 2}", "{workers: 2, elastic: {min: 1, max: 2}}")
+                .Replace("{workers: 2}", "{workers: [1, 2]}")
                 .Replace("report_every: 2", "report_every: 1")
         );
 

@@ -29,7 +29,7 @@ internal sealed class SoakRun(
         new(
             Specs
                 .Tiny(steps: Steps, every: 250)
-                .Replace("{workers: 2}", "{workers: 2, elastic: {min: 1, max: 3}}")
+                .Replace("{workers: 2}", "{workers: [1, 3]}")
                 .Replace("report_every: 2", "report_every: 1")
         );
 

@@ -30,7 +30,7 @@ public sealed class SpeedAdviceTests
     public void Advice_fits_every_batch_size_and_the_most_workers_that_a_trial_may_get()
     {
         var spec = Sweep(batch: 48, workers: 1);
-        spec.Resources.Elastic = new Elastic { Min = 1, Max = 3 };
+        spec.Resources.Workers = WorkerCount.Between(1, 3);
         spec.Trial.Shards = new ShardsSpec { Data = 8 };
         Assert.Equal(3, SpeedAdvice.ShardsFor(SweepDefaults.Apply(spec), onGpus: true));
         spec.Trial.ClearBatchSize();
@@ -72,7 +72,7 @@ public sealed class SpeedAdviceTests
         new()
         {
             Name = "shards",
-            Resources = new Resources { Workers = workers },
+            Resources = new Resources { Workers = WorkerCount.Exactly(workers) },
             Trial = new TrialSpec
             {
                 BatchSize = batch,

@@ -56,7 +56,7 @@ public sealed class SweepDefaultsTests
                 complete.Method,
                 complete.Metric.Name,
                 complete.Metric.Goal,
-                complete.Resources.Workers
+                WorkerCount.FindLeast(complete.Resources)
             )
         );
         Assert.Equal(
@@ -96,25 +96,9 @@ public sealed class SweepDefaultsTests
         Assert.False(SweepDefaults.Apply(seeds).Trial.HasSeed);
     }
 
-    [Theory]
-    [InlineData("""{"workers": 2, "elastic": {}}""", 1, 2)]
-    [InlineData("""{"workers": 2, "elastic": {"max": 4}}""", 1, 4)]
-    [InlineData("""{"workers": 3, "elastic": {"min": 2}}""", 2, 3)]
-    public void An_elastic_trial_may_shrink_to_one_worker_and_grows_no_further_than_said(
-        string resources,
-        int min,
-        int max
-    )
-    {
-        var elastic = SweepDefaults
-            .Apply(Specs.Of($$"""{"name": "e", "resources": {{resources}}}"""))
-            .Resources.Elastic;
-        Assert.Equal((min, max), (elastic.Min, elastic.Max));
-    }
-
     [Fact]
-    public void A_trial_has_a_fixed_size_by_default() =>
-        Assert.Null(SweepDefaults.Apply(Specs.Valid()).Resources.Elastic);
+    public void Absent_workers_stay_absent_because_the_server_decides() =>
+        Assert.Null(SweepDefaults.Apply(new SweepSpec()).Resources.Workers);
 
     [Theory]
     [InlineData("loss_g", "minimize")]

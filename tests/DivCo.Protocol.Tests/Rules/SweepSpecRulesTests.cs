@@ -26,24 +26,12 @@ public sealed class SweepSpecRulesTests
     [InlineData("""{"limits": {"maxFailed": -1}}""", "limits.max_failed", "at least 0")]
     [InlineData("""{"resources": {"workers": 0}}""", "resources.workers", "at least 1")]
     [InlineData("""{"resources": {"workers": 3}}""", "resources.workers", "at most 2 workers")]
-    [InlineData(
-        """{"resources": {"elastic": {"min": 0}}}""",
-        "resources.elastic.min",
-        "least 1",
-        "resources.workers (1)"
-    )]
-    [InlineData("""{"resources": {"workers": 1, "elastic": {"min": 2}}}""", "resources.elastic.min", "2", "range")]
-    [InlineData(
-        """{"resources": {"workers": 2, "elastic": {"max": 1}}}""",
-        "resources.elastic.max",
-        "least",
-        "resources.workers (2)"
-    )]
-    [InlineData(
-        """{"resources": {"workers": 2, "elastic": {"max": 3}}}""",
-        "resources.elastic.max",
-        "at most 2 workers"
-    )]
+    [InlineData("""{"resources": {"workers": [0, 2]}}""", "resources.workers", "at least 1")]
+    [InlineData("""{"resources": {"workers": [2, 1]}}""", "resources.workers", "[fewest, most]")]
+    [InlineData("""{"resources": {"workers": [1, 2, 2]}}""", "resources.workers", "[fewest, most]")]
+    [InlineData("""{"resources": {"workers": 1.5}}""", "resources.workers", "whole")]
+    [InlineData("""{"resources": {"workers": "all"}}""", "resources.workers", "whole")]
+    [InlineData("""{"resources": {"workers": [1, 3]}}""", "resources.workers", "at most 2 workers")]
     [InlineData(
         """{"resources": {"activationMemory": "one"}}""",
         "resources.activation_memory",
@@ -326,7 +314,7 @@ public sealed class SweepSpecRulesTests
             SweepSpecRules.Check(
                 Specs.Of(
                     """
-                    {"name": "e", "resources": {"workers": 2, "elastic": {"min": 1, "max": 4}}, "trial": {"batchSize": 64, "shards": {"data": 4}}}
+                    {"name": "e", "resources": {"workers": [1, 4]}, "trial": {"batchSize": 64, "shards": {"data": 4}}}
                     """
                 )
             )

@@ -99,7 +99,7 @@ internal static class FakeSweep
             Metric = new() { Name = "diversity", Goal = "maximize" },
             Method = "random",
             Limits = new() { MaxTrials = trials },
-            Resources = new() { Workers = 2 },
+            Resources = new() { Workers = WorkerCount.Exactly(2) },
             Parameters =
             {
                 ["lambda_contra"] = new()

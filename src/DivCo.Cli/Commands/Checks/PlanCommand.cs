@@ -39,7 +39,7 @@ internal static class PlanCommand
             devices = DeviceAssignment.CountUsable(spec, machine.Count);
         }
 
-        var needed = spec.Resources.Workers * WorkerCount.FindMostThreads(spec);
+        var needed = WorkerCount.FindLeast(spec.Resources) * WorkerCount.FindMostThreads(spec);
         if (devices < needed)
         {
             throw new CommandException(

@@ -267,7 +267,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var rehearsal = Rehearse(trial, host, keepsChild: KeepsChild && SelectTrials(file).Count == 1);
             if (KeepsChild)
             {
-                var workers = Math.Min(resources.Elastic?.Min ?? resources.Workers, deviceCount);
+                var workers = Math.Min(WorkerCount.FindLeast(resources), deviceCount);
                 rehearsal.Memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(resources));
             }
 

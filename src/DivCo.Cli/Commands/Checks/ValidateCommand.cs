@@ -109,9 +109,9 @@ internal static class ValidateCommand
         }
 
         var most = DeviceAssignment.CountMostWorkers(complete);
-        var growth = most > complete.Resources.Workers ? $", and up to {most} if devices are free" : "";
+        var growth = most > WorkerCount.FindLeast(complete.Resources) ? $", and up to {most} if devices are free" : "";
         terminal.Out.WriteLine(
-            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(complete.Resources.Workers, "worker")} each{growth}"
+            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(WorkerCount.FindLeast(complete.Resources), "worker")} each{growth}"
         );
         return ExitCode.Ok;
     }

@@ -237,7 +237,7 @@ internal static class AnyStep
     /// <summary>Estimates the time for one device from the trial's last measured speed. Empty if it has none.</summary>
     private static string DescribeTime(OfflineTrial trial, TrialSpec spec, int steps)
     {
-        var workers = Math.Max(trial.Trial.Devices.Count, trial.Sweep.Spec.Resources?.Workers ?? 1);
+        var workers = Math.Max(trial.Trial.Devices.Count, WorkerCount.FindLeast(trial.Sweep.Spec.Resources));
         var seconds = (double)steps * spec.BatchSize * workers / (trial.Trial.Metric(MetricNames.SamplesPerS) ?? 0);
         return seconds is >= 0 and < 1e8
             ? $", about {Display.Format(TimeSpan.FromSeconds(Math.Ceiling(seconds)))} at the speed of one of its devices"

@@ -75,7 +75,7 @@ internal sealed class SweepAdmission(
         var devices = (await grains.GetGrain<IDevicePoolGrain>(0).List()).Select(use => use.Device).ToList();
         if (
             devices.TrueForAll(device => device.WithoutLibtorch is not null)
-            && DeviceLeases.ExplainWithoutLibtorch(devices) is { } reason
+            && DeviceFit.ExplainWithoutLibtorch(devices) is { } reason
         )
         {
             throw ApiErrors.Refused($"a trial without trial.step needs libtorch, but {reason}");

@@ -51,6 +51,7 @@ internal static class QuorumFormation
         var previous = state.Source; // the state from which the previous quorum started
         var (trusted, evidence) = QuorumAgreement.FindTrusted(halted);
         var eligible = halted.Where(worker => !worker.Report.Leaving).Select(worker => worker.Device).ToList();
+        eligible.RemoveAll(device => view.Surplus.Contains(device.Id));
         var source = ChooseSource(trusted, eligible, view.Durable);
 
         // 4. Find out which workers can take part. If all of them are shutting down, they form one last quorum to save their state in a checkpoint.

@@ -58,7 +58,7 @@ internal static class QuorumLifecycle
                         is not (null or QuorumMemberPhase.Halting or QuorumMemberPhase.Halted)
                 ) => Begin(QuorumCause.Lost, state, view, state.Reason, state.LeftOut),
             QuorumPhase.Halting => QuorumFormation.Next(state, view, wanted, timeouts),
-            QuorumPhase.Syncing when IsTooLarge(state, wanted) => Shrink(state, view, wanted),
+            QuorumPhase.Syncing when IsTooLarge(state, wanted) => Shrink(state, view),
             QuorumPhase.Syncing => Sync(state, view, timeouts),
             QuorumPhase.Running => Run(state, view, wanted, timeouts),
             _ => new QuorumDecision(state, [], FindLost(view), state.Reason),
@@ -214,6 +214,7 @@ internal static class QuorumLifecycle
             .Where(device => state.Members.All(member => member.Id != device.Id))
             .ToList();
         var joining = others
+            .Where(device => !view.Surplus.Contains(device.Id))
             .Where(device =>
                 view.FindReport(device) is { Report.Leaving: false } seen && view.Now - seen.At <= timeouts.Silence
             )
@@ -224,9 +225,9 @@ internal static class QuorumLifecycle
             return Begin(QuorumCause.Leave, state, view, $"{QuorumFormation.ListIds(leaving)} leaves");
         }
 
-        if (IsTooLarge(state, wanted))
+        if (IsTooLarge(state, wanted) || state.Members.Any(member => view.Surplus.Contains(member.Id)))
         {
-            return Shrink(state, view, wanted);
+            return Shrink(state, view);
         }
 
         var canJoin =
@@ -235,7 +236,7 @@ internal static class QuorumLifecycle
         if (
             canJoin
             && state.Members.Count < wanted.Max
-            && view.Now - state.Since >= joining.Min(device => GetJoinDelay(state, device, wanted, timeouts))
+            && view.Now - state.Since >= joining.Min(device => GetJoinDelay(state, device, timeouts))
         )
         {
             return Begin(QuorumCause.Join, state, view, $"{QuorumFormation.ListIds(joining)} joins");
@@ -251,7 +252,9 @@ internal static class QuorumLifecycle
         }
 
         var idle = others.Where(device =>
-            state.Members.Count >= wanted.Max || view.FindReport(device)?.Report.Leaving == true
+            state.Members.Count >= wanted.Max
+            || view.Surplus.Contains(device.Id)
+            || view.FindReport(device)?.Report.Leaving == true
         );
         var obstacle = reports
             .Select(report => report?.Obstacle)
@@ -270,23 +273,17 @@ internal static class QuorumLifecycle
         };
     }
 
-    private static bool IsTooLarge(QuorumState state, QuorumSize wanted) =>
-        wanted.Grows && state.Members.Count > wanted.Max;
+    private static bool IsTooLarge(QuorumState state, QuorumSize wanted) => state.Members.Count > wanted.Max;
 
     /// <summary>Forms a smaller quorum. The other devices are only given back once it trains, because one of them may have the newest state.</summary>
-    private static QuorumDecision Shrink(QuorumState state, QuorumView view, QuorumSize wanted) =>
-        Begin(QuorumCause.Leave, state, view, $"keeps {wanted.Max} of its {state.Members.Count} devices");
+    private static QuorumDecision Shrink(QuorumState state, QuorumView view) =>
+        Begin(QuorumCause.Leave, state, view, $"gives back some of its {state.Members.Count} devices");
 
     /// <summary>Returns how long a quorum trains before it halts for a new worker. One that can't join must not keep stopping the others.</summary>
-    private static TimeSpan GetJoinDelay(QuorumState state, Device device, QuorumSize wanted, QuorumTimeouts timeouts)
+    private static TimeSpan GetJoinDelay(QuorumState state, Device device, QuorumTimeouts timeouts)
     {
         const int MaxDoublings = 10;
         var failures = state.FailedJoins.Count(failed => failed == device);
-        if (wanted.Grows && failures == 0)
-        {
-            return TimeSpan.Zero;
-        }
-
         return timeouts.Settle * (1 << Math.Clamp(failures - 1, 0, MaxDoublings));
     }
 

@@ -46,8 +46,8 @@ public sealed record QuorumReport(
     /// <summary>True until the worker has tried to create its networks. If it joined earlier, the others would wait for that.</summary>
     public bool IsPreloading { get; init; }
 
-    /// <summary>Null unless the worker is rank 0 of a trial that may grow, and has timed enough steps.</summary>
-    public WorkerPace? Pace { get; init; }
+    /// <summary>The number of further workers for which the machine has main memory. Null unless the worker trains as rank 0 of a trial that may grow.</summary>
+    public int? Room { get; init; }
 
     /// <summary>Null until the worker has created a Python step, or has found that it lacks something.</summary>
     public WorkerFitness? Fitness { get; init; }
@@ -55,7 +55,7 @@ public sealed record QuorumReport(
     /// <summary>True if the worker refuses to train, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
-    /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates and the pace, which change all the time.</summary>
+    /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates and the room, which change all the time.</summary>
     public bool IsNews(QuorumReport? before) =>
-        this != (before is null ? null : before with { Updates = Updates, Pace = Pace });
+        this != (before is null ? null : before with { Updates = Updates, Room = Room });
 }

@@ -1,8 +1,4 @@
 namespace DivCo.Cluster.Trials;
 
 /// <summary>The minimum and maximum number of devices that a trial may train on. They're equal if the number is fixed.</summary>
-internal readonly record struct QuorumSize(int Min, int Max)
-{
-    /// <summary>True if <see cref="TrialGrowth"/> chooses the maximum. The quorum then follows it at once, in both directions.</summary>
-    public bool Grows { get; init; }
-}
+internal readonly record struct QuorumSize(int Min, int Max);

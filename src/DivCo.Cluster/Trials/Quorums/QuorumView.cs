@@ -20,6 +20,9 @@ internal sealed record QuorumView(
     /// <summary>Ids of those <see cref="Lost"/> devices whose server is unfit for the trial.</summary>
     public IReadOnlyList<string> Avoided { get; init; } = [];
 
+    /// <inheritdoc cref="Assignment.Surplus"/>
+    public IReadOnlyList<string> Surplus { get; init; } = [];
+
     public List<Device> GetPresentDevices() =>
         [.. Leased.Where(device => !Lost.Contains(device.Id)).OrderBy(device => device.Id, StringComparer.Ordinal)];
 

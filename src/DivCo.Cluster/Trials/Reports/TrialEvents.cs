@@ -22,7 +22,7 @@ internal static class TrialEvents
             Add("remark", step, remark);
         }
 
-        if (after.Growth.Reason != before.Growth.Reason && after.Growth.Describe() is { } choice)
+        if (after.Growth.Reason != before.Growth.Reason && after.Growth.Reason is { } choice)
         {
             Add("devices", step, choice);
         }
@@ -46,6 +46,11 @@ internal static class TrialEvents
             var loss = isChosen ? "worker_left" : "worker_lost";
             var change = workers > last ? "worker_joined" : loss;
             Add(last == 0 ? "started" : change, step, after.Quorum.Reason, workers);
+        }
+
+        if (before.PauseReason is not null && after.Phase == TrialPhase.Queued)
+        {
+            Add(Stopped, step, after.Reason);
         }
 
         if (after.Phase.HasEnded() && !before.Phase.HasEnded())

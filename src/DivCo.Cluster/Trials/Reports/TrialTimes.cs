@@ -75,7 +75,7 @@ public sealed record TrialTimes
 
         // The pool ends a lease that isn't renewed. So if all servers were down, count device time only until the lease expired.
         var lastActivity = reportedAt > Until ? reportedAt.Value : Until;
-        var expiry = DevicePoolGrain.RenewalTimeout;
+        var expiry = DevicePool.RenewalTimeout;
         if (now > lastActivity + expiry)
         {
             var active = Count(state, obstacle, step, reportedAt, lastActivity);
@@ -84,7 +84,7 @@ public sealed record TrialTimes
                 Until = now,
                 Blocked = active.Blocked + expiry,
                 Queued = active.Queued + (now - lastActivity - expiry),
-                DeviceTime = active.DeviceTime + (expiry * lease.Devices.Count * lease.Threads),
+                DeviceTime = active.DeviceTime + (expiry * lease.Devices.Count * lease.Request.Threads),
             };
         }
 
@@ -92,7 +92,7 @@ public sealed record TrialTimes
         var next = this with
         {
             Until = now,
-            DeviceTime = DeviceTime + (leased * lease.Devices.Count * lease.Threads),
+            DeviceTime = DeviceTime + (leased * lease.Devices.Count * lease.Request.Threads),
             IsStalled = obstacle?.StalledFor is not null,
         };
         if (obstacle?.StalledFor is { } unnoticed && !IsStalled)

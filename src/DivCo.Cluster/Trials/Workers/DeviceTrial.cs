@@ -44,12 +44,9 @@ internal abstract class DeviceTrial<TReplica>(
     private volatile bool _isPreloading = true;
 
     /// <summary>Null while the worker doesn't train.</summary>
-    private volatile StepTimer? _timer;
+    private volatile StepFlag? _stepFlag;
 
-    /// <inheritdoc cref="WorkerPace.Preparation"/>
-    private TimeSpan _preparation;
-
-    /// <inheritdoc cref="WorkerPace.Room"/>
+    /// <inheritdoc cref="QuorumReport.Room"/>
     private volatile int _room;
 
     /// <summary>Timestamp of the last measurement of the room. Null if this quorum has none.</summary>
@@ -57,12 +54,9 @@ internal abstract class DeviceTrial<TReplica>(
 
     public override bool IsPreloading => _isPreloading;
 
-    public override bool IsInStep => _timer?.IsInStep == true;
+    public override bool IsInStep => _stepFlag?.IsInStep == true;
 
-    public override WorkerPace? Pace =>
-        _roomMeasuredAt is not null && _timer?.Read() is { } times
-            ? new(times.Step, times.Measured, _preparation, _room)
-            : null;
+    public override int? Room => _roomMeasuredAt is null ? null : _room;
 
     public override string? Warning =>
         FindWarnings().ToList() is [_, ..] warnings ? string.Join("; it ", warnings) : null;
@@ -200,7 +194,7 @@ internal abstract class DeviceTrial<TReplica>(
             MeasureRoom(); // the first report may be far away
         }
 
-        _timer = run.Timer;
+        _stepFlag = run.StepFlag;
         try
         {
             var outcome = TrainingLoop.Run(run, abort);
@@ -222,7 +216,7 @@ internal abstract class DeviceTrial<TReplica>(
         }
         finally
         {
-            _timer = null;
+            _stepFlag = null;
         }
     }
 
@@ -392,7 +386,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     private void MeasureRoom()
     {
-        if (!Resources.Grow || (_roomMeasuredAt is { } last && Time.GetElapsedTime(last) < _roomPeriod))
+        if (!WorkerCount.IsRange(Resources) || (_roomMeasuredAt is { } last && Time.GetElapsedTime(last) < _roomPeriod))
         {
             return;
         }
@@ -435,7 +429,7 @@ internal abstract class DeviceTrial<TReplica>(
     private DeviceExit Load(TReplica replica, QuorumSource source, uint epoch)
     {
         var here = Assignment!.Members.Count(member => member.Silo == options.Name);
-        CheckMemory(replica.Config, Ticket.Resources.Elastic is null ? here : 1);
+        CheckMemory(replica.Config, here);
 
         if (source.Checkpoint is null && Ticket.Trial.HasOrigin)
         {
@@ -523,10 +517,8 @@ internal abstract class DeviceTrial<TReplica>(
                 var config = TrainingConfig.Parse(trial, value => options.LocateUpload(sweep, value));
                 CheckMemory(config, workers: 1);
                 var dataset = _images.Open(trial, config, cancel);
-                var start = Time.GetTimestamp();
                 CheckModules(config, dataset, cancel);
                 Replica = CreateReplica(config, dataset, cancel);
-                _preparation = Time.GetElapsedTime(start);
             }
 
             return Replica;

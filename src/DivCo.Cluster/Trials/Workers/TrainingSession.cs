@@ -144,7 +144,7 @@ internal sealed class TrainingSession : IDisposable
                 Reading = _trial.Reading,
                 Fitness = _trial.Fitness,
                 IsPreloading = _trial.IsPreloading,
-                Pace = _trial.Pace,
+                Room = _trial.Room,
             };
         }
     }

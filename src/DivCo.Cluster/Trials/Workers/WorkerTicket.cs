@@ -59,5 +59,5 @@ public sealed record WorkerTicket(
     /// </summary>
     /// <param name="silence">Time since the present trial last contacted the device.</param>
     internal static bool MustYield(long presentToken, long askingToken, TimeSpan silence) =>
-        askingToken > presentToken || silence > DevicePoolGrain.RenewalTimeout;
+        askingToken > presentToken || silence > DevicePool.RenewalTimeout;
 }

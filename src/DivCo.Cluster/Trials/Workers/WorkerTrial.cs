@@ -59,10 +59,10 @@ internal abstract class WorkerTrial(
     /// <inheritdoc cref="QuorumReport.IsPreloading"/>
     public virtual bool IsPreloading => false;
 
-    /// <inheritdoc cref="QuorumReport.Pace"/>
-    public virtual WorkerPace? Pace => null;
+    /// <inheritdoc cref="QuorumReport.Room"/>
+    public virtual int? Room => null;
 
-    /// <inheritdoc cref="StepTimer.IsInStep"/>
+    /// <inheritdoc cref="StepFlag.IsInStep"/>
     public virtual bool IsInStep => false;
 
     /// <summary>Null if the trial computes in this process.</summary>

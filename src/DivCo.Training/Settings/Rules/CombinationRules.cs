@@ -174,10 +174,7 @@ internal static class CombinationRules
         long data = space.Corners.Min(trial => Math.Max(1, trial.Shards.Data));
         var negatives = space.Corners.Min(trial => Math.Max(1, trial.Shards.Negatives));
         var shards = data * negatives;
-        var elastic = spec.Resources.Elastic is { } range && range.Max > spec.Resources.Workers;
-        var (field, workers) = elastic
-            ? ("resources.elastic.max", spec.Resources.Elastic.Max)
-            : ("resources.workers", spec.Resources.Workers);
+        var workers = WorkerCount.FindAsked(spec.Resources);
         if (workers <= shards)
         {
             return null;
@@ -187,7 +184,7 @@ internal static class CombinationRules
         var setting = WorkerCount.SuggestShards(spec, [.. Enumerable.Range(least, SweepLimits.MaxWorkers - least + 1)]);
         var factors = negatives > 1 ? $" (shards.data {data} x shards.negatives {negatives})" : "";
         return new(
-            field,
+            "resources.workers",
             $"{workers} workers share only {CountText.Format(shards, "shard")} of the batch{factors}; "
                 + $"set {setting}, which changes the weights, or use at most {CountText.Format(shards, "worker")}"
         );

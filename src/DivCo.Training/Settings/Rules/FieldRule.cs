@@ -39,6 +39,24 @@ public abstract record FieldRule
         public override bool Allows(Value value) => ImageSize.Of(value).Longer is > 0 and var side && side <= Max;
     }
 
+    public sealed record CountOrRange(int Max) : FieldRule
+    {
+        public override string Allowed => $"a whole number or [fewest, most], each at least 1 and at most {Max}";
+
+        /// <summary>Returns both ends. Null unless they are positive whole numbers in order.</summary>
+        public static (int Min, int Max)? Read(Value? value)
+        {
+            var (min, max) = value?.ListValue?.Values is [var first, var last]
+                ? (first.NumberValue, last.NumberValue)
+                : (value?.NumberValue ?? 0, value?.NumberValue ?? 0);
+            return double.IsInteger(min) && double.IsInteger(max) && min >= 1 && min <= max
+                ? ((int)min, (int)max)
+                : null;
+        }
+
+        public override bool Allows(Value value) => Read(value)?.Max <= Max;
+    }
+
     public sealed record List(string Allowed, Func<IList<Value>, bool> AllowsItems) : FieldRule
     {
         public override string Allowed { get; } = Allowed;

@@ -33,13 +33,9 @@ internal static class SearchRules
         (field.Path, SweepFields.Paths.Get(spec, field.Path)) switch
         {
             ("limits.max_trials", _) when Grid(spec) is { } tooLarge => tooLarge,
-            ("resources.elastic.min", int min) when min < 1 || min > spec.Resources.Workers => new(
+            (_, Value value) when !field.Rule.Allows(value) => new(
                 field.Path,
-                $"{min} is out of range; must be at least 1 and at most resources.workers ({spec.Resources.Workers})"
-            ),
-            ("resources.elastic.max", int max) when max < spec.Resources.Workers || max > SweepLimits.MaxWorkers => new(
-                field.Path,
-                $"{max} is out of range; must be at least resources.workers ({spec.Resources.Workers}) and at most {SweepLimits.MaxWorkers}"
+                $"{ArgumentValue.Show(value)} is not allowed; must be {field.Rule.Allowed}"
             ),
             (_, string text) when field.Rule is FieldRule.Text && !field.Rule.Allows(Value.ForString(text)) => new(
                 field.Path,

@@ -31,7 +31,7 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
         var shards = TrainingWay.Of(complete).AdviseShards(complete, onGpus);
 
         // Fewer shards would take devices from a trial that may grow.
-        var least = complete.Resources.Grow ? Math.Min(devices, complete.Trial.Shards?.Data ?? 1) : 1;
+        var least = WorkerCount.IsOpen(complete.Resources) ? Math.Min(devices, complete.Trial.Shards?.Data ?? 1) : 1;
         if (shards is { } better && better != complete.Trial.Shards!.Data && better >= least)
         {
             advice.Add(
@@ -60,8 +60,8 @@ public sealed record SpeedAdvice(string Field, object Value, string Reason)
             return null;
         }
 
-        var workers = Math.Max(1, complete.Resources.Workers);
-        var most = Math.Max(workers, complete.Resources.Elastic?.Max ?? 0);
+        var workers = WorkerCount.FindLeast(complete.Resources);
+        var most = WorkerCount.FindAsked(complete.Resources);
         var start = onGpus ? StartOnGpu : StartOnCpu;
         var negatives = space.Integers("shards.negatives").Where(count => count >= 1).DefaultIfEmpty(1).Min();
         var best = Enumerable

@@ -139,42 +139,12 @@ public static class SweepFields
         },
         new(
             "resources.workers",
-            new FieldRule.Range(1, SweepLimits.MaxWorkers),
-            "Devices that train one trial together; with grow, it may get more. The weights don't depend on the number."
+            new FieldRule.CountOrRange(SweepLimits.MaxWorkers),
+            "Devices that train one trial together. With a range such as [1, 4], it also takes those that no waiting trial can use, and continues if it loses them. The weights don't depend on the number."
         )
         {
-            Default = 1,
-            OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "world_size"],
-        },
-        new(
-            "resources.grow",
-            new FieldRule.Truth(),
-            "Let trials take free devices while that makes their steps faster, and give them back to trials that wait. The weights stay the same."
-        )
-        {
-            Default = new("true in divco run, unless you set workers or elastic; false on a cluster"),
-        },
-        new(
-            "resources.elastic.min",
-            new FieldRule.Range(1, SweepLimits.MaxWorkers),
-            "Fewest devices that a trial continues with if others are lost."
-        )
-        {
-            Default = new("1 with elastic: {...}, else none: a trial needs resources.workers devices")
-            {
-                OfSweep = spec => spec.Resources.Elastic is null ? null : 1,
-            },
-        },
-        new(
-            "resources.elastic.max",
-            new FieldRule.Range(1, SweepLimits.MaxWorkers),
-            "Most devices that a trial uses if more are free."
-        )
-        {
-            Default = new("resources.workers with elastic: {...}, else none")
-            {
-                OfSweep = spec => spec.Resources.Elastic is null ? null : spec.Resources.Workers,
-            },
+            Default = new("from 1 to all devices in divco run; 1 on a cluster"),
+            OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "world_size", "elastic"],
         },
         new(
             "resources.activation_memory",
@@ -212,7 +182,7 @@ public static class SweepFields
         new(
             "resources.priority",
             new FieldRule.Range(-SweepLimits.MaxPriority, SweepLimits.MaxPriority),
-            "Trials with a higher priority get free devices first, also before those of other sweeps. Running trials aren't interrupted."
+            "Trials with a higher priority get devices first. Others pause for them, and lose no step."
         )
         {
             Default = new("0"),

@@ -1,15 +1,32 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Training.Settings;
 
 /// <summary>The numbers of workers that can share a trial's steps.</summary>
 public static class WorkerCount
 {
-    /// <summary>Returns true if a user has left the number of workers open, so that <c>divco run</c> lets the trials grow.</summary>
-    /// <param name="given">A spec without its defaults.</param>
-    public static bool IsOpen(SweepSpec given) =>
-        given.Resources is null or { HasWorkers: false, Elastic: null, HasGrow: false };
+    /// <summary>Returns a value for <c>resources.workers</c>.</summary>
+    public static Value Exactly(int workers) => Value.ForNumber(workers);
+
+    /// <inheritdoc cref="Exactly"/>
+    public static Value Between(int min, int max) => Value.ForList(Exactly(min), Exactly(max));
+
+    /// <summary>Returns the resources as <c>divco run</c> reads them: without <c>workers</c>, only its shards limit a trial.</summary>
+    public static Resources OpenIfAbsent(Resources resources) =>
+        resources.Workers is null ? new(resources) { Workers = Between(1, SweepLimits.MaxWorkers) } : resources;
+
+    /// <summary>Returns true for a range without a maximum of its own.</summary>
+    public static bool IsOpen(Resources resources) => Read(resources) is (1, SweepLimits.MaxWorkers);
+
+    public static bool IsRange(Resources resources) => Read(resources) is var (min, max) && min < max;
+
+    /// <summary>Returns the fewest workers that a trial trains on.</summary>
+    public static int FindLeast(Resources? resources) => Read(resources).Min;
+
+    /// <summary>Returns the most workers that the user has asked for. A trial needs a shard for each.</summary>
+    public static int FindAsked(Resources resources) => IsOpen(resources) ? 1 : Read(resources).Max;
 
     public static int CountShards(TrialSpec trial) =>
         Math.Max(1, trial.Shards?.Data ?? 1) * Math.Max(1, trial.Shards?.Negatives ?? 1);
@@ -22,26 +39,20 @@ public static class WorkerCount
 
     /// <summary>Returns the most workers that a trial may get.</summary>
     public static int FindMost(Resources resources, TrialSpec trial) =>
-        resources.Elastic?.Max ?? (resources.Grow ? CountShards(trial) : resources.Workers);
+        IsOpen(resources) ? CountShards(trial) : Read(resources).Max;
 
     /// <summary>Returns the trial of a sweep that has the most shards.</summary>
     /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static TrialSpec FindWidest(SweepSpec complete) => new FieldValues(complete).Corners.MaxBy(CountShards)!;
 
     /// <summary>Returns the fewest workers that are as fast as so many. A step waits for the worker with the most shards, so 4 shards gain nothing from a third.</summary>
-    public static int RoundDown(int workers, TrialSpec trial)
+    public static int RoundDown(int workers, TrialSpec trial) => RoundDown(workers, CountShards(trial));
+
+    /// <inheritdoc cref="RoundDown(int, TrialSpec)"/>
+    public static int RoundDown(int workers, int shards)
     {
-        var shards = CountShards(trial);
         var each = (shards + workers - 1) / workers;
         return (shards + each - 1) / each;
-    }
-
-    /// <summary>Returns why a trial's shards leave devices idle, and the setting that lifts the limit.</summary>
-    public static string ExplainLimit(TrialSpec trial)
-    {
-        var fields =
-            trial.Shards?.Data < trial.BatchSize ? "trial.shards.data" : "trial.batch_size and trial.shards.data";
-        return $"a step has only {CountText.Format(CountShards(trial), "shard")} to share; to use more devices, raise {fields}, which changes the weights";
     }
 
     /// <summary>Returns the setting with which each trial of a sweep can use up to so many workers. Null if it has enough shards.</summary>
@@ -84,4 +95,8 @@ public static class WorkerCount
         var allowed = Enumerable.Range(1, PythonStepFields.MaxAccumulation).Where(parts => rows % parts == 0).ToList();
         return allowed.FirstOrDefault(parts => rows / parts <= mostRows, allowed[^1]);
     }
+
+    /// <summary>Reads an absent value as one worker. So it does with an invalid one, which <see cref="SearchRules"/> reports.</summary>
+    private static (int Min, int Max) Read(Resources? resources) =>
+        FieldRule.CountOrRange.Read(resources?.Workers) ?? (1, 1);
 }

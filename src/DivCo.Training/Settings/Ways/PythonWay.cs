@@ -44,7 +44,7 @@ internal sealed class PythonWay : TrainingWay
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form)
     {
         const string Guide = "see docs/memory.md for the memory of weights, optimizers and single rows";
-        var least = Math.Max(resources.Workers, resources.Elastic?.Max ?? 1);
+        var least = WorkerCount.FindAsked(resources);
         var shards = Enumerable
             .Range(1, Math.Max(least, workers))
             .LastOrDefault(count => count >= least && trial.BatchSize % count == 0, WorkerCount.CountShards(trial));

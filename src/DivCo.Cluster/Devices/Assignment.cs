@@ -1,0 +1,26 @@
+namespace DivCo.Cluster.Devices;
+
+/// <summary>The decision of the <see cref="Scheduler"/> about one trial.</summary>
+internal sealed record Assignment(DeviceRequest Request)
+{
+    /// <summary>The trial's place in the queue of all running and waiting trials, from 1. It's 0 if free devices wouldn't help the trial.</summary>
+    public int Place { get; init; }
+
+    /// <summary>The leased devices that the trial can still use, as their silos announce them now.</summary>
+    public IReadOnlyList<Device> Held { get; init; } = [];
+
+    /// <summary>The devices of each new worker. No other trial holds them any more.</summary>
+    public IReadOnlyList<Device[]> Added { get; init; } = [];
+
+    /// <summary>Ids of the devices that the trial gives back, while it trains on with the others.</summary>
+    public IReadOnlyList<string> Surplus { get; init; } = [];
+
+    /// <summary>A trial that gets some of the surplus. Null if there is none.</summary>
+    public string? SurplusTaker { get; init; }
+
+    /// <summary>The reason why the trial must save a checkpoint and give back all its devices. Null if it needn't.</summary>
+    public string? PauseReason { get; init; }
+
+    /// <summary>Null if the trial has its fewest workers.</summary>
+    public DeviceWait? Wait { get; init; }
+}

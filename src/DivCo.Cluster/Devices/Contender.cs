@@ -1,0 +1,183 @@
+namespace DivCo.Cluster.Devices;
+
+/// <summary>A trial during one call of <see cref="Scheduler.Assign"/>: the seats that it holds, and those that it has got so far.</summary>
+internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap map, DateTimeOffset now)
+{
+    // A trial trains for a multiple of the time that its start took, before it...
+    private const int StartsToBreakEven = 1; // grows, or pauses for a higher priority
+    private const int StartsToPayOff = 10; // moves, or pauses for its own priority
+    private const int StartsInTurn = 50; // pauses for an owner who has as many devices
+
+    private static readonly TimeSpan _shortestTurn = TimeSpan.FromMinutes(10);
+
+    public DeviceRequest Request => request;
+
+    public DeviceFit Fit => field ??= map.GetFit(lease is null ? request : request.On(lease));
+
+    public bool HasLease => lease is not null;
+
+    /// <summary>The seats of the lease that the trial can still use, oldest first.</summary>
+    public List<Seat> Held { get; } = [];
+
+    /// <summary>The seats that the trial should have.</summary>
+    public List<Seat> Seats { get; } = [];
+
+    /// <summary>The number of devices that the owner's trials further ahead need.</summary>
+    public int OwnerShare { get; set; }
+
+    /// <inheritdoc cref="Assignment.Place"/>
+    public int Place { get; set; }
+
+    /// <inheritdoc cref="Assignment.Wait"/>
+    public DeviceWait? Wait { get; set; }
+
+    /// <inheritdoc cref="Assignment.PauseReason"/>
+    public string? PauseReason { get; private set; }
+
+    /// <summary>A trial arrives again when it has had its turn, so owners alternate on devices that they can't divide.</summary>
+    public DateTimeOffset? LastArrival =>
+        HasHadItsTurn ? DateTimeOffset.MaxValue : request.PausedAt ?? request.ArrivedAt;
+
+    public bool HasHadItsTurn => now >= lease?.FindPayoff(StartsInTurn) && now - lease.Since >= _shortestTurn;
+
+    public bool MayGrow => lease is null || PauseReason is not null || now >= lease.FindPayoff(StartsToBreakEven);
+
+    public bool MayMove =>
+        now >= lease?.FindPayoff(StartsToPayOff)
+        && request is { HasUndeclaredState: false, MustRunAlone: false }
+        && Seats.Count == request.Max
+        && Seats.SequenceEqual(Held);
+
+    public bool IsSpread => Seats.Exists(seat => seat.Server != Seats[0].Server);
+
+    public bool IsOn(ServerSlots? server) => Seats.Count > 0 && Seats.Exists(seat => seat.Server == server);
+
+    /// <summary>Returns the cost of taking one of this trial's devices for a trial with a priority.</summary>
+    public Cost GetCost(Slot slot, int priority)
+    {
+        if (PauseReason is not null || !slot.IsNeeded)
+        {
+            return new(Price.Spare, -Place);
+        }
+
+        // With too few devices, it doesn't train anyway. Two such trials must not wait for each other.
+        if (Held.Count < request.Min)
+        {
+            return new(Price.Pause, -Place);
+        }
+
+        var isOutranked = priority > request.Priority;
+        if (request.HasUndeclaredState && !isOutranked)
+        {
+            return new(Price.UndeclaredState, lease!.First);
+        }
+
+        var payoff = lease!.FindPayoff(isOutranked ? StartsToBreakEven : StartsToPayOff);
+        return now >= payoff ? new(Price.Pause, -Place) : new(Price.RecentStart, payoff.UtcTicks);
+    }
+
+    /// <summary>Keeps held seats that nobody has taken, until the trial has so many. Returns the number that it still lacks.</summary>
+    public int KeepUpTo(int workers)
+    {
+        foreach (var seat in Held)
+        {
+            var isOwn = Array.TrueForAll(seat.Slots, slot => slot.Taker is null || slot.Taker == this);
+            if (PauseReason is null && Seats.Count < workers && isOwn && !Seats.Contains(seat))
+            {
+                Occupy(seat);
+            }
+        }
+
+        return workers - Seats.Count;
+    }
+
+    /// <summary>Takes seats, and pauses the trials that can't do without them.</summary>
+    public void Take(Offer offer)
+    {
+        foreach (var slot in offer.Seats.SelectMany(ListBlocked))
+        {
+            if (slot is { Holder: { } holder, IsNeeded: true })
+            {
+                holder.Pause($"{request.TrialId} {ExplainPlaceBefore(holder)}");
+            }
+
+            if (slot.Holder is not null && Seats.Count < request.Min)
+            {
+                Wait ??= new($"waiting for {slot.Holder.Request.TrialId} to hand over {slot.Device.Id}");
+            }
+        }
+
+        offer.Seats.ForEach(Occupy);
+    }
+
+    /// <summary>Keeps later trials from starting on these seats. Their holders train on.</summary>
+    public void Reserve(Offer offer)
+    {
+        var slots = offer.Seats.SelectMany(ListBlocked).ToList();
+        slots.ForEach(slot => slot.Reserve());
+        var last = slots.MaxBy(slot => slot.GetCost(request.Priority))!.Holder!;
+        Wait = DeviceWait.ForHolder(last.Request.TrialId, offer.Price);
+    }
+
+    public void Move(Offer home, string reason)
+    {
+        Pause(reason);
+        Seats.Clear();
+        home.Seats.ForEach(Occupy);
+    }
+
+    public void Pause(string reason)
+    {
+        PauseReason ??= reason;
+        Held.ForEach(seat => seat.Server.ForgetOffers());
+    }
+
+    /// <summary>Returns why this trial gets devices before another one. The text follows this trial's id.</summary>
+    public string ExplainPlaceBefore(Contender other) =>
+        other switch
+        {
+            _ when Place > other.Place => "can use them, while they're too few for this trial",
+            _ when request.Priority > other.Request.Priority => "has a higher priority",
+            _ when request.MustRunAlone => "must run alone for a while",
+            _ when request.Owner == other.Request.Owner => "was queued earlier",
+            _ when OwnerShare < other.OwnerShare => "is within its owner's share",
+            _ => "has its turn",
+        };
+
+    public Assignment ToAssignment()
+    {
+        var assignment = new Assignment(request)
+        {
+            Place = Place,
+            Wait = Wait,
+            PauseReason = PauseReason,
+        };
+        if (Held.Count == 0 && Seats.Count == 0)
+        {
+            return assignment;
+        }
+
+        var canTrain = PauseReason is null && Wait is null;
+        var added = Seats.Where(seat => canTrain && seat.Slots.All(slot => slot.Holder is null));
+        var surplus = Held.FindAll(seat => canTrain && !Seats.Contains(seat));
+        return assignment with
+        {
+            Held = Held.ConvertAll(seat => seat.Device),
+            Added = [.. added.Select(seat => Array.ConvertAll(seat.Slots, slot => slot.Device))],
+            Surplus = surplus.ConvertAll(seat => seat.Device.Id),
+            SurplusTaker = surplus.Select(seat => seat.FindTaker()?.Request.TrialId).Max(StringComparer.Ordinal),
+        };
+    }
+
+    /// <summary>Returns the slots that no other trial may use while this one has a seat.</summary>
+    public IEnumerable<Slot> ListBlocked(Seat seat) => request.MustRunAlone ? seat.Server.Slots : seat.Slots;
+
+    private void Occupy(Seat seat)
+    {
+        Seats.Add(seat);
+        foreach (var slot in ListBlocked(seat))
+        {
+            slot.GiveTo(this);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+using DivCo.Training.Settings;
+
+namespace DivCo.Cluster.Devices;
+
+/// <summary>The devices that a kind of trial could get on an empty cluster. A trial uses one hardware class, so that its bits stay the same.</summary>
+internal sealed class DeviceFit
+{
+    private readonly IReadOnlyCollection<Device> _announced;
+
+    /// <summary>The number of workers that each hardware class has room for.</summary>
+    private readonly Dictionary<string, int> _sizes;
+    private readonly Dictionary<string, int> _sizesWithoutSuspects;
+    private readonly List<string> _classes;
+
+    public DeviceFit(DeviceRequest request, IReadOnlyCollection<Device> announced)
+    {
+        Request = request;
+        _announced = announced;
+        _sizes = CountWorkers(CanTrain);
+        _sizesWithoutSuspects = request.Needs.Suspects is []
+            ? _sizes
+            : CountWorkers(device => CanTrain(device) && !IsSuspect(device));
+        _classes = ChooseClasses();
+    }
+
+    public DeviceRequest Request { get; }
+
+    /// <summary>The reason why the whole cluster has too few devices for the trial. Null if it has enough.</summary>
+    public DeviceWait? Shortage => _classes.Count > 0 ? null : field ??= ExplainShortage();
+
+    /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
+    public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
+        devices.FirstOrDefault(device => device.WithoutLibtorch is not null) is { } limited
+            ? $"server {limited.Silo} only trains steps in Python: {limited.WithoutLibtorch}"
+            : null;
+
+    public bool Allows(Device device) => _classes.Contains(GetClass(device)) && Suits(device);
+
+    /// <summary>Returns true if the trial needn't stay away from a device, whatever its hardware class is.</summary>
+    public bool Suits(Device device) =>
+        CanTrain(device)
+        && (!IsSuspect(device) || _sizesWithoutSuspects.GetValueOrDefault(GetClass(device)) < Request.Min);
+
+    private bool CanTrain(Device device) =>
+        device.QuarantineReason is null
+        && device.Fits(Request.Threads)
+        && !Request.Needs.IsUnfit(device)
+        && (device.TakenBytes == 0 || device.MemoryBytes - device.TakenBytes >= Request.Needs.RoomBytes);
+
+    private bool IsSuspect(Device device) => Request.Needs.Suspects.Contains(device.Id);
+
+    private string GetClass(Device device) => device.GetClass(Request.Runtime);
+
+    private Dictionary<string, int> CountWorkers(Func<Device, bool> counts) =>
+        _announced
+            .Where(device => GetClass(device) != "" && counts(device))
+            .CountBy(device => (device.Silo, Class: GetClass(device)))
+            .AggregateBy(server => server.Key.Class, 0, (sum, server) => sum + (server.Value / Request.Threads))
+            .ToDictionary();
+
+    private List<string> ListLargeClasses() =>
+        [.. _sizes.Keys.Where(name => _sizes[name] >= Request.Min).Order(StringComparer.Ordinal)];
+
+    private List<string> ChooseClasses()
+    {
+        var large = ListLargeClasses();
+        if (Request.HardwareClass is { } own && large.Contains(own))
+        {
+            return [own];
+        }
+
+        return Request.HardwareClass is null || Request.AcceptsOtherClass ? large : [];
+    }
+
+    private bool HasEnoughWith(DeviceNeeds needs) =>
+        new DeviceFit(Request with { Needs = needs }, _announced)._classes.Count > 0;
+
+    private DeviceWait ExplainShortage()
+    {
+        // A crowded GPU is worth waiting for, but an unfit server isn't.
+        if (HasEnoughWith(DeviceNeeds.None) && !HasEnoughWith(new() { UnfitProcesses = Request.Needs.UnfitProcesses }))
+        {
+            return new("waiting for a server that can train it", WaitCause.UnfitServers);
+        }
+
+        var own = Request.HardwareClass;
+        var absent = _announced
+            .Where(device => !Suits(device) && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device))
+            .FirstOrDefault(device => device.IsUntested || own is null || GetClass(device) == own);
+        var (which, count) = own is null
+            ? ("the same", _sizes.Values.DefaultIfEmpty().Max())
+            : ("its", _sizes.GetValueOrDefault(own));
+        var need = $"{Request.DescribeMinimum()} of {which} hardware class";
+        return new($"waiting for {need}; the cluster has {count}{ExplainAbsence(absent)}", WaitCause.Problem)
+        {
+            // A device of the trial's own class may come back, so the user needn't decide about another class.
+            OtherClass = absent is null or { IsUntested: true } ? ListLargeClasses().FirstOrDefault() : null,
+        };
+    }
+
+    private string ExplainAbsence(Device? absent) =>
+        absent switch
+        {
+            null when Request.Runtime == TrialRuntime.Libtorch && ExplainWithoutLibtorch(_announced) is { } limit =>
+                $"; {limit}",
+            null when Request.Threads > 1 => $"; {ExplainThreads(Request.Threads)}",
+            null => "",
+            { QuarantineReason: { } reason } => $"; {absent.Id} is quarantined: {reason}",
+            _ =>
+                $"; other programs leave less than the {Request.Needs.RoomBytes >> 20} MiB that it needs on {absent.Id}",
+        };
+
+    private string ExplainThreads(int threads)
+    {
+        var most = _announced.Select(device => device.SiloCores).DefaultIfEmpty().Max();
+        var supply = most == 0 ? "no server has any" : $"the largest server has {most}";
+        return $"with trial.threads: {threads}, each worker needs as many CPU devices of one server, and {supply}; "
+            + $"start a server with --devices cpu:{threads}, or use fewer threads";
+    }
+}

@@ -1,0 +1,48 @@
+namespace DivCo.Cluster.Devices;
+
+/// <summary>The reason why a trial lacks devices, as users see it.</summary>
+[GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
+public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
+{
+    internal const string OwnServer =
+        "a server that no other trial uses, to find out whether this trial caused the last crashes";
+
+    /// <summary>A hardware class with enough devices, if the cluster has too few of the trial's own class. Otherwise null.</summary>
+    public string? OtherClass { get; init; }
+
+    internal static DeviceWait ForSweep(DeviceRequest request) =>
+        new(
+            $"waiting for another trial of its sweep to end: limits.max_concurrent is {request.MaxConcurrent}",
+            WaitCause.Limit
+        );
+
+    internal static DeviceWait ForHolder(string holder, Price price) =>
+        price == Price.RecentStart
+            ? new($"waiting for {holder} to pause; it first trains for long enough to pay for its start")
+            : new($"waiting for {holder} to end; it has undeclared state, so it only pauses for a higher priority");
+
+    internal static DeviceWait ForTurn(Contender trial, Contender? ahead)
+    {
+        var need = trial.Request.MustRunAlone ? OwnServer : trial.Request.DescribeMinimum();
+        return ahead is null
+            ? new($"waiting for {need}; other waiting trials come first")
+            : new(
+                $"waiting for {need}; {ahead.Request.TrialId} comes first, because it {ahead.ExplainPlaceBefore(trial)}"
+            );
+    }
+}
+
+public enum WaitCause
+{
+    /// <summary>Other trials have the devices.</summary>
+    Turn,
+
+    /// <summary>The trial couldn't start even if the cluster had more devices.</summary>
+    Limit,
+
+    /// <summary>The cluster has too few devices, or the pool can't write.</summary>
+    Problem,
+
+    /// <summary>The cluster would have enough devices, but for the <see cref="DeviceNeeds.UnfitProcesses"/>.</summary>
+    UnfitServers,
+}

@@ -1,0 +1,50 @@
+namespace DivCo.Cluster.Devices;
+
+/// <summary>The harm that it does to take a device, from least to most.</summary>
+internal enum Price
+{
+    Free,
+
+    /// <summary>Its holder can train without it, or pauses anyway.</summary>
+    Spare,
+
+    /// <summary>Its holder must pause.</summary>
+    Pause,
+
+    /// <summary>Its holder must first train for long enough to pay for its start.</summary>
+    RecentStart,
+
+    /// <summary>Its holder must first end, because a pause would lose state.</summary>
+    UndeclaredState,
+}
+
+/// <param name="Rank">Orders the devices of one price. The lowest is taken first.</param>
+internal readonly record struct Cost(Price Price, long Rank) : IComparable<Cost>
+{
+    public int CompareTo(Cost other) => Price == other.Price ? Rank.CompareTo(other.Rank) : Price - other.Price;
+}
+
+/// <summary>The devices of one worker. With several threads, it runs on the first, and the others stay idle to leave it their cores.</summary>
+internal sealed record Seat(Slot[] Slots, Cost Cost = default)
+{
+    public Device Device => Slots[0].Device;
+
+    public ServerSlots Server => Slots[0].Server;
+
+    public Contender? FindTaker() => Array.Find(Slots, slot => slot.Taker is not null)?.Taker;
+}
+
+/// <summary>Seats of one hardware class that a trial could get. There is at least one.</summary>
+internal sealed class Offer(string hardwareClass, List<Seat> seats)
+{
+    public string HardwareClass => hardwareClass;
+
+    public List<Seat> Seats => seats;
+
+    /// <summary>The server of the first seat.</summary>
+    public ServerSlots Server { get; } = seats[0].Server;
+
+    public Price Price { get; } = seats.Max(seat => seat.Cost).Price;
+
+    public int FreeSeats { get; } = seats.Count(seat => seat.Cost.Price == Price.Free);
+}

@@ -1,0 +1,90 @@
+using DivCo.Cluster.Devices;
+using Microsoft.Extensions.Time.Testing;
+
+namespace DivCo.Cluster.Tests.Devices;
+
+public sealed class DevicePoolTests
+{
+    private static readonly DeviceRequest _first = new("t/0", 2);
+    private static readonly DeviceRequest _second = new("t/1", 2);
+
+    private readonly FakeTimeProvider _time = new();
+    private Device[] _devices = TestPool.CreateServer("a", 2);
+    private DevicePool _pool;
+
+    public DevicePoolTests() => _pool = new(new(), _time);
+
+    [Fact]
+    public void A_trial_learns_of_its_lease_after_the_write_and_a_quiet_turn_writes_nothing()
+    {
+        _pool.Request(_first, 0);
+        var turn = _pool.Plan(_devices);
+        Assert.True(turn.MustBeStored);
+        Assert.Null(_pool.Request(_first, 0).Lease);
+        Assert.Equal(["t/0"], _pool.Publish(turn));
+        Assert.NotNull(_pool.Request(_first, 0).Lease);
+        Assert.False(_pool.HasNews);
+        Assert.False(_pool.Plan(_devices).MustBeStored);
+    }
+
+    [Fact]
+    public void The_token_of_an_earlier_lease_neither_renews_nor_releases()
+    {
+        var old = Ask(_first).Lease!.Token;
+        _pool.Release("t/0", old, keepsPlace: true);
+        var lease = Ask(_first).Lease!;
+        _pool.Release("t/0", old, keepsPlace: false);
+        _pool.Shrink("t/0", old, ["a/cpu0"]);
+        Assert.Null(_pool.Request(_first, old).Lease);
+        Assert.Equal(lease, Ask(_first, lease.Token).Lease);
+    }
+
+    [Fact]
+    public void A_changed_request_never_gets_the_old_answer()
+    {
+        Assert.Equal(WaitCause.UnfitServers, Ask(_first with { Needs = new() { UnfitProcesses = ["a"] } }).Wait!.Cause);
+        Assert.Equal(WaitCause.Turn, _pool.Request(_first, 0).Wait!.Cause);
+    }
+
+    [Fact]
+    public void A_restarted_device_shows_as_another_process_and_a_silent_one_as_lost()
+    {
+        var token = Ask(_first).Lease!.Token;
+        _devices = [_devices[0] with { Incarnation = "next" }];
+        var answer = Ask(_first, token);
+        Assert.Equal(("next", "a/cpu1"), (answer.Lease!.Devices[0].Incarnation, answer.Lost.Single()));
+    }
+
+    [Fact]
+    public void The_order_survives_the_loss_of_the_pool()
+    {
+        var first = _first with { ArrivedAt = Ask(_first).ArrivedAt };
+        var second = _second with { ArrivedAt = Ask(_second).ArrivedAt };
+        _pool = new(new(), _time);
+        _pool.Request(second, 0);
+        Assert.NotNull(Ask(first).Lease);
+    }
+
+    [Fact]
+    public void A_stored_lease_gets_a_full_period_and_only_its_sweep_is_woken()
+    {
+        Ask(_first);
+        _time.Advance(DevicePool.RenewalTimeout);
+        _pool = new(_pool.State, _time);
+        Assert.Empty(_pool.Publish(_pool.Plan(_devices)));
+        _time.Advance(DevicePool.RenewalTimeout);
+        Assert.Equal(["t"], _pool.ListLateSweeps());
+        Assert.Empty(_pool.RemoveSilent());
+        Assert.Null(Ask(_second).Lease);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        Assert.Equal(["t/0"], _pool.RemoveSilent());
+        Assert.NotNull(Ask(_second).Lease);
+    }
+
+    private PoolAnswer Ask(DeviceRequest request, long token = 0)
+    {
+        _pool.Request(request, token);
+        _pool.Publish(_pool.Plan(_devices));
+        return _pool.Request(request, token);
+    }
+}

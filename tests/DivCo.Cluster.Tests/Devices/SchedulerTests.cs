@@ -1,0 +1,253 @@
+using CsCheck;
+using DivCo.Cluster.Devices;
+using static DivCo.Cluster.Tests.Devices.TestPool;
+
+namespace DivCo.Cluster.Tests.Devices;
+
+public sealed class SchedulerTests
+{
+    private const int Payoff = 10;
+    private const int Turn = 600;
+
+    private readonly TestPool _pool = new(CreateServer("a", 4));
+
+    [Fact]
+    public void A_higher_priority_pauses_the_latest_trial_which_then_continues_before_new_ones()
+    {
+        _pool.Submit("bob", trials: 5);
+        _pool.Submit("ops", priority: 1);
+        _pool.Wait(1);
+        Assert.Mentions(Assert.Single(_pool.Pauses), "bob/3", "ops/0", "priority");
+        Assert.Equal([2, 3, 4, 5, 6, 1], _pool.Assignments.Select(trial => trial.Place));
+        _pool.End("ops/0");
+        Assert.Equal("bob/0 bob/1 bob/2 bob/3", _pool.Running);
+    }
+
+    [Fact]
+    public void Owners_get_equal_shares_once_the_running_trials_have_paid_for_their_start()
+    {
+        _pool.Submit("bob", trials: 9);
+        _pool.Submit("ann", trials: 9);
+        _pool.Wait(Payoff - 1);
+        Assert.Mentions(_pool.Explain("ann/0"), "bob/", "pay for its start");
+        _pool.Wait(1);
+        Assert.Equal("ann/0 ann/1 bob/0 bob/1", _pool.Running);
+        _pool.Wait(100 * Turn);
+        Assert.Equal(2, _pool.Pauses.Count);
+    }
+
+    [Fact]
+    public void Owners_take_turns_on_devices_that_they_cannot_divide()
+    {
+        _pool.Submit("bob", workers: 4);
+        _pool.Submit("ann", workers: 3);
+        foreach (var expected in (string[])["bob/0", "ann/0", "bob/0", "ann/0"])
+        {
+            _pool.Wait(Turn - 1);
+            Assert.Equal(expected, _pool.Running);
+            _pool.Wait(1);
+        }
+    }
+
+    [Fact]
+    public void Small_trials_borrow_idle_devices_but_cannot_starve_a_large_one()
+    {
+        _pool.Submit("ann");
+        _pool.Submit("bob", workers: 4);
+        _pool.Submit("cy", trials: 9);
+        Assert.Equal("ann/0 cy/0 cy/1 cy/2", _pool.Running);
+        Assert.Mentions(_pool.Explain("bob/0"), "4 devices", "ann/0");
+        _pool.End("ann/0");
+        _pool.End("cy/0");
+        Assert.Equal("cy/1 cy/2", _pool.Running);
+        _pool.Wait(Payoff);
+        Assert.Equal("bob/0", _pool.Running);
+    }
+
+    [Fact]
+    public void Undeclared_state_only_yields_to_a_higher_priority()
+    {
+        _pool.Ask(new("bob/0", 4) { HasUndeclaredState = true });
+        _pool.Submit("ann");
+        _pool.Wait(100 * Turn);
+        Assert.Mentions(_pool.Explain("ann/0"), "bob/0", "undeclared");
+        _pool.Submit("ops", priority: 1);
+        Assert.Equal("ann/0 ops/0", _pool.Running);
+    }
+
+    [Fact]
+    public void Ranges_share_what_no_waiting_trial_can_use_without_a_pause()
+    {
+        _pool.Ask(new("t/0", 1, Priority: 1) { Max = 4, Shards = 4 });
+        _pool.Submit("huge", workers: 9);
+        Assert.Equal("aaaa", _pool.Locate("t/0"));
+        _pool.Submit("bob", trials: 3);
+        Assert.Equal("a", _pool.Locate("t/0"));
+        _pool.End("bob/0");
+        _pool.End("bob/1");
+        _pool.Wait(1);
+        Assert.Equal("aa", _pool.Locate("t/0")); // four shards gain nothing from a third worker
+        _pool.End("bob/2");
+        _pool.Ask(new("t/1", 1, Priority: 1) { Max = 4, Shards = 4 });
+        Assert.Equal(("aa", "aa"), (_pool.Locate("t/0"), _pool.Locate("t/1")));
+        Assert.Empty(_pool.Pauses);
+    }
+
+    [Fact]
+    public void A_trial_can_raise_its_minimum_while_it_runs()
+    {
+        _pool.Submit("bob", trials: 4);
+        _pool.Ask(new("bob/0", 3) { Owner = "bob" });
+        _pool.Wait(Payoff);
+        Assert.Equal(("bob/0 bob/1", "aaa"), (_pool.Running, _pool.Locate("bob/0")));
+    }
+
+    [Fact]
+    public void Small_trials_fill_one_server_and_a_range_starts_where_it_can_grow()
+    {
+        _pool.Devices = [.. CreateServer("a", 4), .. CreateServer("b", 3)];
+        _pool.Submit("bob", trials: 2);
+        _pool.Ask(new("t/0", 1) { Max = 4, Shards = 4 });
+        Assert.Equal(("b", "b", "aaaa"), (_pool.Locate("bob/0"), _pool.Locate("bob/1"), _pool.Locate("t/0")));
+    }
+
+    [Fact]
+    public void A_trial_on_two_servers_moves_to_one()
+    {
+        _pool.Devices = [.. CreateServer("a", 4), .. CreateServer("b", 4)];
+        _pool.Submit("bob", trials: 2, workers: 3);
+        _pool.Submit("ann", workers: 2);
+        _pool.End("bob/1");
+        Assert.Equal("ab", _pool.Locate("ann/0"));
+        _pool.Wait(Payoff);
+        Assert.Equal("bb", _pool.Locate("ann/0"));
+    }
+
+    [Fact]
+    public void The_last_trial_of_a_server_moves_so_that_the_server_is_idle()
+    {
+        _pool.Devices = [.. CreateServer("a", 4), .. CreateServer("b", 4)];
+        _pool.Submit("bob", trials: 5);
+        _pool.End("bob/0");
+        _pool.Wait(Turn);
+        _pool.Wait(Turn);
+        Assert.Mentions(Assert.Single(_pool.Pauses), "bob/4", "server a", "idle");
+        var servers = ServerUse.List(_pool.State, _pool.Devices, [("a", ""), ("b", ""), ("control", "")]);
+        Assert.Equal([false, true, false], servers.Select(server => server.IsIdle));
+    }
+
+    [Fact]
+    public void A_trial_that_must_run_alone_gets_a_whole_server_until_it_is_cleared()
+    {
+        _pool.Submit("bob", trials: 2);
+        var suspect = new DeviceRequest("bob/1", 1) { Owner = "bob", MustRunAlone = true };
+        Assert.Null(_pool.Ask(suspect).Lease);
+        _pool.Wait(Payoff);
+        Assert.True(Assert.Single(_pool.State.Leases.Values).IsExclusive);
+        _pool.Ask(suspect with { MustRunAlone = false });
+        Assert.Equal("bob/0 bob/1", _pool.Running);
+    }
+
+    [Fact]
+    public void A_range_leaves_a_whole_server_to_a_trial_that_must_run_alone()
+    {
+        _pool.Devices = [.. CreateServer("a", 2), .. CreateServer("b", 2)];
+        _pool.Ask(new("t/0", 1) { Max = 4, Shards = 4 });
+        _pool.Ask(new("t/1", 1) { MustRunAlone = true });
+        Assert.Equal(("aa", "b"), (_pool.Locate("t/0"), _pool.Locate("t/1")));
+    }
+
+    [Fact]
+    public void A_trial_that_has_lost_a_server_keeps_the_rest_until_another_can_use_it()
+    {
+        _pool.Devices = [.. CreateServer("a", 1), .. CreateServer("b", 1)];
+        _pool.Submit("bob", workers: 2);
+        _pool.Devices = [.. CreateServer("a", 1), .. CreateServer("b", 1, "other")];
+        _pool.Wait(Turn);
+        Assert.Equal("a", _pool.Locate("bob/0"));
+        _pool.Devices = [.. CreateServer("a", 1), .. CreateServer("c", 1)];
+        _pool.Submit("ann", priority: -1);
+        Assert.Equal(("ac", 0), (_pool.Locate("bob/0"), _pool.Pauses.Count));
+        _pool.Devices = CreateServer("a", 1);
+        _pool.Wait(0);
+        Assert.Equal("ann/0", _pool.Running);
+    }
+
+    [Fact]
+    public void Of_two_trials_with_half_of_their_devices_the_later_one_yields()
+    {
+        _pool.Submit("bob", trials: 2, workers: 2);
+        _pool.Devices = _pool.Devices[1..3];
+        _pool.Wait(0);
+        Assert.Equal(("bob/0", "aa"), (_pool.Running, _pool.Locate("bob/0")));
+    }
+
+    [Fact]
+    public void Trials_beyond_the_limit_of_their_sweep_delay_nobody_and_start_no_servers()
+    {
+        _pool.Ask(new("t/0", 2) { MaxConcurrent = 1 });
+        _pool.Ask(new("t/1", 2) { MaxConcurrent = 1 });
+        _pool.Submit("bob", trials: 3, priority: -1);
+        _pool.Submit("huge", workers: 8);
+        Assert.Equal("bob/0 bob/1 t/0", _pool.Running);
+        Assert.Mentions(_pool.Explain("t/1"), "max_concurrent", "1");
+        Assert.Equal(2 + 3 + 8, PoolGauges.CountWanted(_pool.Assignments));
+    }
+
+    /// <summary>The pool also checks its leases after each turn, and that it comes to rest.</summary>
+    [Fact]
+    public void Any_mix_of_trials_ends_although_servers_come_and_go()
+    {
+        var requests = Gen.Select(
+            Gen.Int[1, 4],
+            Gen.Int[0, 2],
+            Gen.Int[1, 2],
+            Gen.Int[0, 1],
+            Gen.Int[0, 2],
+            Gen.Int[0, 9],
+            (min, more, threads, priority, owner, oddity) =>
+                new DeviceRequest($"{owner}/", min, priority)
+                {
+                    Max = oddity == 0 ? min : min + more,
+                    Shards = 6,
+                    Threads = threads,
+                    Owner = $"{owner}",
+                    MaxConcurrent = 3,
+                    MustRunAlone = oddity == 0,
+                    HasUndeclaredState = oddity == 1,
+                }
+        );
+        int[] pauses = [0, 1, Payoff, Turn];
+        Device[] devices =
+        [
+            .. CreateServer("a", 4),
+            .. CreateServer("b", 3),
+            .. CreateServer("c", 2),
+            .. CreateServer("d", 4, "other"),
+        ];
+        Gen.Select(requests, Gen.Int[0, 3].Select(index => pauses[index]), Gen.Int[0, 7])
+            .Array[1, 16]
+            .Sample(
+                events =>
+                {
+                    var pool = new TestPool();
+                    foreach (var (index, (request, seconds, absent)) in events.Index())
+                    {
+                        pool.Devices = Array.FindAll(devices, device => device.Silo[0] != 'a' + absent);
+                        pool.Ask(request with { TrialId = request.TrialId + index });
+                        pool.Wait(seconds);
+                    }
+
+                    pool.Devices = devices;
+                    foreach (var (_, seconds, _) in events)
+                    {
+                        pool.Wait(seconds);
+                        pool.End(
+                            pool.State.Leases.Values.First(lease => lease.Devices.Count >= lease.Request.Min).TrialId
+                        );
+                    }
+                },
+                threads: 1
+            );
+    }
+}

@@ -1,0 +1,147 @@
+using DivCo.Cluster.Devices;
+using Microsoft.Extensions.Time.Testing;
+
+namespace DivCo.Cluster.Tests.Devices;
+
+/// <summary>A device pool whose trials start, shrink and pause in no time. Each start therefore counts as one second.</summary>
+internal sealed class TestPool
+{
+    private readonly FakeTimeProvider _time = new();
+    private readonly Dictionary<string, DeviceRequest> _requests = [];
+    private readonly Dictionary<string, PoolAnswer> _answers = [];
+    private readonly DevicePool _pool;
+
+    public TestPool(params Device[] devices)
+    {
+        Devices = devices;
+        _pool = new(new(), _time);
+    }
+
+    public Device[] Devices { get; set; }
+
+    public List<Assignment> Assignments { get; private set; } = [];
+
+    /// <summary>The trial and the reason of each pause so far.</summary>
+    public List<string> Pauses { get; } = [];
+
+    public DevicePoolState State => _pool.State;
+
+    /// <summary>The ids of the trials that have devices, separated by spaces.</summary>
+    public string Running => string.Join(' ', State.Leases.Keys.Order(StringComparer.Ordinal));
+
+    public static Device[] CreateServer(string name, int devices, string hardware = "cpu") =>
+        [
+            .. from index in Enumerable.Range(0, devices)
+            select new Device($"{name}/cpu{index}", name, hardware, new("http://127.0.0.1:1"), name)
+            {
+                SiloCores = devices,
+            },
+        ];
+
+    /// <summary>Returns the rule that these leases break. Null if they keep all.</summary>
+    public static string? FindViolation(DevicePoolState state)
+    {
+        foreach (var lease in state.Leases.Values)
+        {
+            var others = state.Leases.Values.Where(other => other.TrialId != lease.TrialId).ToList();
+            var servers = others.SelectMany(other => other.Devices).Select(device => device.Silo);
+            var violation = lease switch
+            {
+                _ when others.Exists(other => other.ListHeld().Intersect(lease.ListHeld()).Any()) => "shares a device",
+                { IsExclusive: true } when lease.Devices.Any(device => servers.Contains(device.Silo)) =>
+                    "shares a server",
+                _ when lease.Devices.Any(device => device.GetClass(lease.Request.Runtime) != lease.GetClass()) =>
+                    "mixes hardware classes",
+                _ when others.Count(other => other.Request.Sweep == lease.Request.Sweep)
+                        >= lease.Request.MaxConcurrent => "exceeds its sweep's limit",
+                _ => null,
+            };
+            if (violation is not null)
+            {
+                return $"trial {lease.TrialId} {violation}";
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the server of each of a trial's workers, such as "aab".</summary>
+    public string Locate(string trial) =>
+        string.Concat(
+            (_answers[trial].Lease?.Devices ?? []).Select(device => device.Silo).Order(StringComparer.Ordinal)
+        );
+
+    public string Explain(string trial) => _answers[trial].Wait!.Reason;
+
+    public PoolAnswer Ask(DeviceRequest request)
+    {
+        _requests[request.TrialId] = request;
+        Settle();
+        return _answers[request.TrialId];
+    }
+
+    /// <summary>Adds a sweep that has the name of its owner.</summary>
+    public void Submit(string owner, int trials = 1, int workers = 1, int priority = 0)
+    {
+        for (var index = 0; index < trials; index++)
+        {
+            Ask(new($"{owner}/{index}", workers, priority) { Owner = owner });
+        }
+    }
+
+    public void End(string trial)
+    {
+        _requests.Remove(trial);
+        _answers.Remove(trial);
+        _pool.Release(trial, token: 0, keepsPlace: false);
+        Settle();
+    }
+
+    public void Wait(int seconds)
+    {
+        _time.Advance(TimeSpan.FromSeconds(seconds));
+        Settle();
+    }
+
+    /// <summary>Takes turns until nothing changes any more.</summary>
+    private void Settle()
+    {
+        for (var round = 0; round < 100; round++)
+        {
+            _requests.Values.ToList().ForEach(Obey);
+            if (round > 0 && !_pool.HasNews)
+            {
+                return;
+            }
+
+            var turn = _pool.Plan(Devices);
+            _pool.Publish(turn);
+            Assignments = turn.Assignments;
+            Assert.Null(FindViolation(State));
+        }
+
+        Assert.Fail($"The scheduler never comes to rest: {string.Join("; ", Pauses.TakeLast(4))}");
+    }
+
+    private void Obey(DeviceRequest request)
+    {
+        var trial = request.TrialId;
+        var lease = State.Leases.GetValueOrDefault(trial);
+        request = lease is null ? request : request.On(lease);
+        var answer = _pool.Request(request with { IsTraining = lease is not null }, lease?.Token ?? 0);
+        if (answer.PauseReason is { } reason)
+        {
+            Pauses.Add($"{trial}: {reason}");
+            request = request with { PausedAt = _time.GetUtcNow().AddMilliseconds(1) };
+            _pool.Release(trial, lease!.Token, keepsPlace: true);
+            _pool.Request(request, token: 0);
+        }
+        else if (answer.Lost.Count + answer.Surplus.Count > 0)
+        {
+            _pool.Shrink(trial, lease!.Token, [.. answer.Lost, .. answer.Surplus]);
+        }
+
+        _requests[trial] = request;
+        _answers[trial] = answer;
+    }
+}
