@@ -102,7 +102,11 @@ public sealed class OptionLimitTests : IDisposable
     }
 
     private static double Largest(string field) =>
-        ((FieldRule.Range)SweepFields.All.Single(one => one.Path == field).Rule).Max;
+        SweepFields.All.Single(one => one.Path == field).Rule switch
+        {
+            FieldRule.CountOrRange count => count.Max,
+            var rule => ((FieldRule.Range)rule).Max,
+        };
 
     /// <summary>The case of an option that sets a field of the sweep. FieldLimitTests tries the field.</summary>
     private static (decimal, Func<decimal, Task>) Field(string field) =>

@@ -152,13 +152,14 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     public static void CheckDevices(SweepSpec complete, IReadOnlyList<DeviceChoice> servers, string source)
     {
         var available = DeviceAssignment.CountFitting(complete, servers);
-        if (available < WorkerCount.FindLeast(complete.Resources))
+        var needed = WorkerCount.FindLeast(complete.Resources);
+        if (available < needed)
         {
             var threads = WorkerCount.FindMostThreads(complete);
             var unit = threads == 1 ? "devices" : $"groups of {threads} cores (trial.threads)";
             throw new CommandException(
                 ExitCode.Usage,
-                $"resources.workers: a trial needs {WorkerCount.FindLeast(complete.Resources)} {unit}, but {source} gives {available}; "
+                $"resources.workers: a trial needs {needed} {unit}, but {source} gives {available}; "
                     + "use more devices or processes, or fewer --workers"
             );
         }

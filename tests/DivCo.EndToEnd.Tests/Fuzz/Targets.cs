@@ -1,6 +1,5 @@
 using DivCo.Protocol.Exchange.V1;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Health.V1;
@@ -93,7 +92,7 @@ internal sealed record Target(string Method, IReadOnlyList<byte[]> Messages)
                 },
             },
             Limits = new Limits { MaxTrials = 2, MaxConcurrent = 1 },
-            Resources = new Resources { Workers = WorkerCount.Exactly(2) },
+            Resources = new Resources { Workers = Value.ForNumber(2) },
             Trial = new TrialSpec
             {
                 Task = "class_conditional",

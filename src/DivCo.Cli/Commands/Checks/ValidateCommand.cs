@@ -108,10 +108,11 @@ internal static class ValidateCommand
             terminal.Out.WriteLine($"{one}");
         }
 
+        var least = WorkerCount.FindLeast(complete.Resources);
         var most = DeviceAssignment.CountMostWorkers(complete);
-        var growth = most > WorkerCount.FindLeast(complete.Resources) ? $", and up to {most} if devices are free" : "";
+        var growth = most > least ? $", and up to {most} if devices are free" : "";
         terminal.Out.WriteLine(
-            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(WorkerCount.FindLeast(complete.Resources), "worker")} each{growth}"
+            $"{complete.Name} is valid: {DescribeSearch(complete)}, {CountText.Format(least, "worker")} each{growth}"
         );
         return ExitCode.Ok;
     }
