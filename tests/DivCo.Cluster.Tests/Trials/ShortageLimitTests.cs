@@ -116,7 +116,7 @@ public sealed class ShortageLimitTests
             BatchSize = 64,
             Shards = new() { Data = 8 },
         };
-        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = 1 }, workers, StepForm.Iteration);
+        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = WorkerCount.Exactly(1) }, workers, StepForm.Iteration);
         Assert.Mentions(advice, words);
         Assert.DoesNotContain("gradient_accumulation", advice, StringComparison.Ordinal);
     }

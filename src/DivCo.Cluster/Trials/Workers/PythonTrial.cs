@@ -198,7 +198,7 @@ internal sealed class PythonTrial(
         {
             var memory = replica.Memory with
             {
-                AllWorkers = Resources.Elastic is null ? Assignment?.Members.Count : null,
+                AllWorkers = WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count,
             };
             memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(Resources));
         }
