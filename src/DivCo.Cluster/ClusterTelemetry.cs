@@ -17,6 +17,8 @@ internal static class ClusterTelemetry
 
     public const string Reason = "divco.reason";
 
+    public const string Group = "divco.group";
+
     /// <summary>Values of the tag divco.cause: the reason why a trial's workers were regrouped. Each new group starts a new quorum epoch.</summary>
     private static readonly string[] _quorumCauses =
     [
@@ -114,7 +116,7 @@ internal static class ClusterTelemetry
     public static readonly UpDownCounter<long> WantedDevices = _meter.CreateUpDownCounter<long>(
         "divco.device.wanted",
         "{device}",
-        "Devices that trials use or wait for, for autoscalers; reported by the device pool"
+        "Devices that trials use or wait for in a worker group, for autoscalers; reported by the device pool"
     );
 
     private static readonly Counter<long> _trialTransitions = _meter.CreateCounter<long>(

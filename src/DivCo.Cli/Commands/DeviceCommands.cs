@@ -29,6 +29,7 @@ internal static class DeviceCommands
             "no devices",
             devices,
             ("device", device => device.Id),
+            ("group", device => device.Group),
             ("trial", device => DescribeUse(device)),
             ("model", device => device.Model),
             ("memory", device => $"{device.MemoryBytes / Gibi:0} GiB"),

@@ -95,6 +95,11 @@ internal static class ExtendCommand
 
         SweepAmendment.MentionUnusedDevices(arguments, terminal);
         var sweep = await SendAsync(connection);
+        if (sweep.SubmitRemark != "")
+        {
+            terminal.WriteRemark(sweep.SubmitRemark);
+        }
+
         var limits =
             from field in Limits.Descriptor.Fields.InDeclarationOrder()
             where field.Accessor.HasValue(sweep.Spec.Limits)

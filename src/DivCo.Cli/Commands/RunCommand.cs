@@ -66,6 +66,13 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             }
         }
 
+        if (ClusterFields.AreSet(written.Spec.Resources))
+        {
+            terminal.WriteRemark(
+                $"{ClusterFields.Groups} and {ClusterFields.Python} only apply on a cluster; this run uses its own devices and {ChildEnvironment.Python}"
+            );
+        }
+
         var file = await CheckAsync(written);
         if (Amendment is not null)
         {

@@ -86,7 +86,7 @@ internal static partial class SweepTrust
             terminal.WriteRemark(warning);
         }
 
-        Trust.User.Add(arguments.Select(one => CodeInput.ForArgument(one.Path, one.Value)));
+        Trust.User.Add(CodeInput.ListValues(given));
     }
 
     /// <summary>Lists the secret environment variables, by the rule of <c>divco/_bundle/environment.py</c>.</summary>

@@ -23,4 +23,7 @@ internal sealed record Assignment(DeviceRequest Request)
 
     /// <summary>Null if the trial has its fewest workers.</summary>
     public DeviceWait? Wait { get; init; }
+
+    /// <summary>Null if the trial has no devices.</summary>
+    public string? Group => Held.Concat(Added.Select(worker => worker[0])).FirstOrDefault()?.Group;
 }

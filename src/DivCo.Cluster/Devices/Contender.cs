@@ -50,12 +50,20 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
 
     public bool IsSpread => Seats.Exists(seat => seat.Server != Seats[0].Server);
 
+    /// <summary>The new seats that the trial can use at once.</summary>
+    public IEnumerable<Seat> Added => Seats.Where(seat => CanTrain && seat.Slots.All(slot => slot.Holder is null));
+
+    private bool CanTrain => PauseReason is null && Wait is null;
+
     public bool IsOn(ServerSlots? server) => Seats.Count > 0 && Seats.Exists(seat => seat.Server == server);
 
     /// <summary>Returns the cost of taking one of this trial's devices for a trial with a priority.</summary>
-    public Cost GetCost(Slot slot, int priority)
+    public Cost GetCost(Slot slot, int priority) => slot.IsNeeded ? GetPauseCost(priority) : new(Price.Spare, -Place);
+
+    /// <summary>Returns the cost of pausing this trial for one with a priority.</summary>
+    public Cost GetPauseCost(int priority)
     {
-        if (PauseReason is not null || !slot.IsNeeded)
+        if (PauseReason is not null)
         {
             return new(Price.Spare, -Place);
         }
@@ -126,6 +134,15 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         home.Seats.ForEach(Occupy);
     }
 
+    public void YieldTo(Quota quota)
+    {
+        Wait = DeviceWait.ForQuota(request, quota);
+        if (HasLease)
+        {
+            Pause(quota.DescribeLimit());
+        }
+    }
+
     public void Pause(string reason)
     {
         PauseReason ??= reason;
@@ -157,13 +174,11 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
             return assignment;
         }
 
-        var canTrain = PauseReason is null && Wait is null;
-        var added = Seats.Where(seat => canTrain && seat.Slots.All(slot => slot.Holder is null));
-        var surplus = Held.FindAll(seat => canTrain && !Seats.Contains(seat));
+        var surplus = Held.FindAll(seat => CanTrain && !Seats.Contains(seat));
         return assignment with
         {
             Held = Held.ConvertAll(seat => seat.Device),
-            Added = [.. added.Select(seat => Array.ConvertAll(seat.Slots, slot => slot.Device))],
+            Added = [.. Added.Select(seat => Array.ConvertAll(seat.Slots, slot => slot.Device))],
             Surplus = surplus.ConvertAll(seat => seat.Device.Id),
             SurplusTaker = surplus.Select(seat => seat.FindTaker()?.Request.TrialId).Max(StringComparer.Ordinal),
         };

@@ -13,6 +13,9 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
 {
     private const char RestartMark = '+';
 
+    /// <summary>The group of the device's server.</summary>
+    public string Group { get; init; } = WorkerGroups.Default;
+
     /// <summary>Model of the GPU or of the processor.</summary>
     public string Model { get; init; } = "";
 
@@ -67,4 +70,6 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
         other is not null && Id == other.Id && Incarnation == other.Incarnation && HardwareClass == other.HardwareClass;
 
     public override int GetHashCode() => HashCode.Combine(Id, Incarnation);
+
+    internal Partition GetPartition(TrialRuntime runtime) => new(Group, GetClass(runtime));
 }

@@ -7,26 +7,26 @@ internal sealed class DeviceFit
 {
     private readonly IReadOnlyCollection<Device> _announced;
 
-    /// <summary>The number of workers that each hardware class has room for.</summary>
-    private readonly Dictionary<string, int> _sizes;
-    private readonly Dictionary<string, int> _sizesWithoutSuspects;
-    private readonly List<string> _classes;
+    /// <summary>The number of workers that each partition has room for.</summary>
+    private readonly Dictionary<Partition, int> _sizes;
+    private readonly Dictionary<Partition, int> _sizesWithoutSuspects;
+    private readonly List<Partition> _partitions;
 
     public DeviceFit(DeviceRequest request, IReadOnlyCollection<Device> announced)
     {
         Request = request;
-        _announced = announced;
+        _announced = [.. announced.Where(request.IsInGroups)];
         _sizes = CountWorkers(CanTrain);
         _sizesWithoutSuspects = request.Needs.Suspects is []
             ? _sizes
             : CountWorkers(device => CanTrain(device) && !IsSuspect(device));
-        _classes = ChooseClasses();
+        _partitions = ChoosePartitions();
     }
 
     public DeviceRequest Request { get; }
 
     /// <summary>The reason why the whole cluster has too few devices for the trial. Null if it has enough.</summary>
-    public DeviceWait? Shortage => _classes.Count > 0 ? null : field ??= ExplainShortage();
+    public DeviceWait? Shortage => _partitions.Count > 0 ? null : field ??= ExplainShortage();
 
     /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
     public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
@@ -34,12 +34,16 @@ internal sealed class DeviceFit
             ? $"server {limited.Silo} only trains steps in Python: {limited.WithoutLibtorch}"
             : null;
 
-    public bool Allows(Device device) => _classes.Contains(GetClass(device)) && Suits(device);
+    public bool Allows(Device device) => _partitions.Contains(GetPartition(device)) && Suits(device);
+
+    /// <summary>Returns true if a device's partition is too small for the trial, and another one isn't.</summary>
+    public bool NeedsOtherPartition(Device device) =>
+        _partitions.Count > 0 && !_partitions.Contains(GetPartition(device));
 
     /// <summary>Returns true if the trial needn't stay away from a device, whatever its hardware class is.</summary>
     public bool Suits(Device device) =>
         CanTrain(device)
-        && (!IsSuspect(device) || _sizesWithoutSuspects.GetValueOrDefault(GetClass(device)) < Request.Min);
+        && (!IsSuspect(device) || _sizesWithoutSuspects.GetValueOrDefault(GetPartition(device)) < Request.Min);
 
     private bool CanTrain(Device device) =>
         device.QuarantineReason is null
@@ -51,29 +55,35 @@ internal sealed class DeviceFit
 
     private string GetClass(Device device) => device.GetClass(Request.Runtime);
 
-    private Dictionary<string, int> CountWorkers(Func<Device, bool> counts) =>
+    private Partition GetPartition(Device device) => device.GetPartition(Request.Runtime);
+
+    private Dictionary<Partition, int> CountWorkers(Func<Device, bool> counts) =>
         _announced
             .Where(device => GetClass(device) != "" && counts(device))
-            .CountBy(device => (device.Silo, Class: GetClass(device)))
-            .AggregateBy(server => server.Key.Class, 0, (sum, server) => sum + (server.Value / Request.Threads))
+            .CountBy(device => (device.Silo, Partition: GetPartition(device)))
+            .AggregateBy(server => server.Key.Partition, 0, (sum, server) => sum + (server.Value / Request.Threads))
             .ToDictionary();
 
-    private List<string> ListLargeClasses() =>
-        [.. _sizes.Keys.Where(name => _sizes[name] >= Request.Min).Order(StringComparer.Ordinal)];
+    private List<Partition> ListLargePartitions() =>
+        [
+            .. _sizes
+                .Keys.Where(one => _sizes[one] >= Request.Min)
+                .OrderBy(one => one.HardwareClass, StringComparer.Ordinal),
+        ];
 
-    private List<string> ChooseClasses()
+    private List<Partition> ChoosePartitions()
     {
-        var large = ListLargeClasses();
-        if (Request.HardwareClass is { } own && large.Contains(own))
+        var large = ListLargePartitions();
+        if (large.FindAll(one => one.HardwareClass == Request.HardwareClass) is [_, ..] own)
         {
-            return [own];
+            return own;
         }
 
         return Request.HardwareClass is null || Request.AcceptsOtherClass ? large : [];
     }
 
     private bool HasEnoughWith(DeviceNeeds needs) =>
-        new DeviceFit(Request with { Needs = needs }, _announced)._classes.Count > 0;
+        new DeviceFit(Request with { Needs = needs }, _announced)._partitions.Count > 0;
 
     private DeviceWait ExplainShortage()
     {
@@ -87,16 +97,30 @@ internal sealed class DeviceFit
         var absent = _announced
             .Where(device => !Suits(device) && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device))
             .FirstOrDefault(device => device.IsUntested || own is null || GetClass(device) == own);
-        var (which, count) = own is null
-            ? ("the same", _sizes.Values.DefaultIfEmpty().Max())
-            : ("its", _sizes.GetValueOrDefault(own));
+        var count = _sizes
+            .Where(size => own is null || size.Key.HardwareClass == own)
+            .Select(size => size.Value)
+            .DefaultIfEmpty()
+            .Max();
+        var which = own is null ? "the same" : "its";
         var need = $"{Request.DescribeMinimum()} of {which} hardware class";
-        return new($"waiting for {need}; the cluster has {count}{ExplainAbsence(absent)}", WaitCause.Problem)
+        return new($"waiting for {need}; {DescribePlace()} has {count}{ExplainAbsence(absent)}", WaitCause.Problem)
         {
             // A device of the trial's own class may come back, so the user needn't decide about another class.
-            OtherClass = absent is null or { IsUntested: true } ? ListLargeClasses().FirstOrDefault() : null,
+            OtherClass = absent is null or { IsUntested: true }
+                ? ListLargePartitions().FirstOrDefault().HardwareClass
+                : null,
         };
     }
+
+    private string DescribePlace() =>
+        Request.Groups.Names switch
+        {
+            [var only] => $"group {only}",
+            [_, ..] => "the largest of its groups",
+            _ when _announced.DistinctBy(device => device.Group).Count() > 1 => "the largest group",
+            _ => "the cluster",
+        };
 
     private string ExplainAbsence(Device? absent) =>
         absent switch

@@ -61,14 +61,14 @@ internal sealed class DeviceMap
     /// <remarks>Gradients are slow between servers, so one server is worth a pause of other trials. It isn't worth a wait.</remarks>
     public Offer? Find(Contender trial, int count, Price highest)
     {
-        var hardwareClass = trial.Seats.FirstOrDefault()?.Device.GetClass(trial.Request.Runtime);
-        var search = new Search(trial.Fit, hardwareClass, count, highest);
+        var partition = trial.Seats.FirstOrDefault()?.Device.GetPartition(trial.Request.Runtime);
+        var search = new Search(trial.Fit, partition, count, highest);
         if (_failed.Contains(search))
         {
             return null;
         }
 
-        var offers = ListOffers(trial.Fit, hardwareClass);
+        var offers = ListOffers(trial.Fit, partition);
         var together = FindOnOneServer(trial, offers, count, highest);
         if (together is { Price: <= Price.Pause } or { Seats: [_] })
         {
@@ -98,7 +98,12 @@ internal sealed class DeviceMap
         var slots = trial.Seats.SelectMany(seat => seat.Slots).ToList();
         SetUser(null);
         trial.Seats.Clear();
-        var home = FindOnOneServer(trial, ListOffers(trial.Fit, null), trial.Held.Count, Price.Free);
+        var home = FindOnOneServer(
+            trial,
+            ListOffers(trial.Fit, slots[0].Device.GetPartition(trial.Request.Runtime)),
+            trial.Held.Count,
+            Price.Free
+        );
         trial.Seats.AddRange(trial.Held);
         SetUser(trial);
 
@@ -172,7 +177,7 @@ internal sealed class DeviceMap
                     offer.FreeSeats
                 )
             );
-        return best is null ? null : new(best.HardwareClass, best.Seats[..count]);
+        return best is null ? null : new(best.Partition, best.Seats[..count]);
     }
 
     /// <summary>Begins with the trial's own servers, and then with those that have the most seats.</summary>
@@ -183,17 +188,17 @@ internal sealed class DeviceMap
             .OrderByDescending(offer => trial.IsOn(offer.Server))
             .ThenByDescending(offer => offer.Seats.Count(IsAffordable))
             .ThenBy(offer => offer.Seats.Last(IsAffordable).Cost)
-            .GroupBy(offer => offer.HardwareClass, offer => offer.Seats.Where(IsAffordable))
+            .GroupBy(offer => offer.Partition, offer => offer.Seats.Where(IsAffordable))
             .Select(servers => new Offer(servers.Key, [.. servers.SelectMany(seats => seats).Take(count)]))
             .FirstOrDefault(offer => offer.Seats.Count == count);
 
         bool IsAffordable(Seat seat) => seat.Cost.Price <= highest;
     }
 
-    private List<Offer> ListOffers(DeviceFit fit, string? hardwareClass)
+    private List<Offer> ListOffers(DeviceFit fit, Partition? partition)
     {
         var offers = _servers.SelectMany(server => server.ListOffers(fit)).ToList();
-        offers.RemoveAll(offer => hardwareClass is not null && offer.HardwareClass != hardwareClass);
+        offers.RemoveAll(offer => partition is not null && offer.Partition != partition);
         return offers;
     }
 
@@ -225,6 +230,16 @@ internal sealed class DeviceMap
             return $"it needs {DeviceWait.OwnServer}";
         }
 
+        if (!trial.Held.TrueForAll(seat => request.IsInGroups(seat.Device)))
+        {
+            return "its servers aren't in resources.groups";
+        }
+
+        if (isShort && trial.Held is [var first, ..] && trial.Fit.NeedsOtherPartition(first.Device))
+        {
+            return $"too few devices are left in group {first.Device.Group}";
+        }
+
         // Back in the queue, the trial can take another class, or ask its user.
         if (isShort && trial.Fit.Shortage is not null && HasEnoughOfAnyKind(request))
         {
@@ -239,5 +254,5 @@ internal sealed class DeviceMap
     private bool HasEnoughOfAnyKind(DeviceRequest request) =>
         GetFit(request with { HardwareClass = null, Needs = DeviceNeeds.None }).Shortage is null;
 
-    private readonly record struct Search(DeviceFit Fit, string? HardwareClass, int Count, Price Highest);
+    private readonly record struct Search(DeviceFit Fit, Partition? Partition, int Count, Price Highest);
 }

@@ -11,8 +11,9 @@ internal sealed class DevicePool
 
     private readonly TimeProvider _time;
     private readonly Dictionary<string, Entry> _trials = [];
+    private readonly Dictionary<string, (Quota[] Quotas, long LastSeen)> _quotasByServer = [];
     private DateTimeOffset _lastArrival;
-    private bool _hasUnstoredReturns;
+    private bool _hasUnstoredChanges;
 
     /// <summary>Starts from the stored leases. Each stays valid for the full timeout, counted from now.</summary>
     public DevicePool(DevicePoolState stored, TimeProvider time)
@@ -59,6 +60,21 @@ internal sealed class DevicePool
         };
     }
 
+    /// <inheritdoc cref="IDevicePoolGrain.AnnounceQuotas"/>
+    public void AnnounceQuotas(string server, Quota[] quotas)
+    {
+        _quotasByServer[server] = (quotas, _time.GetTimestamp());
+        var current = _quotasByServer
+            .Values.Where(one => _time.GetElapsedTime(one.LastSeen) <= RenewalTimeout)
+            .SelectMany(one => one.Quotas)
+            .ToHashSet();
+        if (!current.SetEquals(State.Quotas))
+        {
+            State.Quotas = [.. current];
+            NoteChange();
+        }
+    }
+
     /// <inheritdoc cref="IDevicePoolGrain.Shrink"/>
     public void Shrink(string trialId, long token, IReadOnlyCollection<string> deviceIds)
     {
@@ -69,7 +85,7 @@ internal sealed class DevicePool
                 break;
             case { } rest:
                 State.Leases[trialId] = rest;
-                NoteReturn();
+                NoteChange();
                 break;
         }
     }
@@ -112,17 +128,23 @@ internal sealed class DevicePool
     {
         HasNews = false;
         var now = _time.GetUtcNow();
-        var assignments = Scheduler.Assign(devices, _trials.Values.Select(entry => entry.Request), State.Leases, now);
+        var assignments = Scheduler.Assign(
+            devices,
+            _trials.Values.Select(entry => entry.Request),
+            State.Leases,
+            State.Quotas,
+            now
+        );
         var next = State.Follow(assignments, now);
         var hasChanged = next.Leases.Values.Any(lease => lease != State.Leases.GetValueOrDefault(lease.TrialId));
-        return new(assignments, next, MustBeStored: hasChanged || _hasUnstoredReturns);
+        return new(assignments, next, MustBeStored: hasChanged || _hasUnstoredChanges);
     }
 
     /// <summary>Answers from this turn from now on. Returns the trials that should ask again at once.</summary>
     public List<string> Publish(PoolTurn turn)
     {
         State = turn.State.Copy();
-        _hasUnstoredReturns = false;
+        _hasUnstoredChanges = false;
         List<string> affected = [];
         foreach (var assignment in turn.Assignments)
         {
@@ -175,12 +197,12 @@ internal sealed class DevicePool
         entry.IsNew = true;
         entry.WaitsSince = _time.GetTimestamp();
         State.Leases.Remove(entry.Request.TrialId);
-        NoteReturn();
+        NoteChange();
     }
 
-    private void NoteReturn()
+    private void NoteChange()
     {
-        _hasUnstoredReturns = true;
+        _hasUnstoredChanges = true;
         HasNews = true;
     }
 

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 
 namespace DivCo.Cluster.Devices;
@@ -10,6 +11,7 @@ namespace DivCo.Cluster.Devices;
 internal sealed class DevicePoolGrain(
     [PersistentState("device-pool")] IPersistentState<DevicePoolState> state,
     ActiveSilos silos,
+    ServerOptions options,
     TimeProvider time,
     ILogger<DevicePoolGrain> log
 ) : Grain, IDevicePoolGrain
@@ -20,7 +22,7 @@ internal sealed class DevicePoolGrain(
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
 
     private readonly AnnouncedDevices _announced = new(time);
-    private readonly PoolGauges _gauges = new();
+    private readonly PoolGauges _gauges = new(options.Settings.GroupSizes);
 
     private DevicePool _pool = null!;
     private IGrainTimer _timer = null!;
@@ -61,6 +63,16 @@ internal sealed class DevicePoolGrain(
         AdvanceTurnIf(hasNews: true);
         return Task.CompletedTask;
     }
+
+    public Task AnnounceQuotas(string server, Quota[] quotas)
+    {
+        _pool.AnnounceQuotas(server, quotas);
+        AdvanceTurnIf(_pool.HasNews);
+        return Task.CompletedTask;
+    }
+
+    public Task<string[]> ListWarnings(DeviceRequest request) =>
+        Task.FromResult(new WorkerGroups(ListDevices(), options.Settings.GroupSizes).ListWarnings(request).ToArray());
 
     public Task<PoolAnswer> Request(DeviceRequest request, long token)
     {

@@ -1,7 +1,7 @@
 namespace DivCo.Cluster.Devices;
 
 /// <summary>
-/// The stored state of the device pool: its leases. Announcements aren't stored, because silos repeat them.
+/// The stored state of the device pool: its leases and limits. Devices aren't stored, because silos repeat them.
 /// </summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record DevicePoolState
@@ -11,6 +11,9 @@ public sealed record DevicePoolState
 
     /// <summary>Leases by the id of the trial that holds them.</summary>
     public Dictionary<string, Lease> Leases { get; set; } = [];
+
+    /// <summary>The last announced limits. They still hold while no server with a token file runs.</summary>
+    public List<Quota> Quotas { get; set; } = [];
 
     internal DevicePoolState Copy() => this with { Leases = new(Leases) };
 
@@ -43,23 +46,15 @@ public sealed record DevicePoolState
 }
 
 /// <summary>Gauges for the numbers of devices and waiting trials.</summary>
-internal sealed class PoolGauges
+/// <param name="groupSizes">The value of <c>--group-sizes</c>.</param>
+internal sealed class PoolGauges(string? groupSizes = null)
 {
     private readonly GrainGauge _free = CreateDeviceGauge("free");
     private readonly GrainGauge _quarantined = CreateDeviceGauge("quarantined");
     private readonly GrainGauge _leased = CreateDeviceGauge("leased");
     private readonly GrainGauge _waitingForDevices = CreateWaitingGauge("devices");
     private readonly GrainGauge _heldBack = CreateWaitingGauge("limit");
-    private readonly GrainGauge _wanted = new(ClusterTelemetry.WantedDevices);
-
-    /// <summary>
-    /// Returns how many devices would serve all trials that no limit holds back. Trials count even if the
-    /// cluster has no devices yet, so that an autoscaler can start from zero.
-    /// </summary>
-    public static int CountWanted(IEnumerable<Assignment> assignments) =>
-        assignments
-            .Where(trial => trial.Wait?.Cause != WaitCause.Limit)
-            .Sum(trial => Math.Max(trial.Held.Count + trial.Added.Count, trial.Request.Min) * trial.Request.Threads);
+    private readonly Dictionary<string, GrainGauge> _wanted = [];
 
     public void Set(DevicePoolState state, IReadOnlyCollection<Device> announced, List<Assignment> assignments)
     {
@@ -73,7 +68,15 @@ internal sealed class PoolGauges
         _heldBack.Set(waiting.Count - eligible);
 
         // Autoscalers read this metric.
-        _wanted.Set(CountWanted(assignments));
+        var demand = new WorkerGroups(announced, groupSizes).CountDemand(assignments, state.Quotas);
+        foreach (var group in demand.Keys.Union(_wanted.Keys).ToList())
+        {
+            _wanted.TryAdd(
+                group,
+                new(ClusterTelemetry.WantedDevices, new KeyValuePair<string, object?>(ClusterTelemetry.Group, group))
+            );
+            _wanted[group].Set(demand.GetValueOrDefault(group));
+        }
     }
 
     private static GrainGauge CreateDeviceGauge(string state) =>

@@ -53,6 +53,9 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
 
     public DeviceNeeds Needs { get; init; } = DeviceNeeds.None;
 
+    /// <summary>The groups in which the trial may train. Empty for any.</summary>
+    public NameList Groups { get; init; } = NameList.Empty;
+
     internal int LeastDevices => Min * Threads;
 
     /// <summary>Returns the request of a trial that stays on the hardware class of its lease.</summary>
@@ -68,6 +71,7 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
             HardwareClass = HardwareClass,
             AcceptsOtherClass = AcceptsOtherClass,
             Needs = Needs,
+            Groups = Groups,
         };
 
     /// <summary>Returns the next number of workers that makes a step faster, or else the maximum.</summary>
@@ -81,7 +85,12 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
         lease.Request.Threads == Threads
         && lease.Request.Runtime == Runtime
         && (lease.IsExclusive || !MustRunAlone)
-        && (HardwareClass is null || AcceptsOtherClass || lease.GetClass() == HardwareClass);
+        && Accepts(lease.GetClass());
+
+    internal bool Accepts(string hardwareClass) =>
+        hardwareClass != "" && (HardwareClass is null || AcceptsOtherClass || hardwareClass == HardwareClass);
+
+    internal bool IsInGroups(Device device) => Groups.Names is [] || Groups.Names.Contains(device.Group);
 
     /// <summary>Returns words such as "a device", "3 devices" or "a group of 4 cores".</summary>
     internal string DescribeMinimum() =>

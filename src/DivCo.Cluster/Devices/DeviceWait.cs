@@ -16,6 +16,9 @@ public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
             WaitCause.Limit
         );
 
+    internal static DeviceWait ForQuota(DeviceRequest request, Quota quota) =>
+        new($"waiting for {request.DescribeMinimum()}, because {quota.DescribeLimit()}", WaitCause.Limit);
+
     internal static DeviceWait ForHolder(string holder, Price price) =>
         price == Price.RecentStart
             ? new($"waiting for {holder} to pause; it first trains for long enough to pay for its start")

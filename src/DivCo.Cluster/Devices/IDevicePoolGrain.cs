@@ -17,6 +17,12 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <summary>Removes the devices of a silo that shuts down.</summary>
     Task Withdraw(string silo);
 
+    /// <summary>Sets the limits from a server's token file. While the files of several servers differ, all their limits apply.</summary>
+    Task AnnounceQuotas(string server, Quota[] quotas);
+
+    /// <inheritdoc cref="WorkerGroups.ListWarnings"/>
+    Task<string[]> ListWarnings(DeviceRequest request);
+
     /// <summary>Requests devices, or renews the request and its lease. The pool notifies the trial when it has a new answer.</summary>
     /// <param name="token">The token of the trial's lease. 0 if the trial knows of none.</param>
     Task<PoolAnswer> Request(DeviceRequest request, long token);

@@ -34,10 +34,10 @@ internal sealed record Seat(Slot[] Slots, Cost Cost = default)
     public Contender? FindTaker() => Array.Find(Slots, slot => slot.Taker is not null)?.Taker;
 }
 
-/// <summary>Seats of one hardware class that a trial could get. There is at least one.</summary>
-internal sealed class Offer(string hardwareClass, List<Seat> seats)
+/// <summary>Seats of one partition that a trial could get. There is at least one.</summary>
+internal sealed class Offer(Partition partition, List<Seat> seats)
 {
-    public string HardwareClass => hardwareClass;
+    public Partition Partition => partition;
 
     public List<Seat> Seats => seats;
 

@@ -13,24 +13,41 @@ internal static class Scheduler
         IReadOnlyCollection<Device> devices,
         IEnumerable<DeviceRequest> requests,
         IReadOnlyDictionary<string, Lease> leases,
+        IReadOnlyList<Quota> quotas,
         DateTimeOffset now
     )
     {
         var map = new DeviceMap(devices);
-        var trials = map.AddTrials(requests.OrderBy(request => request.ArrivedAt), leases, now);
-        var queue = Order(Admit(trials));
+        var allowed = LimitPriorities(requests, quotas).OrderBy(request => request.ArrivedAt);
+        var trials = map.AddTrials(allowed, leases, now);
+        var ledger = new QuotaLedger(quotas, trials.Where(trial => trial.HasLease));
+        var queue = Order(Admit(trials, ledger));
         foreach (var trial in queue)
         {
-            GiveMinimum(trial, map);
+            GiveMinimum(trial, map, ledger);
         }
 
-        GrowRanges(queue, map);
+        GrowRanges(queue, map, ledger);
         MoveTogether(queue, map);
+        AwaitReturns(queue, ledger);
         return trials.ConvertAll(trial => trial.ToAssignment());
     }
 
+    private static IEnumerable<DeviceRequest> LimitPriorities(
+        IEnumerable<DeviceRequest> requests,
+        IReadOnlyList<Quota> quotas
+    )
+    {
+        var limits = quotas
+            .SelectMany(quota => quota.Users.Names, (quota, user) => (user, quota.MaxPriority))
+            .ToLookup(limit => limit.user, limit => limit.MaxPriority);
+        return from request in requests
+            let highest = limits[request.Owner].Min()
+            select request.Priority > highest ? request with { Priority = highest.Value } : request;
+    }
+
     /// <summary>Leaves out the trials that couldn't start on any free devices, so that they delay nobody.</summary>
-    private static IEnumerable<Contender> Admit(List<Contender> trials)
+    private static IEnumerable<Contender> Admit(List<Contender> trials, QuotaLedger ledger)
     {
         var admitted = trials.Where(trial => trial.HasLease).CountBy(trial => trial.Request.Sweep).ToDictionary();
         foreach (var trial in trials)
@@ -40,7 +57,12 @@ internal static class Scheduler
             {
                 var others = admitted.GetValueOrDefault(request.Sweep);
                 admitted[request.Sweep] = others + 1;
-                trial.Wait = others < request.MaxConcurrent ? trial.Fit.Shortage : DeviceWait.ForSweep(request);
+                trial.Wait = ledger.FindFull(request, request.Min) switch
+                {
+                    { } quota => DeviceWait.ForQuota(request, quota),
+                    null when others >= request.MaxConcurrent => DeviceWait.ForSweep(request),
+                    null => trial.Fit.Shortage,
+                };
             }
 
             if (trial.Wait is null)
@@ -76,48 +98,69 @@ internal static class Scheduler
     }
 
     /// <summary>Gives a trial its fewest workers: those that it has, and then the cheapest that no trial ahead has got.</summary>
-    private static void GiveMinimum(Contender trial, DeviceMap map)
+    private static void GiveMinimum(Contender trial, DeviceMap map, QuotaLedger ledger)
+    {
+        if (ledger.Admit(trial) is { } quota)
+        {
+            trial.YieldTo(quota);
+        }
+        else if (TrySeat(trial, map))
+        {
+            ledger.Grant(trial.Request, trial.Request.Min);
+        }
+    }
+
+    /// <summary>Returns true if the trial gets its fewest workers in this turn.</summary>
+    private static bool TrySeat(Contender trial, DeviceMap map)
     {
         var missing = trial.KeepUpTo(trial.Request.Min);
         if (missing == 0)
         {
-            return;
+            return true;
         }
 
         switch (map.Find(trial, missing, Price.UndeclaredState))
         {
             case { Price: <= Price.Pause } offer:
                 trial.Take(offer);
-                break;
+                return true;
 
             // Their holders can't pause yet. If other trials started there meanwhile, a large trial could wait for ever.
             case { } offer:
                 trial.Reserve(offer);
-                break;
+                return false;
 
             // The trials ahead leave too few devices. Smaller trials borrow these until there are enough.
             case null:
                 map.Reopen(trial);
                 trial.Wait = map.ExplainWait(trial);
-                break;
+                return false;
         }
     }
 
     /// <summary>Shares the devices that no waiting trial can use. Within a priority, the trial with the fewest workers grows first.</summary>
-    private static void GrowRanges(List<Contender> queue, DeviceMap map)
+    private static void GrowRanges(List<Contender> queue, DeviceMap map, QuotaLedger ledger)
     {
         var growing = new PriorityQueue<Contender, (int, int, int)>();
         queue.ForEach(EnqueueIfInRange);
         while (growing.TryDequeue(out var trial, out _))
         {
-            var missing = trial.KeepUpTo(trial.Request.FindNextSize(trial.Seats.Count));
-            if (missing == 0)
+            var present = trial.Seats.Count;
+            var wanted = trial.Request.FindNextSize(present);
+            if (ledger.FindFull(trial.Request, wanted - present) is not null)
             {
-                EnqueueIfInRange(trial);
+                continue;
             }
-            else if (trial.MayGrow && map.Find(trial, missing, Price.Spare) is { } offer)
+
+            var missing = trial.KeepUpTo(wanted);
+            if (missing > 0 && trial.MayGrow && map.Find(trial, missing, Price.Spare) is { } offer)
             {
                 trial.Take(offer);
+            }
+
+            ledger.Grant(trial.Request, trial.Seats.Count - present);
+            if (trial.Seats.Count == wanted)
+            {
                 EnqueueIfInRange(trial);
             }
         }
@@ -127,6 +170,18 @@ internal static class Scheduler
             if (trial.Seats.Count >= trial.Request.Min && trial.Seats.Count < trial.Request.Max)
             {
                 growing.Enqueue(trial, (-trial.Request.Priority, trial.Seats.Count, trial.Place));
+            }
+        }
+    }
+
+    /// <summary>Delays new workers until the trials that make room in their quota have given their devices back.</summary>
+    private static void AwaitReturns(List<Contender> queue, QuotaLedger ledger)
+    {
+        foreach (var trial in queue)
+        {
+            if (trial.Added.Count() is > 0 and var workers && ledger.TryLease(trial.Request, workers) is { } quota)
+            {
+                trial.Wait = DeviceWait.ForQuota(trial.Request, quota);
             }
         }
     }

@@ -42,7 +42,7 @@ internal sealed class ServerSlots
 
         return open.Where(slot => fit.Allows(slot.Device))
             .OrderBy(GetCost)
-            .GroupBy(slot => slot.Device.GetClass(request.Runtime))
+            .GroupBy(slot => slot.Device.GetPartition(request.Runtime))
             .Where(slots => slots.Count() >= request.Threads)
             .Select(slots => new Offer(slots.Key, [.. FormSeats(slots)]))
             .ToList();

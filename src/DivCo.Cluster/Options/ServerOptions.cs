@@ -37,6 +37,9 @@ internal sealed record ServerOptions
     /// <summary>Exchange address of the job's server that opens the records. Null for that server itself, and without a job.</summary>
     public Uri? Leader { get; init; }
 
+    /// <summary>False for a server that a command has started for its own sweep, on its own devices and with its own Python.</summary>
+    public bool IsShared => Settings.Run is null;
+
     public bool IsLeader => Job is not null && Leader is null;
 
     /// <summary>True if this server uses the folder <see cref="Records"/>.</summary>

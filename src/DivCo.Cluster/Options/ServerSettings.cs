@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
+using DivCo.Cluster.Devices;
 using DivCo.Training.Loop;
 
 namespace DivCo.Cluster.Options;
@@ -13,6 +14,7 @@ internal sealed class ServerSettings
 {
     private const string Name40 = "must be 1 to 40 characters from a-z, 0-9 and -";
     private const string NamePattern = "[a-z0-9](?:[a-z0-9-]{0,38}[a-z0-9])?";
+    private const string GroupSize = NamePattern + "=[0-9]{1,7}";
     private const string PortRange = "must be from 0 to 65535";
 
     [
@@ -41,6 +43,26 @@ internal sealed class ServerSettings
         "Devices of this server: all (the GPUs, or a CPU thread per core if there are none), cuda:all, cuda:0,2 (PyTorch's numbers), cpu:2, cpu:0 for none, or sim:16 to simulate training"
     )]
     public string Devices { get; init; } = "all";
+
+    [
+        Description(
+            "Worker group of this server, which sweeps choose with resources.groups; give servers with the same GPUs and packages the same one"
+        ),
+        Required(ErrorMessage = Name40),
+        RegularExpression(NamePattern, ErrorMessage = Name40)
+    ]
+    public string Group { get; init; } = WorkerGroups.Default;
+
+    [
+        Description(
+            "Most devices that an autoscaler can give each group, such as a100=16,l4=8; for the servers that coordinate (default: the present devices)"
+        ),
+        RegularExpression(
+            $"{GroupSize}(,{GroupSize})*",
+            ErrorMessage = "must be groups with their numbers of devices, such as a100=16,l4=8"
+        )
+    ]
+    public string? GroupSizes { get; init; }
 
     [Description(
         "Train only steps in Python: load no libtorch, and leave the GPUs to the steps' own PyTorch (default: only if there is no libtorch)"
@@ -149,6 +171,14 @@ internal sealed class ServerSettings
         "Run Python as this user, who can't read the server's keys and tokens; needs root, or CAP_SETUID, CAP_SETGID and CAP_KILL"
     )]
     public string? PythonUser { get; init; }
+
+    [
+        Description(
+            "Room in TMPDIR for the scratch folders of all trials, in GB; beyond it, the trial with the largest one fails (default: the whole disk)"
+        ),
+        Range(0.001, 1_000_000, ErrorMessage = "must be from 0.001 to 1000000")
+    ]
+    public double? ScratchGigabytes { get; init; }
 
     [
         Description("Train only the steps with these SHA-256 hashes, separated by commas; used by 'divco run'"),

@@ -1,12 +1,14 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Cluster.Devices;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Options;
 
 /// <summary>
-/// The file of valid tokens, stored as hashes. A line has a name, a role, a hash and optionally an expiry time and a team.
+/// The file of valid tokens, stored as hashes. A line has a name, a role, a hash and optionally an expiry time, a team and limits.
+/// A line such as <c>team vision max-devices=32</c> limits a team.
 /// Empty lines and lines starting with # are ignored.
 /// </summary>
 internal sealed class TokenFile(
@@ -15,11 +17,17 @@ internal sealed class TokenFile(
     IReadOnlyList<(byte[] Hash, TokenHolder Holder)> known
 )
 {
+    private const string LimitExamples = "max-priority=0 or max-devices=8, each once";
+
     public string Name => name;
 
     public IReadOnlyList<string> Lines => lines;
 
     public int Count => known.Count;
+
+    public IReadOnlyList<Quota> Quotas { get; private init; } = [];
+
+    public bool HasErrors { get; private init; }
 
     /// <returns>The tokens of the valid lines, and the errors of the other lines.</returns>
     public static (TokenFile Tokens, IReadOnlyList<string> Errors) Parse(string name, IReadOnlyList<string> lines)
@@ -28,11 +36,25 @@ internal sealed class TokenFile(
         List<(byte[] Hash, TokenHolder Holder)> tokens = [];
         HashSet<string> names = [],
             inDoubt = [];
+        Dictionary<string, Quota?> teams = [];
         foreach (var (number, line) in lines.Index())
         {
             var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
             if (words.Length == 0 || words[0][0] == '#')
             {
+                continue;
+            }
+
+            if (words is ["team", var team, .. var limits] && !limits.Any(AccessToken.IsHash))
+            {
+                teams[team] = teams.ContainsKey(team)
+                    ? null
+                    : limits.Aggregate((Quota?)new($"team {team}", NameList.Empty), AddLimit);
+                if (teams[team] is null)
+                {
+                    errors.Add($"{name}, line {number + 1}: expected one line for team {team}, with {LimitExamples}");
+                }
+
                 continue;
             }
 
@@ -55,8 +77,39 @@ internal sealed class TokenFile(
 
         // A second line for a name may be meant to replace the first one, with a lower role or another token.
         tokens.RemoveAll(token => inDoubt.Contains(token.Holder.Name));
-        return (new TokenFile(name, lines, tokens), errors);
+        tokens.RemoveAll(token => teams.TryGetValue(token.Holder.Team ?? "", out var quota) && quota is null);
+        var quotas = ListQuotas(tokens.ConvertAll(token => token.Holder), teams);
+        return (new TokenFile(name, lines, tokens) { Quotas = quotas, HasErrors = errors.Count > 0 }, errors);
     }
+
+    private static List<Quota> ListQuotas(List<TokenHolder> holders, Dictionary<string, Quota?> teams)
+    {
+        var ofTeams =
+            from members in holders.GroupBy(holder => holder.Team ?? "", holder => holder.OwnerName)
+            let quota = teams.GetValueOrDefault(members.Key)
+            where quota is not null
+            select quota with
+            {
+                Users = new([.. members]),
+            };
+        return [.. holders.Select(holder => holder.Quota).OfType<Quota>(), .. ofTeams];
+    }
+
+    /// <summary>Returns null if the word is no valid limit, or repeats one.</summary>
+    private static Quota? AddLimit(Quota? quota, string word) =>
+        (quota, word.Split('=')) switch
+        {
+            ({ MaxPriority: null }, ["max-priority", var text]) when int.TryParse(text, out var priority) => quota with
+            {
+                MaxPriority = priority,
+            },
+            ({ MaxDevices: null }, ["max-devices", var text])
+                when int.TryParse(text, out var devices) && devices >= 0 => quota with
+            {
+                MaxDevices = devices,
+            },
+            _ => null,
+        };
 
     /// <returns>The holder of a valid line, or else the error.</returns>
     private static (TokenHolder? Holder, string? Fault) ParseLine(string[] words)
@@ -89,13 +142,17 @@ internal sealed class TokenFile(
                     Until = time,
                 },
                 ["team", var team] when holder.Team is null && SweepId.IsValid(team) => holder with { Team = team },
+                _ when AddLimit(holder.Quota ?? new(name, new([holder.OwnerName])), option) is { } quota => holder with
+                {
+                    Quota = quota,
+                },
                 _ => null,
             };
             if (holder is null)
             {
                 return (
                     null,
-                    $"'{option}' is not an expiry time or a team; write until=2027-01-31T00:00:00Z or team=vision, each once"
+                    $"'{option}' is not an expiry time, a team or a limit; write until=2027-01-31T00:00:00Z, team=vision, {LimitExamples}"
                 );
             }
         }

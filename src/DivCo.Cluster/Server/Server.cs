@@ -413,6 +413,12 @@ internal static class Server
             builder.Services.AddHostedService<DeviceWatch>();
         }
 
+        if (options is { IsShared: true, Settings.AllowCode: true, Devices.Count: > 0 })
+        {
+            builder.Services.AddSingleton<TrialSpaces>();
+            builder.Services.AddHostedService(services => services.GetRequiredService<TrialSpaces>());
+        }
+
         if (options.Settings.IdleMinutes is not null)
         {
             builder.Services.AddHostedService<IdleWatch>();

@@ -75,7 +75,8 @@ internal static class ServerEndpoints
     {
         if (options.Tokens is { } tokens)
         {
-            builder.Services.AddSingleton(tokens).AddSingleton<CurrentTokens>();
+            builder.Services.AddSingleton(tokens).AddSingleton<CurrentTokens>().AddSingleton<QuotaAnnouncer>();
+            builder.Services.AddHostedService(services => services.GetRequiredService<QuotaAnnouncer>());
         }
 
         var isOpen = !IPAddress.IsLoopback(options.ApiListen);

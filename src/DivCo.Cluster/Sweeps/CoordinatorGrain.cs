@@ -67,10 +67,9 @@ internal sealed class CoordinatorGrain(
 
     public async Task<SweepChange> Submit(
         SweepSpec spec,
+        Requester requester,
         string? trace,
-        string? submitter,
         bool inexact,
-        string? team,
         string? source,
         byte[]? call
     )
@@ -78,7 +77,8 @@ internal sealed class CoordinatorGrain(
         await RequireFolder();
         var exists = _record.IsKnown || await IsLeftByEarlierRun();
         var observed = call is null ? null : SweepCall.Parse(call);
-        if (await KeepEarlierTrials(spec, observed) is { } refusal)
+        var inherited = exists || requester.IsOperator ? null : await FindEarlierHold(observed);
+        if ((inherited?.FindSuccessorRefusal(spec) ?? await KeepEarlierTrials(spec, observed)) is { } refusal)
         {
             return new SweepChange(null, refusal);
         }
@@ -92,8 +92,7 @@ internal sealed class CoordinatorGrain(
         if (exists || lost.Refusal is not null)
         {
             await SaveCall(observed);
-            await Write(lost.Refusal is null && !spec.Equals(State.Spec) ? State with { Spec = spec } : State);
-            return lost;
+            return lost with { Refusal = lost.Refusal ?? await ReplaceResources(spec, requester) };
         }
 
         if (source is not null && !await _removal.Keep(source, spec.Trial.Origin))
@@ -101,8 +100,20 @@ internal sealed class CoordinatorGrain(
             return new SweepChange(null, $"{source}, from which {Id} starts, was deleted just now");
         }
 
-        var submitted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
-        submitted = submitted with { SubmittedBy = submitter, Team = team, Inexact = inexact || State.Inexact };
+        var wanted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
+        var (submitted, held) = OperatorHold.Apply(State, wanted, trial: null, requester);
+        if (submitted is null)
+        {
+            return new SweepChange(null, held);
+        }
+
+        submitted = submitted with
+        {
+            SubmittedBy = requester.Name,
+            Team = requester.Team,
+            Hold = submitted.Hold ?? inherited,
+            Inexact = inexact || State.Inexact,
+        };
         return new SweepChange(null, await Register(submitted, observed)) { Remark = _record.Remark ?? lost.Remark };
     }
 
@@ -124,6 +135,8 @@ internal sealed class CoordinatorGrain(
 
         return sweep;
     }
+
+    public Task<OperatorHold?> GetHold() => Task.FromResult(State.Hold);
 
     public async Task Refresh()
     {
@@ -170,17 +183,25 @@ internal sealed class CoordinatorGrain(
         return _reader.GetCheckpoints(trial);
     }
 
-    public Task<SweepChange> Stop(int? trial, string requestId) =>
-        Change(trial, new RequestId(nameof(Stop), requestId), state => (SweepControl.Stop(state, trial), null));
+    public Task<SweepChange> Stop(int? trial, Requester requester, string requestId) =>
+        Change(trial, requester, new RequestId(nameof(Stop), requestId), state =>
+            (OperatorHold.AddStop(SweepControl.Stop(state, trial), trial, requester), null)
+        );
 
-    public async Task<SweepChange> Resume(int? trial, string requestId, string? trace, bool inexact)
+    public async Task<SweepChange> Resume(
+        int? trial,
+        Requester requester,
+        string requestId,
+        string? trace,
+        bool inexact
+    )
     {
         await RequireFolder();
         var named = State.Trials.ElementAtOrDefault(trial ?? -1);
         var needsRepair =
             named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
             && !await _removal.IsIntact(State, named.Index, last.Name);
-        return await Change(trial, new RequestId(nameof(Resume), requestId), state =>
+        return await Change(trial, requester, new RequestId(nameof(Resume), requestId), state =>
             SweepControl.Resume(state, trial, trace, inexact, needsRepair)
         );
     }
@@ -195,15 +216,15 @@ internal sealed class CoordinatorGrain(
         );
     }
 
-    public Task<SweepChange> Extend(ExtendRequest request)
+    public Task<SweepChange> Extend(ExtendRequest request, Requester requester)
     {
         int? priority = request.HasPriority ? request.Priority : null;
-        return Change(null, new RequestId(nameof(Extend), request.RequestId), state =>
+        return Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
             SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority)
         );
     }
 
-    public async Task<SweepChange> Add(AddTrialsRequest request)
+    public async Task<SweepChange> Add(AddTrialsRequest request, Requester requester)
     {
         var id = new RequestId(nameof(Add), request.RequestId);
         var added =
@@ -212,7 +233,7 @@ internal sealed class CoordinatorGrain(
                 : SweepExtension.AddTrials(State, request).State?.RequestedTrials[^1];
         return added?.Origin is { } origin && await _removal.CheckAndKeep(State, origin) is { } refusal
             ? new SweepChange(null, refusal)
-            : await Change(null, id, state => SweepExtension.AddTrials(state, request));
+            : await Change(null, requester, id, state => SweepExtension.AddTrials(state, request));
     }
 
     public async Task<SweepChange> Delete()
@@ -289,6 +310,22 @@ internal sealed class CoordinatorGrain(
             await _record.CompleteCopy();
             await _timer.Stop();
         }
+    }
+
+    private async Task<OperatorHold?> FindEarlierHold(SweepCall? call) =>
+        call?.Continues is { } earlier ? await GrainFactory.GetGrain<ICoordinatorGrain>(earlier).GetHold() : null;
+
+    /// <summary>Saves the spec of a repeated submission. Returns why that isn't allowed, or else null.</summary>
+    private async Task<string?> ReplaceResources(SweepSpec spec, Requester requester)
+    {
+        if (spec.Equals(State.Spec))
+        {
+            return null;
+        }
+
+        var (next, refusal) = OperatorHold.Apply(State, State with { Spec = spec }, trial: null, requester);
+        await Write(next ?? State);
+        return refusal;
     }
 
     /// <summary>Writes the folder of a new sweep that continues another one. Returns why it can't, or else null.</summary>
@@ -542,8 +579,13 @@ internal sealed class CoordinatorGrain(
         await Write(await _removal.Delete(State));
     }
 
-    private Task<TrialReport> SendOrder(TrialRecord trial) =>
-        _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial, options.Settings.GrowTrials));
+    private Task<TrialReport> SendOrder(TrialRecord trial)
+    {
+        var order = SweepPlan.CreateOrder(State, trial, options.Settings.GrowTrials);
+        return _reader
+            .GetTrialGrain(trial.Index)
+            .Advance(options.IsShared ? order : order with { Resources = ClusterFields.Remove(order.Resources) });
+    }
 
     private async Task<CoordinatorState> AddUnreportedCheckpoints(CoordinatorState state, List<int> ended)
     {
@@ -572,6 +614,7 @@ internal sealed class CoordinatorGrain(
     /// <summary>Makes the change that a user asked for, or returns the reason for refusing the change.</summary>
     private async Task<SweepChange> Change(
         int? trial,
+        Requester requester,
         RequestId id,
         Func<CoordinatorState, (CoordinatorState? Next, string? Refusal)> decide
     )
@@ -586,7 +629,11 @@ internal sealed class CoordinatorGrain(
             return new SweepChange(_reader.Summarize());
         }
 
-        var (next, refusal) = decide(State with { DecidedAt = time.GetUtcNow() });
+        var decided = decide(State with { DecidedAt = time.GetUtcNow() });
+        var (next, refusal) = decided.Next is { } wanted
+            ? OperatorHold.Apply(State, wanted, trial, requester)
+            : decided;
+
         if (next is null)
         {
             return new SweepChange(null, refusal);

@@ -15,21 +15,22 @@ public interface ICoordinatorGrain : ISweepReports
 
     /// <summary>Saves the sweep and starts it. Submitting it again only changes its resources, tags and note.</summary>
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
-    /// <param name="submitter">Name of the caller.</param>
     /// <param name="inexact">See <see cref="CoordinatorState.Inexact"/>.</param>
-    /// <param name="team">Team of the caller. Null if the caller has none.</param>
     /// <param name="source">Path of the checkpoint that a new sweep starts from. Null if there is none.</param>
     /// <param name="call">The encoded <see cref="SweepCall"/> to save. Null to keep the present one.</param>
     /// <returns>A change without the sweep. It has a refusal if the sweep can't have this id.</returns>
     Task<SweepChange> Submit(
         SweepSpec spec,
-        string? trace = null,
-        string? submitter = null,
-        bool inexact = false,
-        string? team = null,
-        string? source = null,
-        byte[]? call = null
+        Requester requester,
+        string? trace,
+        bool inexact,
+        string? source,
+        byte[]? call
     );
+
+    /// <inheritdoc cref="CoordinatorState.Hold"/>
+    [AlwaysInterleave]
+    Task<OperatorHold?> GetHold();
 
     /// <summary>Returns the sweep. Null if it doesn't exist. This method only reads, so it doesn't wait for a decision in progress.</summary>
     /// <param name="changedAfter">A revision number: only trials that changed after this revision are returned. 0 returns all trials.</param>
@@ -51,10 +52,16 @@ public interface ICoordinatorGrain : ISweepReports
     Task<Trial?> Trial(int index);
 
     /// <summary>Stops one trial, or the whole sweep if <paramref name="trial"/> is null.</summary>
-    Task<SweepChange> Stop(int? trial, string requestId);
+    Task<SweepChange> Stop(int? trial, Requester requester, string requestId);
 
     /// <summary>Resumes one trial, or all stopped and failed trials if <paramref name="trial"/> is null.</summary>
-    Task<SweepChange> Resume(int? trial, string requestId, string? trace = null, bool inexact = false);
+    Task<SweepChange> Resume(
+        int? trial,
+        Requester requester,
+        string requestId,
+        string? trace = null,
+        bool inexact = false
+    );
 
     /// <summary>Trusts the sweep's code, arguments and stored files, as they are now.</summary>
     Task TrustCode();
@@ -67,10 +74,10 @@ public interface ICoordinatorGrain : ISweepReports
 
     /// <summary>Continues the sweep with a changed spec.</summary>
     /// <param name="request">Its spec, if it has one, must be complete and valid.</param>
-    Task<SweepChange> Extend(ExtendRequest request);
+    Task<SweepChange> Extend(ExtendRequest request, Requester requester);
 
     /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
-    Task<SweepChange> Add(AddTrialsRequest request);
+    Task<SweepChange> Add(AddTrialsRequest request, Requester requester);
 
     /// <summary>Saves where a user's spec has the sweep's images, and links its uploads into the folder. A gateway can't write the sweep's folder itself.</summary>
     Task SavePlaces(SweepSpec given);

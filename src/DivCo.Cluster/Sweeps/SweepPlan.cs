@@ -287,6 +287,7 @@ internal static class SweepPlan
         || !ReferenceEquals(before.Spec, after.Spec)
         || before.RequestedTrials.Count != after.RequestedTrials.Count
         || before.Inexact != after.Inexact
+        || before.Hold != after.Hold
         || !before.CheckpointsToDelete.SequenceEqual(after.CheckpointsToDelete)
         || before.Trials.Count != after.Trials.Count
         || FindChangedTrials(before, after).Any();

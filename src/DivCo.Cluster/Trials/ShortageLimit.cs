@@ -108,7 +108,7 @@ internal static class ShortageLimit
         var order = state.Order!;
         var gpus = view.Announced.Count(device =>
             device is { SiloCores: 0, QuarantineReason: null }
-            && device.GetClass(lease.Request.Runtime) == lease.GetClass()
+            && device.GetPartition(lease.Request.Runtime) == lease.Devices[0].GetPartition(lease.Request.Runtime)
             && !state.GetNeeds().IsUnfit(device)
         );
         var most = TrialGrowth.MayChangeWeights(order) ? 1 : Math.Clamp(gpus, 1, order.Size.Max);

@@ -110,6 +110,7 @@ public sealed record TrialState
             MustRunAlone = Crashes.IsLastTry,
             Runtime = TrainingWay.Of(Order.Trial).Runtime,
             Needs = GetNeeds(),
+            Groups = new(ClusterFields.ReadGroups(Order.Resources)),
         };
 
     /// <summary>Returns the request with which a running trial renews its lease.</summary>

@@ -39,7 +39,9 @@ public static class ChildEnvironment
     private static readonly string[] _kept = [DatasetCatalog.DataRootVariable, CacheFolder.Variable, "DIVCO_SCENARIO"];
 
     private static string? _chosenPython;
-    private static ChildUser? _user;
+
+    /// <summary>Null if children have the user of this process.</summary>
+    internal static ChildUser? User { get; private set; }
 
     public static string Python
     {
@@ -59,15 +61,21 @@ public static class ChildEnvironment
     public static void Configure(string? python, ChildUser? user)
     {
         _chosenPython = python;
-        _user = user;
+        User = user;
     }
 
     /// <summary>Returns a command that runs the Python with the variables of a child, but with all GPUs of this process.</summary>
     /// <param name="instructions">See <see cref="ChildHost.Instructions"/>.</param>
-    public static ProcessStartInfo CreateCommand(IEnumerable<string> arguments, string? instructions)
+    /// <param name="python">Null for <see cref="Python"/>.</param>
+    public static ProcessStartInfo CreateCommand(
+        IEnumerable<string> arguments,
+        string? instructions,
+        string? python = null
+    )
     {
-        var program = Python.Contains('/', StringComparison.Ordinal) ? Path.GetFullPath(Python) : Python;
-        var start = _user?.CreateCommand(program, arguments) ?? new ProcessStartInfo(program, arguments);
+        python ??= Python;
+        var program = python.Contains('/', StringComparison.Ordinal) ? Path.GetFullPath(python) : python;
+        var start = User?.CreateCommand(program, arguments) ?? new ProcessStartInfo(program, arguments);
         start.RedirectStandardInput = true;
         start.RedirectStandardOutput = true;
         start.RedirectStandardError = true;

@@ -11,6 +11,11 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
 
+    public string Python { get; init; } = ChildEnvironment.Python;
+
+    /// <summary>Null if the child uses the temporary folder of this process.</summary>
+    public ScratchFolder? Scratch { get; init; }
+
     /// <summary>The child's value of <see cref="CpuInstructions.Variable"/>. A child that trains must have that of its process.</summary>
     public string? Instructions { get; init; } = CpuInstructions.Wanted;
 

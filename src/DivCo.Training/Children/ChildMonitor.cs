@@ -2,10 +2,14 @@ using System.Collections.Concurrent;
 
 namespace DivCo.Training.Children;
 
-/// <summary>The unanswered requests of all children of one <see cref="ChildHost"/>. Any thread may use it.</summary>
+/// <summary>The children of one <see cref="ChildHost"/>, and their unanswered requests. Any thread may use it.</summary>
 public sealed class ChildMonitor
 {
     private readonly ConcurrentDictionary<ForkedProcess, ChildRequest> _unanswered = [];
+    private readonly ConcurrentDictionary<ForkedProcess, int> _ids = [];
+
+    /// <summary>Each child leads a session, which has its loaders.</summary>
+    public IEnumerable<int> ProcessIds => _ids.Values;
 
     /// <summary>True while a child works on anything but the copy of its state.</summary>
     public bool IsComputing => _unanswered.Values.Any(request => request is not StateRole.WriteState);
@@ -21,6 +25,10 @@ public sealed class ChildMonitor
             process.Interrupt();
         }
     }
+
+    internal void Add(ForkedProcess process) => _ids[process] = process.Id;
+
+    internal void Remove(ForkedProcess process) => _ids.TryRemove(process, out _);
 
     internal void Begin(ForkedProcess process, ChildRequest request) => _unanswered[process] = request;
 

@@ -59,7 +59,7 @@ public sealed record ChildUser(string Name, uint Id, uint Group, string Home)
     private static uint ParseId(string text) => uint.Parse(text, CultureInfo.InvariantCulture);
 
     /// <summary>Runs a program that prints a line at most. Returns its output, or its error output if it fails.</summary>
-    private static (int ExitCode, string Output) Run(ProcessStartInfo start)
+    internal static (int ExitCode, string Output) Run(ProcessStartInfo start)
     {
         start.RedirectStandardOutput = true;
         start.RedirectStandardError = true;

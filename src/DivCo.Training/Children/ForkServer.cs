@@ -60,7 +60,7 @@ public sealed class ForkServer
     {
         try
         {
-            return GetOrStart(instructions);
+            return GetOrStart(new(HardwareClass: "") { Instructions = instructions });
         }
         catch (Exception e) when (e is ChildException or TorchUnusableException)
         {
@@ -84,7 +84,7 @@ public sealed class ForkServer
     /// <summary>Leaves the files of a child here for two minutes. If that fails, the child ends when the caller closes them.</summary>
     internal static void Keep(ChildHost host, IReadOnlyList<SafeHandle> files)
     {
-        var server = GetOrStart(host.Instructions);
+        var server = GetOrStart(host);
         server._mayKeepChild = server.Ask("keep", host, files, _ => true);
     }
 
@@ -99,14 +99,14 @@ public sealed class ForkServer
         // The first fork server may have ended long ago.
         for (var isLast = false; ; isLast = true)
         {
-            var server = GetOrStart(host.Instructions);
+            var server = GetOrStart(host);
             try
             {
-                return new ForkedProcess(server.Connect(host, cancel), host.Gpu);
+                return new ForkedProcess(server.Connect(host, cancel), host);
             }
             catch (Exception e) when (e is IOException or SocketException or TimeoutException)
             {
-                var failure = server.DescribeFailure(host.Title, e);
+                var failure = server.DescribeFailure(host, e);
                 server.Discard();
                 if (isLast || e is TimeoutException)
                 {
@@ -121,26 +121,26 @@ public sealed class ForkServer
             ? [new(key, address, client, server) { _mayKeepChild = true }]
             : [];
 
-    private static string CreateKey(string? instructions) =>
-        $"{CpuInstructions.UsesAvx512(instructions, CpuInstructions.HasAvx512)} {ChildEnvironment.Python}";
+    private static string CreateKey(ChildHost host) =>
+        $"{CpuInstructions.UsesAvx512(host.Instructions, CpuInstructions.HasAvx512)} {host.Python}";
 
     private static ForkServer? FindKeeper(ChildHost host)
     {
         lock (_known)
         {
-            return _known.Values.FirstOrDefault(one => one._mayKeepChild && one._key == CreateKey(host.Instructions));
+            return _known.Values.FirstOrDefault(one => one._mayKeepChild && one._key == CreateKey(host));
         }
     }
 
-    private static ForkServer GetOrStart(string? instructions)
+    private static ForkServer GetOrStart(ChildHost host)
     {
-        var key = CreateKey(instructions);
+        var key = CreateKey(host);
         lock (_known)
         {
             if (!_known.TryGetValue(key, out var server) || server._process is { HasExited: true })
             {
                 server = new(key, $"divco-{Guid.NewGuid():n}", CreateToken(), CreateToken());
-                server.Start(instructions);
+                server.Start(host);
                 _known[key] = server;
             }
 
@@ -150,26 +150,26 @@ public sealed class ForkServer
         static string CreateToken() => RandomNumberGenerator.GetHexString(TokenLength);
     }
 
-    private static ChildException RefusePython(string cause, Exception inner) =>
+    private static ChildException RefusePython(ChildHost host, string cause, Exception inner) =>
         ChildException.Missing(
-            $"{Environment.MachineName} can't start {ChildEnvironment.Python} ({cause}); "
-                + $"install Python with PyTorch, or name one with {ChildEnvironment.PythonVariable} or divco serve --python",
+            $"{Environment.MachineName} can't start {host.Python} ({cause}); "
+                + $"install Python with PyTorch, or name one with {ChildEnvironment.PythonVariable}, divco serve --python or resources.python",
             inner
         );
 
-    private void Start(string? instructions)
+    private void Start(ChildHost host)
     {
         var main = Path.Combine(ChildEnvironment.PackageFolder, "divco", "_child", "__main__.py");
         try
         {
-            _process = Process.Start(ChildEnvironment.CreateCommand(["-u", main], instructions))!;
+            _process = Process.Start(ChildEnvironment.CreateCommand(["-u", main], host.Instructions, host.Python))!;
             _process.StandardOutput.Dispose(); // the fork server redirects it to its standard error
             _output = new ChildOutput(_process.StandardError.BaseStream, _ => { }, CancellationToken.None);
             _process.StandardInput.BaseStream.Write(Encoding.ASCII.GetBytes($"{Contact}\n"));
         }
         catch (Win32Exception e)
         {
-            throw RefusePython(new Win32Exception(e.NativeErrorCode).Message, e);
+            throw RefusePython(host, new Win32Exception(e.NativeErrorCode).Message, e);
         }
         catch (IOException)
         {
@@ -260,20 +260,20 @@ public sealed class ForkServer
     }
 
     /// <summary>No code of the user has run. So if the fork server has ended by itself, its Python is missing or broken.</summary>
-    private ChildException DescribeFailure(string title, Exception cause)
+    private ChildException DescribeFailure(ChildHost host, Exception cause)
     {
         if (_process is null || !_process.WaitForExit(_exitDeadline))
         {
-            return new(ChildFault.Crash, $"{title} didn't start: {cause.Message}", cause);
+            return new(ChildFault.Crash, $"{host.Title} didn't start: {cause.Message}", cause);
         }
 
         var lines = _output!.Finish();
         if (_process.ExitCode > ForkedProcess.Signalled)
         {
-            return ChildException.Ended(title, _process.ExitCode, lines, cause);
+            return ChildException.Ended(host.Title, _process.ExitCode, lines, cause);
         }
 
-        return RefusePython(lines is [.., var last] ? last : $"exit code {_process.ExitCode}", cause);
+        return RefusePython(host, lines is [.., var last] ? last : $"exit code {_process.ExitCode}", cause);
     }
 
     private void Discard()

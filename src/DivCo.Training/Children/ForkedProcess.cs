@@ -27,10 +27,9 @@ internal sealed partial class ForkedProcess : IDisposable
     private readonly PipeStream _lifeline;
 
     /// <param name="parent">A new connection to the fork server. This object closes it.</param>
-    /// <param name="gpu">UUID of the only GPU that the child sees. Null for none.</param>
     /// <exception cref="IOException">The fork server has ended, or doesn't answer.</exception>
     /// <exception cref="SocketException">The fork server has ended.</exception>
-    public ForkedProcess(Socket parent, Guid? gpu)
+    public ForkedProcess(Socket parent, ChildHost host)
     {
         _parent = parent;
         var output = new AnonymousPipeServerStream(PipeDirection.In);
@@ -42,8 +41,13 @@ internal sealed partial class ForkedProcess : IDisposable
         {
             Dictionary<string, string> variables = new()
             {
-                ["CUDA_VISIBLE_DEVICES"] = gpu is null ? "" : GpuNames.Of(gpu.Value),
+                ["CUDA_VISIBLE_DEVICES"] = host.Gpu is { } gpu ? GpuNames.Of(gpu) : "",
             };
+            if (host.Scratch is { } scratch)
+            {
+                variables["TMPDIR"] = scratch.Path;
+            }
+
             var request = JsonSerializer.SerializeToUtf8Bytes(variables);
             ChildSocket.SendFiles(
                 parent,

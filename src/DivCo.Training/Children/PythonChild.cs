@@ -37,6 +37,7 @@ internal sealed class PythonChild : IDisposable
         _recording = host.Recording;
         _monitor = host.Monitor;
         _process = process;
+        _monitor?.Add(process);
         _occupation = host.Occupy();
         _output = new ChildOutput(process.Output, host.Printed, _released.Token);
         _onKill = host.Kill.Register(Kill);
@@ -87,6 +88,7 @@ internal sealed class PythonChild : IDisposable
         _process.Output.Dispose();
         _isDisposed = true;
         _occupation?.Dispose();
+        _monitor?.Remove(_process);
         _released.Dispose();
         _process.Dispose();
     }
@@ -104,6 +106,7 @@ internal sealed class PythonChild : IDisposable
         Kill();
         _process.WaitForExit(_exitDeadline);
         _occupation?.Dispose();
+        _monitor?.Remove(_process);
         _output.Finish();
         _released.Dispose();
         _process.Dispose();

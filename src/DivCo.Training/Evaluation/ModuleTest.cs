@@ -48,7 +48,14 @@ public static class ModuleTest
     {
         try
         {
-            Call(path, module, config, () => DatasetCatalog.GetConditionShape(config, dataRoot), cancel);
+            Call(
+                path,
+                module,
+                config,
+                () => DatasetCatalog.GetConditionShape(config, dataRoot),
+                new(HardwareClass: ""),
+                cancel
+            );
             return null;
         }
         catch (Exception e) when (e is EvaluationException or ChildException)
@@ -66,6 +73,7 @@ public static class ModuleTest
         ModuleFile module,
         TrainingConfig config,
         Dataset? dataset,
+        ChildHost host,
         CancellationToken cancel
     )
     {
@@ -73,7 +81,7 @@ public static class ModuleTest
         deadline.CancelAfter(_lackDeadline);
         try
         {
-            Call(path, module, config, () => dataset?.ConditionShape ?? [], deadline.Token);
+            Call(path, module, config, () => dataset?.ConditionShape ?? [], host, deadline.Token);
             return null;
         }
         catch (EvaluationException e) when (e.InnerException is ChildException { IsMissing: true })
@@ -93,10 +101,12 @@ public static class ModuleTest
         ModuleFile module,
         TrainingConfig config,
         Func<long[]> getConditionShape,
+        ChildHost host,
         CancellationToken cancel
     )
     {
-        var host = new ChildHost(HardwareClass: "") { Kill = cancel };
+        using var kill = CancellationTokenSource.CreateLinkedTokenSource(host.Kill, cancel);
+        host = host with { Kill = kill.Token };
         if (path.Split('.', 2) is ["metrics", var name])
         {
             using var metrics = new OwnMetrics(new Dictionary<string, ModuleFile> { [name] = module }, host);

@@ -154,6 +154,12 @@ public sealed class PythonReplica : Replica
         return _start is not null;
     }
 
+    /// <summary>Returns a text for each library that a call has seen in another version, such as "torch 2.10.0 instead of 2.11.0".</summary>
+    public IReadOnlyList<string> CompareLibraries(StepObservations call) =>
+        LibraryVersions.Compare(call.Libraries, _state.Definition.Libraries, (name, theirs, own) =>
+            $"{name} {own} instead of {theirs}"
+        );
+
     public override string Sha256() => _state.Sha256();
 
     /// <inheritdoc cref="PythonStepData.CheckRows"/>

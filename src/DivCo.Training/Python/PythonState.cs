@@ -349,7 +349,7 @@ internal sealed class PythonState : IDisposable
         var outline = new PythonStepOutline(
             listed.Frozen,
             listed.Keys,
-            Definition.Versions,
+            Definition.Libraries,
             Definition.Rows?.Fingerprint,
             proof is null ? null : PythonStepOutline.ListParts(proof)
         )

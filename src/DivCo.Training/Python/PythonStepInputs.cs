@@ -146,7 +146,10 @@ public static class PythonStepInputs
                 SampledRows: observed.SampledRows,
                 Rows: step.Definition.Rows is { } rows ? (long)rows.Count + rows.HeldOut : 0,
                 HasDeclaredData: observed.HasDeclaredData
-            );
+            )
+            {
+                Libraries = step.Definition.Libraries,
+            };
             return (StepObservations.Parse(observations.Encode()), observed.Goals);
         }
         catch (InvalidDataException e)

@@ -120,8 +120,5 @@ internal sealed record PythonStepOutline(
 
     /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>
     public IEnumerable<string> CompareVersions(PythonStepDefinition step) =>
-        from version in Versions
-        let now = step.Versions.GetValueOrDefault(version.Key, "missing")
-        where now != version.Value
-        select $"{version.Key} was {version.Value}, and is {now}";
+        LibraryVersions.Compare(Versions, step.Libraries, (name, before, now) => $"{name} was {before}, and is {now}");
 }

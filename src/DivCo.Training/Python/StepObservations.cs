@@ -20,6 +20,9 @@ public sealed record StepObservations(
 {
     public const int MaxBytes = 1 << 20;
 
+    /// <inheritdoc cref="PythonStepDefinition.Libraries"/>
+    public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
+
     /// <summary>Reads the result of <see cref="Encode"/>.</summary>
     /// <exception cref="InvalidDataException">It's damaged or too large.</exception>
     public static StepObservations Parse(ReadOnlySpan<byte> json)

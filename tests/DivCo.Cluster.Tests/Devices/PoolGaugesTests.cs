@@ -34,7 +34,11 @@ public sealed class PoolGaugesTests
         Device[] devices = [Of("cpu0"), Of("cpu1")];
         var state = new DevicePoolState { Leases = { ["t/0"] = new Lease("t/0", 1, [devices[0]]) } };
         var gauges = new PoolGauges();
-        gauges.Set(state, devices, Scheduler.Assign(devices, [new("t/0", 1), new("t/1", 2)], state.Leases, default));
+        gauges.Set(
+            state,
+            devices,
+            Scheduler.Assign(devices, [new("t/0", 1), new("t/1", 2)], state.Leases, [], default)
+        );
         Assert.Equal(
             ["divco.device.count 2", "divco.device.wanted 3", "divco.queue.length 1"],
             sums.Select(sum => $"{sum.Key} {sum.Value}").Order()

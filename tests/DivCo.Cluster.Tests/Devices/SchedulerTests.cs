@@ -191,7 +191,7 @@ public sealed class SchedulerTests
         _pool.Submit("huge", workers: 8);
         Assert.Equal("bob/0 bob/1 t/0", _pool.Running);
         Assert.Mentions(_pool.Explain("t/1"), "max_concurrent", "1");
-        Assert.Equal(2 + 3 + 8, PoolGauges.CountWanted(_pool.Assignments));
+        Assert.Equal($"default={2 + 3 + 8}", _pool.CountDemand("default=8"));
     }
 
     /// <summary>The pool also checks its leases after each turn, and that it comes to rest.</summary>

@@ -38,6 +38,19 @@ internal sealed class TestPool
             },
         ];
 
+    public static Device[] CreateGroup(string name, int devices) =>
+        [.. CreateServer(name, devices).Select(device => device with { Group = name })];
+
+    /// <summary>Returns the quota that a turn's new devices exceed. Null if there is none. A lowered limit only takes devices away.</summary>
+    public static string? FindExceeded(PoolTurn turn) =>
+        (
+            from quota in turn.State.Quotas
+            let trials = turn.Assignments.FindAll(trial => quota.Users.Names.Contains(trial.Request.Owner))
+            where trials.Exists(trial => trial.Added.Count > 0)
+            where trials.Sum(trial => (trial.Held.Count + trial.Added.Count) * trial.Request.Threads) > quota.MaxDevices
+            select $"{quota.Name} exceeds its limit of devices"
+        ).FirstOrDefault();
+
     /// <summary>Returns the rule that these leases break. Null if they keep all.</summary>
     public static string? FindViolation(DevicePoolState state)
     {
@@ -89,6 +102,21 @@ internal sealed class TestPool
         }
     }
 
+    public void Limit(params Quota[] quotas)
+    {
+        _pool.AnnounceQuotas("gateway", quotas);
+        Settle();
+    }
+
+    /// <summary>Returns the demand of each group, such as "a=2 b=0".</summary>
+    public string CountDemand(string? sizes) =>
+        string.Join(
+            ' ',
+            new WorkerGroups(Devices, sizes)
+                .CountDemand(Assignments, State.Quotas)
+                .Select(group => $"{group.Key}={group.Value}")
+        );
+
     public void End(string trial)
     {
         _requests.Remove(trial);
@@ -117,7 +145,7 @@ internal sealed class TestPool
             var turn = _pool.Plan(Devices);
             _pool.Publish(turn);
             Assignments = turn.Assignments;
-            Assert.Null(FindViolation(State));
+            Assert.Null(FindViolation(State) ?? FindExceeded(turn));
         }
 
         Assert.Fail($"The scheduler never comes to rest: {string.Join("; ", Pauses.TakeLast(4))}");

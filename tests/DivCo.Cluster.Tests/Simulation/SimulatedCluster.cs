@@ -230,6 +230,7 @@ internal sealed class SimulatedCluster
         if (_preempts)
         {
             Pool.SetUrgentTrial(isPresent: _ticks < 3 * Faults && _ticks % 30 >= 20);
+            Pool.SetLimit(_ticks < 3 * Faults && _ticks % 50 >= 35 ? 2 : null);
         }
 
         Pool.RunTurn();

@@ -45,8 +45,14 @@ internal sealed class SimulatedPool
         }
     }
 
+    /// <summary>Sets or lifts a limit of devices for all trials.</summary>
+    public void SetLimit(int? devices) =>
+        _pool.AnnounceQuotas("gateway", [new("everybody", new([""])) { MaxDevices = devices }]);
+
     public bool IsQueued(string trial) =>
-        _assignments.Exists(one => one.Request.TrialId == trial && one is { Held: [], Wait.Cause: WaitCause.Turn });
+        _assignments.Exists(one =>
+            one.Request.TrialId == trial && one is { Held: [], Wait.Cause: WaitCause.Turn or WaitCause.Limit }
+        );
 
     public void Shrink(string trial, long token, IReadOnlyCollection<string> devices) =>
         _pool.Shrink(trial, token, devices);
@@ -60,7 +66,10 @@ internal sealed class SimulatedPool
         var turn = _pool.Plan(_cluster.Devices);
         _pool.Publish(turn);
         _assignments = turn.Assignments;
-        if (turn.MustBeStored && Devices.TestPool.FindViolation(turn.State) is { } violation)
+        if (
+            turn.MustBeStored
+            && (Devices.TestPool.FindViolation(turn.State) ?? Devices.TestPool.FindExceeded(turn)) is { } violation
+        )
         {
             _cluster.Invariants.Report(violation);
         }

@@ -101,7 +101,12 @@ public sealed class ShortageLimitTests
             Shards = new() { Data = shards },
             GradientAccumulation = parts,
         };
-        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = WorkerCount.Exactly(1) }, workers, StepForm.Updates);
+        var advice = TrainingWay.Python.AdviseMemory(
+            trial,
+            new() { Workers = WorkerCount.Exactly(1) },
+            workers,
+            StepForm.Updates
+        );
         Assert.Mentions(advice, [.. words, "docs/memory.md"]);
         Assert.Equal(words.Length > 0, advice.Contains("trial.", StringComparison.Ordinal));
     }
@@ -116,7 +121,12 @@ public sealed class ShortageLimitTests
             BatchSize = 64,
             Shards = new() { Data = 8 },
         };
-        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = WorkerCount.Exactly(1) }, workers, StepForm.Iteration);
+        var advice = TrainingWay.Python.AdviseMemory(
+            trial,
+            new() { Workers = WorkerCount.Exactly(1) },
+            workers,
+            StepForm.Iteration
+        );
         Assert.Mentions(advice, words);
         Assert.DoesNotContain("gradient_accumulation", advice, StringComparison.Ordinal);
     }

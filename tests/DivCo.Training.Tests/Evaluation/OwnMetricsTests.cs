@@ -80,7 +80,7 @@ public sealed class OwnMetricsTests : IDisposable
         Assert.DoesNotContain("step", crash, StringComparison.Ordinal);
 
         string? FindLack(string path, string name) =>
-            ModuleTest.FindLack(path, modules[name], config, TestTrials.Modes, Cancel);
+            ModuleTest.FindLack(path, modules[name], config, TestTrials.Modes, ModuleFiles.Host, Cancel);
     }
 
     /// <summary>The reference follows equations 13 to 17 of Wang et al., window by window, for values from 0 to 255.</summary>

@@ -26,6 +26,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
             {
                 Id = use.Device.Id,
                 Silo = use.Device.Silo,
+                Group = use.Device.Group,
                 HardwareClass = use.Device.GetClass(
                     use.Device.WithoutLibtorch is null ? TrialRuntime.Libtorch : TrialRuntime.Python
                 ),

@@ -16,7 +16,8 @@ internal sealed class SweepAdmission(
     IGrainFactory grains,
     ServerOptions options,
     UploadFolder uploads,
-    TimeProvider time
+    TimeProvider time,
+    QuotaAnnouncer? announcer
 )
 {
     /// <summary>Time limit for checking the data of a sweep. Clients wait longer than this for an answer.</summary>
@@ -80,6 +81,40 @@ internal sealed class SweepAdmission(
         {
             throw ApiErrors.Refused($"a trial without trial.step needs libtorch, but {reason}");
         }
+    }
+
+    /// <summary>Returns a warning for each reason why a sweep's trials would wait for ever.</summary>
+    /// <exception cref="RpcException">The sweep's priority is above its owner's limit.</exception>
+    public async Task<List<string>> CheckDemand(SweepSpec spec, string owner)
+    {
+        if (!options.IsShared)
+        {
+            return [];
+        }
+
+        var all = announcer is null ? [] : await announcer.Announce();
+        var quotas = all.Where(quota => quota.Users.Names.Contains(owner)).ToList();
+        var resources = spec.Resources;
+        Refuse([
+            .. from quota in quotas
+            where resources.HasPriority && resources.Priority > quota.MaxPriority
+            select new Violation(
+                "resources.priority",
+                $"is {resources.Priority}, but {quota.Name} may use at most {quota.MaxPriority}; lower it, or ask an operator to raise max-priority"
+            ),
+        ]);
+
+        var request = new DeviceRequest("", WorkerCount.FindLeast(resources))
+        {
+            Threads = WorkerCount.FindMostThreads(spec),
+            Groups = new(ClusterFields.ReadGroups(resources)),
+        };
+        var ofQuotas =
+            from quota in quotas
+            where request.LeastDevices > quota.MaxDevices
+            select $"resources.workers: each trial waits for {request.DescribeMinimum()}, but {quota.DescribeLimit()}; use fewer, or ask an operator to raise max-devices";
+        var ofGroups = await grains.GetGrain<IDevicePoolGrain>(0).ListWarnings(request);
+        return [.. ofQuotas.Concat(ofGroups).Select(warning => $"warning: {warning}")];
     }
 
     private async Task<bool> HasSucceeded(string id) =>

@@ -16,7 +16,8 @@ internal sealed class SweepService(
     ServerOptions options,
     UploadFolder uploads,
     TimeProvider time,
-    IHostApplicationLifetime lifetime
+    IHostApplicationLifetime lifetime,
+    QuotaAnnouncer? quotas = null
 ) : Protocol.V1.SweepService.SweepServiceBase
 {
     /// <summary>Number of sweeps that one call of List may read, so that it doesn't time out if few of them match.</summary>
@@ -24,7 +25,7 @@ internal sealed class SweepService(
 
     private static readonly TimeSpan _watchPeriod = TimeSpan.FromMilliseconds(250);
 
-    private readonly SweepAdmission _admission = new(grains, options, uploads, time);
+    private readonly SweepAdmission _admission = new(grains, options, uploads, time, quotas);
     private readonly SourceLookup _sources = new(grains, options);
 
     /// <summary>Null unless this server belongs to a <c>divco run</c>.</summary>
@@ -49,12 +50,13 @@ internal sealed class SweepService(
         var given = request.Call.IsEmpty ? null : ParseCall(request);
         var source = await _sources.SetOrigin(given?.Continues ?? id, spec, sent);
         var known = await _admission.Check(id, spec, existing: null, context);
-        var caller = AccessGate.CallerOf(context.GetHttpContext());
+        var requester = GetRequester(context);
         await RefuseIfTrainedElsewhere(id);
         var recorded = SweepCall.Read(options.GetSweepFolder(id));
         var call = given is null ? null : await AdmitCall(id, spec, given, recorded, context);
         known = (call ?? recorded)?.WithKnownNames(known) ?? known;
         var existing = await GetCoordinator(id).Get(withTrials: false);
+        var warnings = await _admission.CheckDemand(spec, existing?.Status.SubmittedBy ?? requester.Name);
         if (existing is not null && !known.Equals(SettingChanges.WithResourcesOf(known, existing.Spec)))
         {
             await GetForChange(id, context);
@@ -67,7 +69,7 @@ internal sealed class SweepService(
 
         options.Trust.Admit(CodeInput.List(spec));
         var submitted = await GetCoordinator(id)
-            .Submit(known, Traces.Current, caller.Name, request.Inexact, caller.Team, source, call?.Encode());
+            .Submit(known, requester, Traces.Current, request.Inexact, source, call?.Encode());
         if (submitted.Refusal is { } reason)
         {
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, reason));
@@ -81,7 +83,7 @@ internal sealed class SweepService(
         await GetCoordinator(id).SavePlaces(spec);
 
         var answer = await Get(id);
-        answer.SubmitRemark = submitted.Remark ?? "";
+        answer.SubmitRemark = string.Join('\n', warnings.Prepend(submitted.Remark).OfType<string>());
         return answer;
     }
 
@@ -196,7 +198,11 @@ internal sealed class SweepService(
         );
 
     public override async Task<Sweep> Stop(StopRequest request, ServerCallContext context) =>
-        (await Change(request.Id, context, (coordinator, trial) => coordinator.Stop(trial, request.RequestId))).Sweep!;
+        (
+            await Change(request.Id, context, (coordinator, trial) =>
+                coordinator.Stop(trial, GetRequester(context), request.RequestId)
+            )
+        ).Sweep!;
 
     public override async Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
     {
@@ -212,7 +218,13 @@ internal sealed class SweepService(
                 await coordinator.TrustCode();
             }
 
-            return await coordinator.Resume(trial, request.RequestId, Traces.Current, request.Inexact);
+            return await coordinator.Resume(
+                trial,
+                GetRequester(context),
+                request.RequestId,
+                Traces.Current,
+                request.Inexact
+            );
         });
         return change.Sweep!;
     }
@@ -258,11 +270,15 @@ internal sealed class SweepService(
         }
 
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
+        var warnings = await _admission.CheckDemand(ReadDemand(request, spec, sweep), sweep.Status.SubmittedBy);
         await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
         known = SweepCall.Read(options.GetSweepFolder(sweep.Id))?.WithKnownNames(known) ?? known;
         options.Trust.Admit(CodeInput.List(spec ?? new()));
         request.Spec = spec is null ? null : known;
-        return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Extend(request))).Sweep!;
+        var change = await Change(sweep.Id, context, (coordinator, _) =>
+            coordinator.Extend(request, GetRequester(context))
+        );
+        return new(change.Sweep) { SubmitRemark = string.Join('\n', warnings) };
     }
 
     public override async Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
@@ -287,7 +303,9 @@ internal sealed class SweepService(
             request.Parameters[DatasetFields.Path] = known.Parameters[DatasetFields.Path].Values[0];
         }
 
-        return (await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request))).Sweep!;
+        return (
+            await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request, GetRequester(context)))
+        ).Sweep!;
     }
 
     public override Task Logs(
@@ -295,6 +313,28 @@ internal sealed class SweepService(
         IServerStreamWriter<LogLine> responseStream,
         ServerCallContext context
     ) => SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
+
+    private static Requester GetRequester(ServerCallContext context)
+    {
+        var caller = AccessGate.CallerOf(context.GetHttpContext());
+        return new(caller.Name, caller.Role == AccessRole.Operator, caller.Team);
+    }
+
+    /// <summary>Returns the spec after an extension. It only has a priority if the caller asks for one.</summary>
+    private static SweepSpec ReadDemand(ExtendRequest request, SweepSpec? given, Sweep sweep)
+    {
+        var spec = (given ?? sweep.Spec).Clone();
+        if (request.HasPriority)
+        {
+            spec.Resources.Priority = request.Priority;
+        }
+        else if (given is null)
+        {
+            spec.Resources.ClearPriority();
+        }
+
+        return spec;
+    }
 
     private static SweepCall ParseCall(SubmitRequest request)
     {

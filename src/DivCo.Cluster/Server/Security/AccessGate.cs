@@ -19,8 +19,6 @@ internal sealed class AccessGate(
 )
 {
     private const string Health = "/grpc.health.v1.Health";
-    private const string Owner = "local",
-        Anyone = "anyone";
     private static readonly object _caller = new(),
         _revoked = new();
 
@@ -82,13 +80,6 @@ internal sealed class AccessGate(
         await next(call);
     }
 
-    /// <summary>
-    /// Returns the name in the caller's token. If the server itself uses this name for other callers, adds a suffix. Otherwise, the token would give
-    /// access to their sweeps, because a sweep identifies its submitter by name.
-    /// </summary>
-    private static string NameOf(TokenHolder holder) =>
-        holder.Name is Owner or Anyone ? $"{holder.Name} (token)" : holder.Name;
-
     private (Caller Caller, IDisposable Lease) Admit(HttpContext call)
     {
         var address = call.Connection.RemoteIpAddress;
@@ -99,12 +90,12 @@ internal sealed class AccessGate(
 
         if (key.IsOwner(call))
         {
-            return (new Caller(Owner) { IsOwner = true }, limits.Acquire(Owner));
+            return (new Caller(TokenHolder.Local) { IsOwner = true }, limits.Acquire(TokenHolder.Local));
         }
 
         if (tokens is null && isOpen)
         {
-            return (new Caller(Anyone), limits.Acquire($"{Anyone} at {address}"));
+            return (new Caller(TokenHolder.Anyone), limits.Acquire($"{TokenHolder.Anyone} at {address}"));
         }
 
         string? authorization = call.Request.Headers.Authorization;
@@ -116,7 +107,7 @@ internal sealed class AccessGate(
             : AccessRules.Authorize(tokens.Current, authorization, call.Request.Path.Value ?? "", time.GetUtcNow());
         if (refusal is null)
         {
-            var name = NameOf(holder!);
+            var name = holder!.OwnerName;
             var caller = new Caller(name)
             {
                 Token = authorization,

@@ -256,6 +256,9 @@ internal abstract class DeviceTrial<TReplica>(
     /// <param name="dataset">Null if the trial's step has its own Dataset.</param>
     protected abstract TReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel);
 
+    /// <summary>Returns the place where the trial's code runs, without a device.</summary>
+    protected virtual ChildHost CreateHost() => new(HardwareClass: "");
+
     /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
     protected virtual void CheckMemory(TrainingConfig config, int workers) { }
 
@@ -479,15 +482,16 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>Throws if this machine lacks something for the trial's metrics or networks for features. Any worker may become rank 0, which runs all of them.</summary>
     private void CheckModules(TrainingConfig config, Dataset? dataset, CancellationToken cancel)
     {
+        var host = CreateHost();
         var modules = ModuleTest.ListModules(config, _images.Evaluation?.Settings);
-        foreach (var (path, module) in modules.Where(one => !owner.TestedModules.Contains(one.Module)))
+        foreach (var (path, module) in modules.Where(one => !owner.TestedModules.Contains((host.Python, one.Module))))
         {
-            if (ModuleTest.FindLack(path, module, config, dataset, cancel) is { } lack)
+            if (ModuleTest.FindLack(path, module, config, dataset, host, cancel) is { } lack)
             {
                 throw ChildException.Missing(lack);
             }
 
-            owner.TestedModules.Add(module);
+            owner.TestedModules.Add((host.Python, module));
         }
     }
 
@@ -509,7 +513,10 @@ internal abstract class DeviceTrial<TReplica>(
                     throw ChildException.Missing($"{refusal}");
                 }
 
-                if (options.Trust.FindRefusal(CodeInput.List(new() { Trial = trial })) is { } distrust)
+                if (
+                    options.Trust.FindRefusal(CodeInput.List(new() { Trial = trial, Resources = Ticket.Resources })) is
+                    { } distrust
+                )
                 {
                     throw ChildException.Missing(distrust);
                 }

@@ -38,6 +38,7 @@ internal sealed class LocalDevice(
     } =
         new($"{options.Name}/{slot.Name}", options.Name, "", options.ExchangeAddress, incarnation)
         {
+            Group = options.Settings.Group,
             Model = options.Simulation is null ? ModelOf(slot) : Simulation.Name,
             MemoryBytes = slot.Gpu?.MemoryBytes ?? HostMemory.Bytes,
             SiloCores = slot.Gpu is null ? options.Devices.Count : 0,
@@ -53,7 +54,7 @@ internal sealed class LocalDevice(
     public Gpu? Gpu => slot.Gpu;
 
     /// <summary>The metrics and networks for features that have lacked nothing here, so that later trials start sooner. Only the device's thread uses it.</summary>
-    public HashSet<ModuleFile> TestedModules { get; } = [];
+    public HashSet<(string Python, ModuleFile Module)> TestedModules { get; } = [];
 
     /// <summary>The device in libtorch, for the built-in tasks. Null if the server has no libtorch, or hasn't tested the device.</summary>
     public ComputeDevice? Compute { get; private set; }

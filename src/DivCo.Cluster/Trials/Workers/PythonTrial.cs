@@ -21,7 +21,8 @@ internal sealed class PythonTrial(
     ExchangeHub hub,
     IGrainFactory grains,
     TimeProvider time,
-    ILogger<PythonTrial> log
+    ILogger<PythonTrial> log,
+    TrialSpaces? spaces = null
 ) : DeviceTrial<PythonReplica>(ticket, owner, options, hub, grains, time, log)
 {
     /// <summary>Kills the present child. It has no timer, so it needn't be disposed.</summary>
@@ -32,6 +33,9 @@ internal sealed class PythonTrial(
 
     /// <summary>Describes the hang for which the present child was killed. Null if it wasn't.</summary>
     private volatile string? _hang;
+
+    /// <summary>Null unless the server has ended the trial.</summary>
+    private volatile Exhaustion? _exhaustion;
 
     /// <summary>The fault for which the device must restart. Null if there was none.</summary>
     private DeviceFault? _fault;
@@ -80,15 +84,40 @@ internal sealed class PythonTrial(
         return true;
     }
 
+    /// <summary>Kills the children, and makes the trial fail. Any thread may call this.</summary>
+    public void End(Exhaustion exhaustion)
+    {
+        _exhaustion = exhaustion;
+        _kill.Cancel();
+    }
+
+    public override void Dispose()
+    {
+        base.Dispose();
+        spaces?.Leave(this);
+    }
+
+    protected override ChildHost CreateHost() =>
+        new(Owner.StepHardwareClass)
+        {
+            Python = Ticket.Resources.HasPython ? Ticket.Resources.Python : ChildEnvironment.Python,
+            Scratch = spaces?.Enter(this),
+            Kill = _kill.Token,
+            Monitor = Children,
+        };
+
+    protected override (QuorumExit Exit, string Reason) Classify(Exception failure) =>
+        _exhaustion is { } exhaustion ? (QuorumExit.Refused, exhaustion.Reason) : base.Classify(failure);
+
     protected override PythonReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel)
     {
-        // The child of Preload has hung.
-        if (_hang is { } hang)
+        // The child of Preload was killed.
+        if ((_hang ?? _exhaustion?.Reason) is { } cause)
         {
-            throw new ChildException(ChildFault.Crash, hang);
+            throw new ChildException(ChildFault.Crash, cause);
         }
 
-        var host = new ChildHost(Owner.StepHardwareClass)
+        var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
             DataloaderWorkers = ChildHost.CountDataloaderWorkers(
@@ -101,8 +130,6 @@ internal sealed class PythonTrial(
             Remarked = remark => Deliver(Grain.ReportRemark(remark)),
             Opened = form => _form = form,
             Occupy = () => Owner.Gpu?.Children.Add(),
-            Kill = _kill.Token,
-            Monitor = Children,
             Copies = _copies,
         };
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
@@ -111,6 +138,7 @@ internal sealed class PythonTrial(
         try
         {
             replica.CheckTimedKernels(_dismissed);
+            RemarkOnLibraries(replica, sweep);
             ShareInputs(replica, sweep);
         }
         catch
@@ -262,6 +290,22 @@ internal sealed class PythonTrial(
             MeasuredStep = (failure as ChildException)?.MeasuredStep,
             HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
         };
+
+    private void RemarkOnLibraries(PythonReplica replica, SweepFolder sweep)
+    {
+        if (
+            Options.IsShared
+            && SweepCall.Read(sweep)?.Step is { } submitted
+            && replica.CompareLibraries(submitted) is [_, ..] differences
+        )
+        {
+            Deliver(
+                Grain.ReportRemark(
+                    $"trains with other libraries than its submitter has: {string.Join(", ", differences)}; to choose others, set {ClusterFields.Python} or {ClusterFields.Groups}"
+                )
+            );
+        }
+    }
 
     /// <summary>Throws if the replica's inputs aren't those of the sweep's start.</summary>
     private void ShareInputs(PythonReplica replica, SweepFolder sweep)

@@ -21,6 +21,12 @@ internal sealed record PythonStepDefinition(
     /// <summary>True if the only update is a whole iteration, which calls its own optimizers, and may change any tensor.</summary>
     public bool IsIteration { get; init; }
 
+    /// <summary>
+    /// The <see cref="Versions"/>, and those of all other imported libraries. Workers may differ in these; they only explain a difference.
+    /// For a library that the user's code imports itself, a # and a digest of its files follow.
+    /// </summary>
+    public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
+
     /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
     public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
 

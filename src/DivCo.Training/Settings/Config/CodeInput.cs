@@ -9,14 +9,23 @@ namespace DivCo.Training.Settings;
 /// <param name="Content">The text that <see cref="Trust"/> remembers. For a bundle, its hash. Null for code that only has a name, which is never trusted.</param>
 public sealed record CodeInput(string Title, string? Content)
 {
-    /// <summary>Lists the code and the arguments of a spec, both fixed and searched. All other settings only reach divco's own code, or are numbers.</summary>
+    /// <summary>Lists the code, the arguments and the Python of a spec, both fixed and searched. All other settings only reach divco's own code, or are numbers.</summary>
     public static IEnumerable<CodeInput> List(SweepSpec spec)
     {
         var code =
             from one in UploadFields.ListCode(spec)
             let sha256 = UploadFields.IsUpload(one.Value) ? UploadFields.HashOf(one.Value) : null
             select new CodeInput($"{one.Field} ({UploadName.Split(one.Value).Name})", sha256);
-        return code.Concat(ListArguments(spec).Select(one => ForArgument(one.Path, one.Value)));
+        return code.Concat(ListValues(spec));
+    }
+
+    /// <summary>Like <see cref="List"/>, but without the bundles.</summary>
+    public static IEnumerable<CodeInput> ListValues(SweepSpec spec)
+    {
+        var arguments = ListArguments(spec).Select(one => ForArgument(one.Path, one.Value));
+        return spec.Resources is { HasPython: true, Python: var python }
+            ? arguments.Append(ForArgument(ClusterFields.Python, Value.ForString(python)))
+            : arguments;
     }
 
     /// <summary>Returns a spec that has only the parameters of one trial.</summary>

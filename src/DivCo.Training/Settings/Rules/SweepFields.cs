@@ -188,6 +188,24 @@ public static class SweepFields
             Default = new("0"),
         },
         new(
+            ClusterFields.Groups,
+            ClusterFields.GroupsRule,
+            "Worker groups of a cluster in which trials may train; divco devices lists them. All workers of a trial are in one group."
+        )
+        {
+            Default = new("any"),
+            OtherNames = ["group", "pool", "partition", "accelerator_type", "gpu_type"],
+        },
+        new(
+            ClusterFields.Python,
+            ClusterFields.PythonRule,
+            "Python that runs your step on a cluster, in an environment on a volume that the workers mount."
+        )
+        {
+            Default = new("that of each server"),
+            OtherNames = ["runtime_env", "conda", "venv"],
+        },
+        new(
             "on_collapse",
             new FieldRule.Names(SweepSpecRules.ReportCollapse, SweepSpecRules.StopOnCollapse),
             "Response to a trial whose images have become nearly identical: report it, or stop the trial."

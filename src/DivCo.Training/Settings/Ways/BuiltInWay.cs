@@ -68,6 +68,14 @@ internal sealed class BuiltInWay : TrainingWay
 
     internal override IEnumerable<Violation> Warn(SweepSpec complete)
     {
+        if (complete.Resources.HasPython)
+        {
+            yield return new(
+                ClusterFields.Python,
+                "is only used with trial.step; own metrics of a built-in task run in the Python of each server; remove it"
+            );
+        }
+
         if (complete.Resources.Route == SweepSpecRules.DirectRoute)
         {
             yield return new(

@@ -161,9 +161,13 @@ class Bundle:
         """Returns warnings about what the caller has assigned in the own modules of the step. Valid after `create`."""
         return self._warnings
 
+    def list_libraries(self) -> list[str]:
+        """Returns the names of the libraries that the user's code imports."""
+        return list(self._contents["libraries"])
+
     def describe_libraries(self) -> dict[str, str]:
         """Returns a digest of each library that the user's code imports, by a readable name."""
-        libraries = digests.hash_libraries(self._contents["libraries"])
+        libraries = digests.hash_libraries(self.list_libraries())
         return {"the version of Python": PYTHON} | {f"the library {name}": one for name, one in libraries.items()}
 
     def _relocate(self, text: str) -> str:

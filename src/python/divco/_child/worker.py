@@ -221,6 +221,7 @@ class Worker(messages.Child):
             source, constructor, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places, common
         )
         self.device.release_host_memory()
+        versions = construction.list_versions(module, data)
         return {
             "name": step.name,
             "updates": [_describe_update(step, name, places[name]) for name in step.updates],
@@ -229,7 +230,8 @@ class Worker(messages.Child):
             "defaults": defaults,
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
-            "versions": construction.list_versions(module, data),
+            "versions": versions,
+            "libraries": construction.list_libraries(versions, source.list_libraries()),
         }
 
     def list_reads(self) -> list[messages.StepRead]:

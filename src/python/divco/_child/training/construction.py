@@ -1,6 +1,8 @@
 """Creates a user's module, and reads what its attributes declare."""
 
 import dataclasses
+import importlib.metadata
+import inspect
 import math
 import platform
 import sys
@@ -10,7 +12,7 @@ from typing import Any
 from torch import Tensor, nn
 
 from divco import steps
-from divco._bundle import bundle
+from divco._bundle import bundle, digests
 from divco._child.process import remarks
 from divco._child.process.backend_flags import Switches
 from divco._child.training.exchange import process_group
@@ -184,3 +186,27 @@ def list_versions(*roots: object) -> dict[str, str]:
         if version := getattr(sys.modules.get(name), "__version__", None):
             versions[name] = str(version)
     return versions
+
+
+def list_libraries(versions: dict[str, str], own_imports: list[str]) -> dict[str, str]:
+    """Adds all other imported libraries to the result of `list_versions`, the user's own imports first."""
+    libraries = dict(versions)
+    for name, digest in digests.hash_libraries(set(own_imports) - {"divco", "numpy", "torch"}).items():
+        libraries[name] = f"{_read_version(name) or _find_installed_version(name)}#{digest[:8]}"
+    for name in sorted(sys.modules.keys() - sys.stdlib_module_names - {"divco"}):
+        if name.isidentifier() and (version := _read_version(name)):
+            libraries.setdefault(name, version)
+    return libraries
+
+
+def _read_version(name: str) -> str | None:
+    """Unlike `getattr`, this neither warns nor imports a lazy module."""
+    version = inspect.getattr_static(sys.modules.get(name), "__version__", None)
+    return str(version) if isinstance(version, str) else None
+
+
+def _find_installed_version(name: str) -> str:
+    try:
+        return importlib.metadata.version(name)
+    except importlib.metadata.PackageNotFoundError:
+        return "unknown"

@@ -1,0 +1,135 @@
+using CsCheck;
+using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
+using DivCo.Protocol;
+using static DivCo.Cluster.Tests.Devices.TestPool;
+
+namespace DivCo.Cluster.Tests.Devices;
+
+public sealed class QuotaTests
+{
+    private readonly TestPool _pool = new(CreateServer("a", 8));
+
+    [Fact]
+    public void A_lowered_limit_pauses_running_trials_and_starts_no_servers()
+    {
+        _pool.Submit("bob", trials: 20);
+        _pool.Limit(CreateQuota(2, "bob"));
+        Assert.Equal("bob/0 bob/1", _pool.Running);
+        Assert.Mentions(_pool.Explain("bob/2"), "bob", "at most 2 devices");
+        Assert.Equal("default=2", _pool.CountDemand("default=64"));
+    }
+
+    [Fact]
+    public void The_members_of_a_team_share_its_limit_once_their_trials_have_paid_for_their_start()
+    {
+        _pool.Limit(CreateQuota(4, "ann", "bob"));
+        _pool.Submit("bob", trials: 6);
+        _pool.Submit("ann", trials: 6);
+        Assert.Empty(_pool.Pauses);
+        _pool.Wait(10);
+        Assert.Equal("ann/0 ann/1 bob/0 bob/1", _pool.Running);
+    }
+
+    [Fact]
+    public void A_range_stays_within_the_limit_and_shrinks_for_its_owners_next_trial()
+    {
+        _pool.Limit(CreateQuota(3, "bob"));
+        _pool.Ask(
+            new("range/0", 1)
+            {
+                Owner = "bob",
+                Max = 6,
+                Shards = 6,
+            }
+        );
+        Assert.Equal("aaa", _pool.Locate("range/0"));
+        _pool.Submit("bob");
+        Assert.Equal(("aa", "a"), (_pool.Locate("range/0"), _pool.Locate("bob/0")));
+    }
+
+    [Fact]
+    public void A_trial_with_undeclared_state_keeps_its_part_of_the_limit()
+    {
+        _pool.Limit(CreateQuota(2, "ann", "bob"));
+        _pool.Submit("bob");
+        _pool.Ask(new("state/0", 1) { Owner = "bob", HasUndeclaredState = true });
+        _pool.Submit("ann");
+        _pool.Wait(1000);
+        Assert.Equal("ann/0 state/0", _pool.Running);
+    }
+
+    [Fact]
+    public void A_priority_above_the_limit_no_longer_counts()
+    {
+        _pool.Submit("bob", workers: 8, priority: 9);
+        _pool.Submit("ann", priority: 1);
+        _pool.Limit(new Quota("bob", new(["bob"])) { MaxPriority = 0 });
+        _pool.Wait(1);
+        Assert.Equal("ann/0", _pool.Running);
+    }
+
+    /// <summary>The pool checks the limits after each turn, and that it comes to rest.</summary>
+    [Fact]
+    public void All_trials_end_under_overlapping_limits() =>
+        Gen.Select(
+                Gen.OneOfConst("ann", "bob", "eve"),
+                Gen.Int[1, 3],
+                Gen.Int[0, 2],
+                Gen.Int[0, 1],
+                Gen.OneOfConst(0, 5, 700)
+            )
+            .List[1, 12]
+            .Sample(
+                trials =>
+                {
+                    var pool = new TestPool([.. CreateGroup("a", 4), .. CreateGroup("b", 3)]);
+                    pool.Limit(CreateQuota(3, "bob"), CreateQuota(5, "ann", "bob"));
+                    foreach (var (index, (owner, min, more, priority, seconds)) in trials.Index())
+                    {
+                        pool.Ask(
+                            new($"t/{index}", min, priority)
+                            {
+                                Owner = owner,
+                                Max = min + more,
+                                Shards = 12,
+                            }
+                        );
+                        pool.Wait(seconds);
+                    }
+
+                    foreach (var trial in trials)
+                    {
+                        pool.End(pool.State.Leases.Keys.First());
+                        pool.Wait(trial.Item5);
+                    }
+                },
+                iter: 500
+            );
+
+    [Fact]
+    public void The_token_file_has_the_limits_of_users_and_teams()
+    {
+        string[] lines = ["team lab max-devices=8", $"{CreateLine("bob")} max-priority=-1", CreateLine("ann")];
+        var (file, errors) = TokenFile.Parse("tokens", lines);
+        Assert.Empty(errors);
+        Assert.Equal(
+            [new("bob", new(["bob"])) { MaxPriority = -1 }, new("team lab", new(["bob", "ann"])) { MaxDevices = 8 }],
+            file.Quotas
+        );
+    }
+
+    [Fact]
+    public void A_mistyped_limit_locks_its_team_out_instead_of_being_ignored()
+    {
+        var (file, errors) = TokenFile.Parse("tokens", [CreateLine("bob"), "team lab max-gpus=8"]);
+        Assert.Mentions(Assert.Single(errors), "line 2", "max-devices");
+        Assert.Null(file.Find("bob"));
+    }
+
+    private static string CreateLine(string user) =>
+        AccessToken.CreateLine(user, AccessRole.Submitter, token: user, team: "lab");
+
+    private static Quota CreateQuota(int devices, params string[] users) =>
+        new(string.Join('+', users), new(users)) { MaxDevices = devices };
+}

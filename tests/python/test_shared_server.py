@@ -1,0 +1,123 @@
+"""Tests what keeps the steps of different users apart on one server: their Pythons, folders and memory."""
+
+import contextlib
+import os
+import pathlib
+import sys
+
+import divco
+import pytest
+import workspace
+from assertions import assert_mentions
+
+pytestmark = pytest.mark.long
+
+STEP = """
+import os
+import pathlib
+import tempfile
+import threading
+
+import divco
+import lablib
+import torch
+from torch import nn
+
+
+class Step(nn.Module):
+    def __init__(self, fills="nothing"):
+        super().__init__()
+        self.G = nn.Linear(2, 2)
+        self.fills = fills
+
+    def load_data(self):
+        return [{"x": torch.tensor([1.0, number / 16])} for number in range(16)]
+
+    @divco.update("G")
+    def g(self, batch):
+        if batch["step"] == 5:
+            fill(self.fills)
+        return lablib.loss(self.G(batch["x"]) - batch["x"])
+
+
+def fill(what):
+    kept = []
+    while what == "memory":
+        kept.append(os.urandom(1 << 20))
+    if what == "disk":
+        pathlib.Path(tempfile.gettempdir(), "model").write_bytes(os.urandom(20_000_000))
+        threading.Event().wait()
+"""
+
+
+def install(name, version, loss):
+    """Writes an environment with a version of lablib. Returns its Python."""
+    packages = pathlib.Path(name, "site-packages").absolute()
+    packages.mkdir(parents=True, exist_ok=True)
+    (packages / "lablib.py").write_text(f"__version__ = '{version}'\ndef loss(error):\n    return error.{loss}()\n")
+    python = packages.with_name("python")
+    python.write_text(f'#!/bin/sh\nPYTHONPATH={packages} exec {sys.executable} "$@"\n')
+    python.chmod(0o755)
+    return str(python)
+
+
+@contextlib.contextmanager
+def serve():
+    """The submitter and the server have lablib 1.0."""
+    install("usual", "1.0", "square")
+    pathlib.Path("model.py").write_text(STEP)
+    os.mkdir("scratch")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", os.path.abspath("usual/site-packages"), prepend=os.pathsep)
+        patch.setenv("TMPDIR", os.path.abspath("scratch"))
+        with workspace.serve("--devices=cpu:3", "--steps-only", "--scratch-gigabytes=0.01") as address:
+            yield {"server": address, "step": "model.py:Step", "batch_size": 4, "shards": {"data": 2}, "steps": 8}
+
+
+@pytest.fixture
+def small_memory():
+    """Puts this process and its new children into a cgroup with 3 GB."""
+    lines = pathlib.Path("/proc/self/cgroup").read_text().splitlines()
+    own = next((line.split(":", 2)[2] for line in lines if ":memory:" in line), None)
+    parent = pathlib.Path(f"/sys/fs/cgroup/memory{own}")
+    if not os.access(parent, os.W_OK):
+        pytest.skip("it needs the right to create a memory cgroup of version 1")
+    group = parent / f"divco-{os.getpid()}"
+    group.mkdir()
+    (group / "memory.limit_in_bytes").write_text("3000000000")
+    (group / "cgroup.procs").write_text(str(os.getpid()))
+    yield group
+    for process in (group / "cgroup.procs").read_text().split():
+        with contextlib.suppress(ProcessLookupError):
+            (parent / "cgroup.procs").write_text(process)
+    group.rmdir()
+
+
+def fill_beside_another_trial(what, workers):
+    """Returns the reason why the filling trial has failed."""
+    with serve() as call:
+        search = {"parameters": {"arguments.fills": [what, "nothing"]}, "method": "grid"}
+        sweep = divco.run(**call, **search, limits={"max_concurrent": 2}, resources={"workers": workers})
+        assert [trial.state for trial in sweep] == ["failed", "succeeded"]
+        workspace.wait_until("the folders are deleted", lambda: not list(pathlib.Path("scratch").glob("*/model")))
+        return sweep[0].reason
+
+
+def test_a_sweep_trains_in_its_own_python_and_names_the_libraries_that_differ(capfd):
+    with serve() as call:
+        call["resources"] = {"python": install("own", "2.0", "abs")}
+        divco.run(**call)
+        assert "lablib 2.0 instead of 1.0" in capfd.readouterr().err
+
+        install("own", "3.0", "square")
+        with pytest.raises(RuntimeError, match="lablib was 2.0, and is 3.0"):
+            divco.run(**call | {"steps": 12}, resume=True)
+
+
+def test_only_the_trial_that_fills_its_scratch_folder_fails():
+    assert_mentions(fill_beside_another_trial("disk", workers=2), "scratch folder", "10 MB")
+
+
+def test_only_the_trial_that_fills_the_memory_fails(small_memory):
+    assert_mentions(fill_beside_another_trial("memory", workers=1), "main memory", "3.0 GB")
+    assert "oom_kill 0" in (small_memory / "memory.oom_control").read_text()
