@@ -68,6 +68,13 @@ spec:
           annotations:
             summary: "the server at {{ $labels.instance }} runs, but isn't part of the cluster"
             runbook: "Open /health/ready on its admin port to see the reason. Usually the network between the servers is cut, or the versions differ."
+        # The metric comes from kube-state-metrics. A drain doesn't set it.
+        - alert: DivcoPodEvicted
+          expr: max by (namespace, pod) (max_over_time(kube_pod_status_reason{reason="Evicted", pod=~"divco-.+"}[15m])) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "Kubernetes has evicted the pod {{ $labels.namespace }}/{{ $labels.pod }}"
+            runbook: "Its trials continue elsewhere. Run kubectl describe pod to see whether the node lacked disk or memory. Free some, or raise the pod's requests. Then delete the evicted pod."
 
         # Records
         - alert: DivcoRedisDown
@@ -156,7 +163,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value }} more trials wait for devices than 15 minutes ago, although devices are free"
-            runbook: "Run divco why SWEEP: the first trial in the queue probably needs more devices than are free at once. Lower its resources.workers, or stop it."
+            runbook: "Run divco why SWEEP: the trials probably wait for another group, for their owner's limit, or for more devices than are free."
         - alert: DivcoStraggler
           expr: >
             device:divco_compute_seconds:mean5m > on () group_left 1.5 * quantile(0.5, device:divco_compute_seconds:mean5m)

@@ -320,7 +320,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "15 more trials wait for devices than 15 minutes ago, although devices are free"
-              runbook: "Run divco why SWEEP: the first trial in the queue probably needs more devices than are free at once. Lower its resources.workers, or stop it."
+              runbook: "Run divco why SWEEP: the trials probably wait for another group, for their owner's limit, or for more devices than are free."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[60m]))'
         eval_time: 60m
@@ -373,3 +373,25 @@ tests:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[30m]))'
         eval_time: 30m
         exp_samples: [{labels: '{alertname="DivcoExchangeStalled"}', value: 1}]
+
+  - name: an evicted worker, whose pod is deleted a minute later
+    interval: 1m
+    input_series:
+      - {series: 'up{job="lab/divco", instance="divco-control-1"}', values: "1x60"}
+      - {series: 'kube_pod_status_reason{namespace="lab", pod="divco-worker-a-1", reason="Evicted"}', values: "0x9 1 stale"}
+      - {series: 'kube_pod_status_reason{namespace="lab", pod="divco-worker-a-2", reason="Evicted"}', values: "0x60"}
+      - {series: 'kube_pod_status_reason{namespace="lab", pod="divco-worker-a-2", reason="Shutdown"}', values: "1x60"}
+      - {series: 'kube_pod_status_reason{namespace="lab", pod="notebook-1", reason="Evicted"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: DivcoPodEvicted
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: lab, pod: divco-worker-a-1}
+            exp_annotations:
+              summary: "Kubernetes has evicted the pod lab/divco-worker-a-1"
+              runbook: "Its trials continue elsewhere. Run kubectl describe pod to see whether the node lacked disk or memory. Free some, or raise the pod's requests. Then delete the evicted pod."
+      - {eval_time: 30m, alertname: DivcoPodEvicted, exp_alerts: []}
+    promql_expr_test:
+      - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[30m]))'
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="DivcoPodEvicted"}', value: 1}]
