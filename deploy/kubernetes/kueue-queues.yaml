@@ -16,12 +16,13 @@ spec:
   preemption:
     reclaimWithinCohort: Any
   resourceGroups:
-    - coveredResources: [cpu, memory, nvidia.com/gpu]
+    - coveredResources: [cpu, memory, ephemeral-storage, nvidia.com/gpu]
       flavors:
         - name: gpu-nodes
           resources:
             - {name: cpu, nominalQuota: 128}
             - {name: memory, nominalQuota: 512Gi}
+            - {name: ephemeral-storage, nominalQuota: 1T}
             - {name: nvidia.com/gpu, nominalQuota: 32}
 ---
 apiVersion: kueue.x-k8s.io/v1beta2

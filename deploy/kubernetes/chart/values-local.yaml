@@ -2,11 +2,18 @@
 storage: {accessMode: ReadWriteOnce, size: 20Gi}
 gateway:
   replicas: 1
-  resources: {requests: {cpu: 100m}}
+  podTemplate:
+    spec:
+      containers: [{name: server, resources: {requests: {cpu: 100m}}}]
 control:
   replicas: 1
-  resources: {requests: {cpu: 100m, memory: 256Mi}}
+  podTemplate:
+    spec:
+      containers: [{name: server, resources: {requests: {cpu: 100m, memory: 256Mi}}}]
 worker:
   gpus: 0
   cpus: 1
-  resources: {requests: {cpu: 500m, memory: 1Gi}}
+  scratchGigabytes: 5
+  podTemplate:
+    spec:
+      containers: [{name: server, resources: {requests: {cpu: 500m, memory: 1Gi}}}]

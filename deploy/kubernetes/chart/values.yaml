@@ -12,46 +12,42 @@ storage:                       # the results: checkpoints, metrics, pictures and
   accessMode: ReadWriteMany    # with a single node, ReadWriteOnce works too
   size: 200Gi
 
-datasets:
-  claim: ""                    # your PersistentVolumeClaim with images. A sweep names a folder in it: dataset: {path: shared/shoes}
+allowCode: false               # true: every submitter can run any code in the workers' pods, and read their Secrets; see SECURITY.md
 
-python:                        # steps in Python, own metrics, InceptionV3 and LPIPS; they run in the workers
-  allowCode: false             # true: every submitter can run any code in the workers' pods, and read their Secrets; see SECURITY.md
-  image: ""                    # the workers' image with your packages, such as registry.example.com/my-divco:1; derive it from the version of the others
-  mounts: []                   # your claims with data and base models, mounted read-only, such as [{claim: my-data, path: /data}]
-  scratch: 20Gi                # room in /tmp, which is also the home folder. A pod that needs more is evicted
-  sharedMemory: 1Gi            # room in /dev/shm, for your libraries; divco needs none. What is used counts as the pod's memory
-
-# Gateway, control, worker and redis also take nodeSelector, tolerations, affinity, priorityClassName and podAnnotations.
+# Each podTemplate is merged over the chart's, which 'helm template' shows. The container's name is server, or redis.
+# As with 'kubectl patch', containers, env and volumes merge by name, and volumeMounts by path; '$patch: delete' removes such an item.
+# Your tolerations and envFrom are added. Lists without a key, such as args, replace ours.
 gateway:
   replicas: 2
-  resources:
-    requests: {cpu: 250m, memory: 256Mi}
-    limits: {cpu: 2, memory: 16Gi}   # a gateway loads each uploaded network once, to test it
   service:
     type: ClusterIP
     annotations: {}
+  podTemplate: {}
 
 control:
   replicas: 2
-  resources:
-    requests: {cpu: 500m, memory: 512Mi}
-    limits: {cpu: 2, memory: 1Gi}
+  podTemplate: {}
 
-worker:
+worker:                        # the settings that all groups start from
+  image: ""                    # an image with your packages, such as registry.example.com/my-divco:1; derive it from the version of the others
   replicas: 2                  # one for each GPU node. With elastic.enabled, the most that run at once
   gpus: 8                      # all GPUs of a node, because GPUs of one worker exchange gradients directly. 0: train on CPUs
   cpus: 4                      # with gpus: 0, the number of cores; each is a device
-  resources: {}                # default limits: 4 cores and 16 GiB for each GPU, or 2 GiB for each core; default requests: the limits
+  scratchGigabytes: 20         # room for the home folders of a worker's trials. When it's used up, the trial that uses most fails
+  podTemplate: {}              # ours has limits of 4 cores and 16 GiB for each GPU, or 2 GiB for each core
+
+workerGroups: {}               # each group's changes to worker, such as {a100: {replicas: 6}, l4: {gpus: 4}}. Empty: one group, named default
 
 redis:
   address: ""                  # host:port of a Redis that you run elsewhere; its password and ca.crt are in the Secrets divco-redis and divco-redis-tls
   user: default                # with address: the user for that Redis
   image: docker.io/library/redis:7.2.17-bookworm
   storage: {class: "", size: 10Gi}
-  resources:
-    requests: {cpu: 250m, memory: 256Mi}
-    limits: {cpu: 1, memory: 1Gi}
+  podTemplate: {}
+
+networkPolicy:
+  egress: []                   # more rules for all servers, for MLflow or buckets, such as [{ports: [{port: 443}]}]
+  nccl: false                  # true: the workers of a group reach each other on all ports, for route: direct. NCCL doesn't encrypt
 
 ingress:
   host: ""                     # the API's name outside of the cluster; without one, there is no Ingress

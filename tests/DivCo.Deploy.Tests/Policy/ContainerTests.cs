@@ -11,7 +11,7 @@ public sealed class ContainerTests
     [Theory]
     [InlineData("local")]
     [InlineData("gpu")]
-    [InlineData("gpu", Manifests.WithPython)]
+    [InlineData("gpu", Manifests.TwoGroups)]
     public async Task Every_container_is_restricted(string name, params string[] values)
     {
         var manifests = await Manifests.Render(name, values);
@@ -38,7 +38,7 @@ public sealed class ContainerTests
                     volume.ConfigMap is not null
                         || volume.Secret is not null
                         || volume.Projected is not null
-                        || volume.EmptyDir?.SizeLimit is not null
+                        || volume.EmptyDir is not null
                         || volume.PersistentVolumeClaim is not null,
                     volume.Name
                 )
@@ -79,11 +79,11 @@ public sealed class ContainerTests
             var requests = workload.Container.Resources.Requests;
             var limits = workload.Container.Resources.Limits;
             Assert.All((string[])["cpu", "memory"], what =>
-                Assert.True(
-                    requests[what].ToDecimal() > 0 && requests[what].ToDecimal() <= limits[what].ToDecimal(),
-                    what
-                )
-            );
+            {
+                // Kubernetes uses the limit for a missing request.
+                var request = requests.TryGetValue(what, out var given) ? given : limits[what];
+                Assert.True(request.ToDecimal() > 0 && request.ToDecimal() <= limits[what].ToDecimal(), what);
+            });
         });
     }
 
@@ -97,6 +97,21 @@ public sealed class ContainerTests
             gateway
                 .Container.VolumeMounts.Single(mount => mount is { Name: "results", ReadOnlyProperty: not true })
                 .SubPath
+        );
+    }
+
+    /// <summary>The kubelet evicts a pod that exceeds a limit on a disk. In memory, the write fails instead.</summary>
+    [Fact]
+    public async Task A_worker_has_no_limit_that_the_kubelet_enforces_by_an_eviction()
+    {
+        var worker = (await Manifests.Render("gpu")).Workload("worker");
+        var scratch = worker.VolumeAt(worker.Variable("TMPDIR"));
+        Assert.True(scratch.EmptyDir is { Medium: null, SizeLimit: null });
+        Assert.Equal("20", worker.Variable("DIVCO_SERVER_SCRATCH_GIGABYTES"));
+        Assert.Equal(20_000_000_000m, worker.Container.Resources.Requests["ephemeral-storage"].ToDecimal());
+        Assert.DoesNotContain(worker.Container.Resources.Limits, limit => limit.Key == "ephemeral-storage");
+        Assert.All(worker.Pod.Volumes.Where(volume => volume.Name != scratch.Name), volume =>
+            Assert.True(volume.EmptyDir is null or { Medium: "Memory", SizeLimit: not null }, volume.Name)
         );
     }
 

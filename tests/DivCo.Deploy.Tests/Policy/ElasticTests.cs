@@ -24,9 +24,19 @@ public sealed class ElasticTests
                 .Where(line => !line.Contains("--idle-minutes"))
         );
         Assert.Contains("--idle-minutes=10", jobs.JobTargetRef.Template.Spec.Containers.Single().Args);
+    }
+
+    [Theory]
+    [InlineData("a", 3, "8")]
+    [InlineData("b", 2, "3")]
+    public async Task Each_group_scales_by_its_own_demand(string group, int workers, string devices)
+    {
+        var manifests = await Manifests.Render("gpu", Values, Manifests.TwoGroups);
+        var jobs = Assert.Single(manifests.Of<ScaledJob>(), it => it.Metadata.Name == $"divco-worker-{group}").Spec;
         var trigger = Assert.Single(jobs.Triggers).Metadata;
-        Assert.Equal($"{worker.Container.Resources.Limits["nvidia.com/gpu"]}", trigger["threshold"]);
-        Assert.Equal("sum(divco_device_wanted{namespace=\"team-a\"})", trigger["query"]);
+        Assert.Equal(workers, jobs.MaxReplicaCount);
+        Assert.Equal(devices, trigger["threshold"]);
+        Assert.Equal($$"""sum(divco_device_wanted{namespace="team-a", divco_group="{{group}}"})""", trigger["query"]);
     }
 
     /// <summary>If a disruption budget with maxUnavailable selects the pod of a Job, Kubernetes refuses to evict the pod.</summary>
@@ -45,7 +55,8 @@ public sealed class ElasticTests
         var queues = Source.Read("deploy/kubernetes/kueue-queues.yaml");
         var queue = jobs.Metadata.Labels["kueue.x-k8s.io/queue-name"];
         Assert.Contains($"kind: LocalQueue\nmetadata:\n  name: {queue}\n", queues, StringComparison.Ordinal);
-        Assert.All(jobs.Spec.JobTargetRef.Template.Spec.Containers.Single().Resources.Limits.Keys, resource =>
+        var resources = jobs.Spec.JobTargetRef.Template.Spec.Containers.Single().Resources;
+        Assert.All(resources.Limits.Keys.Union(resources.Requests.Keys), resource =>
             Assert.Contains($"{{name: {resource}, nominalQuota: ", queues, StringComparison.Ordinal)
         );
     }

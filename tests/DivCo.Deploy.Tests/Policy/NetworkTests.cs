@@ -106,6 +106,38 @@ public sealed class NetworkTests
         );
     }
 
+    [Fact]
+    public async Task An_operator_s_rule_lets_the_workers_reach_another_service()
+    {
+        var manifests = await Manifests.Render("local", "networkPolicy.egress[0].ports[0].port=443");
+        var labels = manifests.Workload("worker").Labels;
+        var policies = manifests.Of<V1NetworkPolicy>().Where(policy => policy.Spec.PodSelector.Selects(labels));
+        var rules = policies.SelectMany(policy => policy.Spec.Egress);
+        Assert.Contains(rules, rule => rule is { To: null, Ports: [{ Port.Value: "443" }] });
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public async Task NCCL_gets_all_ports_but_only_within_a_group(string name)
+    {
+        var manifests = await Manifests.Render("gpu", Manifests.TwoGroups, "networkPolicy.nccl=true");
+        var policy = Assert.Single(manifests.Of<V1NetworkPolicy>(), it => it.Metadata.Name == $"divco-nccl-{name}");
+        var incoming = Assert.Single(policy.Spec.Ingress);
+        var outgoing = Assert.Single(policy.Spec.Egress);
+        Assert.Null(incoming.Ports);
+        Assert.Null(outgoing.Ports);
+        V1LabelSelector[] selectors =
+        [
+            policy.Spec.PodSelector,
+            Assert.Single(incoming.FromProperty).PodSelector,
+            Assert.Single(outgoing.To).PodSelector,
+        ];
+        Assert.All(selectors, selector =>
+            Assert.Same(manifests.Group(name), Assert.Single(manifests.Workloads, it => selector.Selects(it.Labels)))
+        );
+    }
+
     private static IEnumerable<string> LetIn(Manifests manifests) =>
         from policy in manifests.Of<V1NetworkPolicy>()
         from target in manifests.Workloads

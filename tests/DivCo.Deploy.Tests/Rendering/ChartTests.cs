@@ -37,29 +37,17 @@ public sealed class ChartTests
             [
                 "image.repository=registry.example.com:5000/divco,image.tag=7.8.9,image.pullPolicy=Always",
                 "imagePullSecrets[0].name=login,env[0].name=COLOUR,env[0].value=blue",
-                "storage.class=nfs,storage.size=1Ti,datasets.claim=images,worker.replicas=5,worker.gpus=4",
+                "storage.class=nfs,storage.size=1Ti,worker.replicas=5,worker.gpus=4",
                 "redis.image=valkey:9,redis.storage.class=fast,redis.storage.size=2Gi,gateway.service.type=NodePort",
                 "ingress.host=divco.example.com,ingress.className=nginx,ingress.tlsSecret=public,ingress.annotations.a=b",
-                .. components.Select(it =>
-                    $"{it}.nodeSelector.pool={it},{it}.tolerations[0].key={it},{it}.priorityClassName={it},{it}.podAnnotations.a={it},"
-                    + $"{it}.resources.limits.memory=99Gi,{it}.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey={it}"
-                ),
+                .. components.Select(it => $"{it}.podTemplate.spec.tolerations[0].key={it}"),
             ]
         );
         Assert.All(chart.Workloads, workload =>
         {
             var pod = workload.Pod;
-            string[] own =
-            [
-                pod.NodeSelector["pool"],
-                pod.Tolerations[0].Key,
-                pod.PriorityClassName,
-                pod.Affinity.PodAffinity.RequiredDuringSchedulingIgnoredDuringExecution[0].TopologyKey,
-                workload.Template.Metadata.Annotations["a"],
-            ];
-            Assert.All(own, value => Assert.Equal(workload.Component, value));
+            Assert.Equal(workload.Component, pod.Tolerations[^1].Key);
             Assert.Equal("login", Assert.Single(pod.ImagePullSecrets).Name);
-            Assert.Equal("99Gi", $"{workload.Container.Resources.Limits["memory"]}");
             Assert.Equal(workload.IsServer, workload.Container.Env.Any(it => it is { Name: "COLOUR", Value: "blue" }));
         });
         Assert.Equal(
@@ -76,8 +64,7 @@ public sealed class ChartTests
         var limits = worker.Container.Resources.Limits;
         Assert.Equal((5, "Always"), (worker.Replicas, worker.Container.ImagePullPolicy));
         Assert.Equal(("4", "16"), ($"{limits["nvidia.com/gpu"]}", $"{limits["cpu"]}"));
-        Assert.Equal(["worker", "nvidia.com/gpu"], worker.Pod.Tolerations.Select(it => it.Key));
-        Assert.Contains(worker.Pod.Volumes, volume => volume.PersistentVolumeClaim?.ClaimName == "images");
+        Assert.Equal(["nvidia.com/gpu", "worker"], worker.Pod.Tolerations.Select(it => it.Key));
         Assert.Equal(
             [("nfs", "1Ti"), ("fast", "2Gi")],
             chart
@@ -110,28 +97,13 @@ public sealed class ChartTests
     }
 
     [Fact]
-    public async Task All_servers_allow_code_but_only_the_workers_get_Python_and_its_data()
+    public async Task Servers_only_allow_code_if_the_values_do()
     {
-        var chart = await Manifests.Render("local", Manifests.WithPython);
+        var chart = await Manifests.Render("local", "allowCode=true");
         Assert.All(chart.Workloads.Where(workload => workload.IsServer), workload =>
-        {
-            var isWorker = workload.Component == "worker";
-            Assert.Contains(workload.Container.Env, it => it is { Name: "DIVCO_SERVER_ALLOW_CODE", Value: "true" });
-            Assert.Equal(isWorker, workload.Container.Image == "mine:1");
-            Assert.Equal(isWorker, workload.Pod.Volumes.Any(it => it.PersistentVolumeClaim?.ClaimName == "data"));
-        });
-
-        var worker = chart.Workload("worker");
-        var home = worker.Container.Env.Single(it => it.Name == "HOME").Value;
-        Assert.Equal("20Gi", $"{VolumeAt(home).EmptyDir.SizeLimit}");
-        Assert.Equal("Memory", VolumeAt("/dev/shm").EmptyDir.Medium);
-        Assert.True(VolumeAt("/data").PersistentVolumeClaim is { ClaimName: "data", ReadOnlyProperty: true });
+            Assert.Equal("true", workload.Variable("DIVCO_SERVER_ALLOW_CODE"))
+        );
         Assert.DoesNotContain("ALLOW_CODE", (await Manifests.Render("local")).Yaml, StringComparison.Ordinal);
-
-        V1Volume VolumeAt(string path) =>
-            worker.Pod.Volumes.Single(volume =>
-                worker.Container.VolumeMounts.Any(mount => mount.Name == volume.Name && mount.MountPath == path)
-            );
     }
 
     [Fact]
@@ -158,8 +130,11 @@ public sealed class ChartTests
     [InlineData("env[0].name=A,env[0].value=500", "value")]
     [InlineData("elastic.enabled=true", "monitoring.enabled")]
     [InlineData("elastic.queue=divco", "elastic.enabled")]
-    [InlineData("python.allowCode=true", "python.image")]
-    [InlineData("python.image=mine:1,python.mounts[0].claim=data,python.mounts[0].path=data", "path")]
+    [InlineData("workerGroups.A100.gpus=4", "A100")]
+    [InlineData("workerGroups.a.gpu=4", "gpu")]
+    [InlineData("worker.podTemplate.nodeSelector.a=b", "nodeSelector")]
+    [InlineData("worker.podTemplate.spec.containers[0].name=worker", "'server'")]
+    [InlineData("worker.podTemplate.spec.containers[0].image=mine:1", "'name'")]
     public async Task Values_that_would_have_no_effect_are_refused(string value, string named)
     {
         await Manifests.SkipIfToolsAreMissing();
@@ -168,32 +143,28 @@ public sealed class ChartTests
     }
 
     [Fact]
-    public async Task The_page_s_settings_for_GPU_nodes_give_the_same_workers_with_both_tools()
+    public async Task The_page_s_settings_for_GPU_nodes_give_four_workers_with_four_GPUs()
     {
-        var section = Source.Read("docs/kubernetes.md").Split("\n## GPU nodes\n")[1];
-        string Block(string title) => section.Split($"# {title}\n")[1].Split("```")[0];
-        var helm = new Manifests(await RenderValues(Block("Helm: values.yaml")));
-        var kustomize = await Manifests.Kustomize(Block("Kustomize: kustomization.yaml"));
-        Assert.All((Workload[])[helm.Workload("worker"), kustomize.Workload("worker")], worker =>
-        {
-            Assert.Equal(
-                (4, $"registry.example.com/divco-cluster-cuda:{Source.Version}"),
-                (worker.Replicas, worker.Container.Image)
-            );
-            Assert.Equal(
-                ["cpu 16", "memory 64Gi", "nvidia.com/gpu 4"],
-                worker.Container.Resources.Limits.Select(it => $"{it.Key} {it.Value}").Order()
-            );
-        });
+        var worker = (await RenderSection("GPU nodes")).Group("default");
+        Assert.Equal(4, worker.Replicas);
+        Assert.Equal($"registry.example.com/divco-cluster-cuda:{Source.Version}", worker.Container.Image);
+        Assert.Equal(
+            ["cpu 16", "memory 64Gi", "nvidia.com/gpu 4"],
+            worker.Container.Resources.Limits.Select(it => $"{it.Key} {it.Value}").Order()
+        );
+    }
 
-        static async Task<string> RenderValues(string values)
-        {
-            await Manifests.SkipIfToolsAreMissing();
-            return await Tool.Run(
-                "helm",
-                ["template", Source.PathOf("deploy/kubernetes/chart"), "--values", "-"],
-                values
-            );
-        }
+    [Fact]
+    public async Task The_page_s_groups_have_their_own_nodes()
+    {
+        var chart = await RenderSection("Worker groups");
+        Assert.Equal("l4", chart.Group("l4").Pod.NodeSelector["gpu"]);
+        Assert.Null(chart.Group("a100").Pod.NodeSelector);
+    }
+
+    private static Task<Manifests> RenderSection(string heading)
+    {
+        var section = Source.Read("docs/kubernetes.md").Split($"\n## {heading}\n")[1];
+        return Manifests.RenderValues(section.Split("# Helm: values.yaml\n")[1].Split("```")[0]);
     }
 }

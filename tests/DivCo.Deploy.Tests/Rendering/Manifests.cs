@@ -7,9 +7,9 @@ namespace DivCo.Deploy.Tests.Rendering;
 /// <summary>Manifests that Helm or Kustomize rendered, as text and as typed objects.</summary>
 internal sealed class Manifests
 {
-    /// <summary>Values that allow steps in Python, with an image and a claim.</summary>
-    public const string WithPython =
-        "python.allowCode=true,python.image=mine:1,python.mounts[0].claim=data,python.mounts[0].path=/data";
+    /// <summary>Values for a group with 24 GPUs, and one with 6 cores and its own image.</summary>
+    public const string TwoGroups =
+        "workerGroups.a.replicas=3,workerGroups.b.gpus=0,workerGroups.b.cpus=3,workerGroups.b.image=mine:1";
 
     private static readonly ConcurrentDictionary<string, Lazy<Task<Manifests>>> _rendered = [];
     private static readonly Lazy<Task<string?>> _skipReason = new(FindSkipReason);
@@ -46,6 +46,16 @@ internal sealed class Manifests
     public IEnumerable<T> Of<T>() => Objects.OfType<T>();
 
     public Workload Workload(string component) => Workloads.Single(workload => workload.Component == component);
+
+    public Workload Group(string name) => Workloads.Single(it => it.Object.Metadata.Name == $"divco-worker-{name}");
+
+    /// <summary>Renders the chart with the content of a values file.</summary>
+    public static async Task<Manifests> RenderValues(string values)
+    {
+        await SkipIfToolsAreMissing();
+        var chart = Source.PathOf("deploy/kubernetes/chart");
+        return new Manifests(await Tool.Run("helm", ["template", chart, "--values", "-"], values));
+    }
 
     /// <summary>Renders the chart for the namespace team-a.</summary>
     /// <param name="name">"gpu" for the chart's default values, or "local" for values-local.yaml.</param>

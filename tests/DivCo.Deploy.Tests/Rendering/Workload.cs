@@ -23,4 +23,12 @@ internal sealed record Workload(
     public bool IsServer => Container.Command[0] == "/app/divco";
 
     public int PortOf(string name) => Container.Ports.Single(port => port.Name == name).ContainerPort;
+
+    public string Variable(string name) => Container.Env.Single(variable => variable.Name == name).Value;
+
+    public V1Volume VolumeAt(string path)
+    {
+        var mount = Container.VolumeMounts.Single(it => it.MountPath == path);
+        return Pod.Volumes.Single(volume => volume.Name == mount.Name);
+    }
 }

@@ -11,18 +11,12 @@ matchExpressions:
   - {key: app.kubernetes.io/component, operator: In, values: [{{ join ", " . }}]}
 {{- end }}
 
-{{/* The start of every pod template. Takes a list: the values, the component and its user id. */}}
+{{/* The start of every pod template. Takes a list: the values, the pod's labels and its user id. */}}
 {{- define "divco.pod" -}}
 {{- $values := index . 0 }}
-{{- $component := index . 1 }}
-{{- $user := index . 2 }}
-{{- $own := get $values $component -}}
+{{- $user := index . 2 -}}
 metadata:
-  labels:
-    {{- include "divco.labels" $component | nindent 4 }}
-  {{- with $own.podAnnotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  labels: {{- index . 1 | nindent 4 }}
 spec:
   serviceAccountName: divco
   automountServiceAccountToken: false
@@ -37,16 +31,6 @@ spec:
   {{- with $values.imagePullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- with pick $own "nodeSelector" "affinity" "priorityClassName" }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
-  {{- $tolerations := $own.tolerations | default list }}
-  {{- if $own.gpus }}
-  {{- $tolerations = append $tolerations (dict "key" "nvidia.com/gpu" "operator" "Exists" "effect" "NoSchedule") }}
-  {{- end }}
-  {{- with $tolerations }}
-  tolerations: {{- toYaml . | nindent 4 }}
-  {{- end }}
 {{- end }}
 
 {{- define "divco.restricted" -}}
@@ -56,28 +40,30 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The resources of a worker. Limits default to what its devices need, and requests to the limits. */}}
-{{- define "divco.workerResources" -}}
-{{- $needs := dict "cpu" .cpus "memory" (printf "%dGi" (mul 2 .cpus)) }}
-{{- if .gpus }}
-{{- $needs = dict "cpu" (mul 4 .gpus) "memory" (printf "%dGi" (mul 16 .gpus)) "nvidia.com/gpu" .gpus }}
-{{- end }}
-{{- $limits := merge dict (dig "resources" "limits" dict .) $needs }}
-{{- dict "limits" $limits "requests" (merge dict (dig "resources" "requests" dict .) $limits) | toYaml }}
-{{- end }}
-
-{{/* The pod template of a server. Takes a list: the chart's context, and gateway, control or worker. */}}
+{{/* The pod template of a server. Takes a list: the chart's context; gateway, control or worker; and a worker's group, or an empty map. */}}
 {{- define "divco.server" -}}
 {{- $values := (index . 0).Values }}
+{{- $component := get $values (index . 1) }}
+{{- $group := index . 2 }}
+{{- $container := dict "name" "server" "env" ($values.env | default list) }}
+{{- $variables := dict "spec" (dict "containers" (list $container)) }}
+{{- include "divco.mergePod" (list (include "divco.serverDefaults" .) (list $variables $component.podTemplate $group.podTemplate)) }}
+{{- end }}
+
+{{/* A server's pod template before the user's changes. Takes the same list. */}}
+{{- define "divco.serverDefaults" -}}
+{{- $values := (index . 0).Values }}
 {{- $component := index . 1 }}
-{{- $own := get $values $component }}
+{{- $group := index . 2 }}
 {{- $isGateway := eq $component "gateway" }}
-{{- $datasets := and (eq $component "worker") $values.datasets.claim }}
+{{- $labels := empty $group | ternary (include "divco.labels" $component) (include "divco.groupLabels" $group) }}
 {{- $tag := $values.image.tag | default (index . 0).Chart.AppVersion }}
-{{- $image := printf "%s%s:%s" $values.image.repository (empty $own.gpus | ternary "" "-cuda") $tag }}
-{{- $python := and (eq $component "worker") $values.python.image }}
-{{- $image = $python | default $image }}
-{{- include "divco.pod" (list $values $component 1654) }}
+{{- $image := printf "%s%s:%s" $values.image.repository (empty $group.gpus | ternary "" "-cuda") $tag }}
+{{- $image = $group.image | default $image }}
+{{- include "divco.pod" (list $values $labels 1654) }}
+  {{- if $group.gpus }}
+  tolerations: [{key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}]
+  {{- end }}
   # Longer than any shutdown, which usually takes seconds. A worker may use 5 minutes to save its state, and 20 s for the rest.
   terminationGracePeriodSeconds: 340
   topologySpreadConstraints:
@@ -85,8 +71,7 @@ securityContext:
       topologyKey: kubernetes.io/hostname
       whenUnsatisfiable: ScheduleAnyway
       labelSelector:
-        matchLabels:
-          {{- include "divco.labels" $component | nindent 10 }}
+        matchLabels: {{- $labels | nindent 10 }}
   {{- if $isGateway }}
   # Otherwise the kubelet creates this folder, and the gateway may not be allowed to write to it.
   initContainers:
@@ -95,7 +80,8 @@ securityContext:
       imagePullPolicy: {{ $values.image.pullPolicy }}
       command: [mkdir, -p, /results/.uploads]
       {{- include "divco.restricted" . | nindent 6 }}
-      resources: {{- toYaml $own.resources | nindent 8 }}
+      resources:
+        limits: {cpu: 100m, memory: 64Mi}
       volumeMounts:
         - {name: results, mountPath: /results}
   {{- end }}
@@ -111,8 +97,8 @@ securityContext:
       args:
         - --role=silo
         - --listen=$(DIVCO_SERVER_ADVERTISE)
-        - --devices={{ if $own.gpus }}cuda:all{{ else }}cpu:{{ int $own.cpus }}{{ end }}
-        {{- if and (eq $component "worker") $values.elastic.enabled }}
+        - --devices={{ if $group.gpus }}cuda:all{{ else }}cpu:{{ int $group.cpus }}{{ end }}
+        {{- if and $group $values.elastic.enabled }}
         - --idle-minutes=10
         {{- end }}
       {{- end }}
@@ -129,22 +115,23 @@ securityContext:
         # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
         - {name: DIVCO_CACHE, value: /results/.cache}
         - {name: DIVCO_DATA, value: /usr/share/datasets}
-        {{- if $values.python.allowCode }}
+        {{- if $values.allowCode }}
         - {name: DIVCO_SERVER_ALLOW_CODE, value: "true"}
         {{- end }}
-        {{- if $python }}
-        # Libraries keep their caches in the home folder, and the image's is read-only.
-        - {name: HOME, value: /tmp}
+        {{- if $group }}
+        - {name: DIVCO_SERVER_GROUP, value: {{ quote $group.name }}}
+        - {name: DIVCO_SERVER_SCRATCH_GIGABYTES, value: {{ quote $group.scratchGigabytes }}}
+        - {name: TMPDIR, value: /scratch}
+        {{- else if not $isGateway }}
+        # Workers don't get the sizes, because a change of one group would then restart all groups.
+        - {name: DIVCO_SERVER_GROUP_SIZES, value: {{ include "divco.groupSizes" (index . 0) | quote }}}
         {{- end }}
         {{- if $values.monitoring.enabled }}
         - {name: DIVCO_SERVER_METRICS, value: "true"}
         {{- end }}
-        {{- if not $own.gpus }}
+        {{- if not $group.gpus }}
         # Without this, a pod that requests no GPU sees all GPUs of its node.
         - {name: NVIDIA_VISIBLE_DEVICES, value: void}
-        {{- end }}
-        {{- with $values.env }}
-        {{- toYaml . | nindent 8 }}
         {{- end }}
       ports:
         - {name: admin, containerPort: 7402}
@@ -157,10 +144,21 @@ securityContext:
         {{- end }}
       {{- include "divco.restricted" . | nindent 6 }}
       resources:
-        {{- if eq $component "worker" }}
-        {{- include "divco.workerResources" $own | nindent 8 }}
+        {{- if $group }}
+        # The other requests default to the limits. A limit for the storage would evict the pod.
+        requests: {ephemeral-storage: {{ $group.scratchGigabytes }}G}
+        {{- if $group.gpus }}
+        limits: {cpu: {{ mul 4 $group.gpus }}, memory: {{ mul 16 $group.gpus }}Gi, nvidia.com/gpu: {{ $group.gpus }}}
         {{- else }}
-        {{- toYaml $own.resources | nindent 8 }}
+        limits: {cpu: {{ $group.cpus }}, memory: {{ mul 2 $group.cpus }}Gi}
+        {{- end }}
+        {{- else if $isGateway }}
+        # A gateway loads each uploaded network once, to test it.
+        requests: {cpu: 250m, memory: 256Mi}
+        limits: {cpu: 2, memory: 16Gi}
+        {{- else }}
+        requests: {cpu: 500m, memory: 512Mi}
+        limits: {cpu: 2, memory: 1Gi}
         {{- end }}
       # Plain HTTP, because the kubelet has no client certificate for TLS.
       startupProbe:
@@ -192,14 +190,9 @@ securityContext:
         {{- else }}
         - {name: results, mountPath: /results}
         {{- end }}
-        {{- if $datasets }}
-        - {name: datasets, mountPath: /usr/share/datasets/shared, readOnly: true}
-        {{- end }}
-        {{- if $python }}
+        {{- if $group }}
+        - {name: scratch, mountPath: /scratch}
         - {name: shared-memory, mountPath: /dev/shm}
-        {{- range $number, $mount := $values.python.mounts }}
-        - {name: python-{{ $number }}, mountPath: {{ quote $mount.path }}, readOnly: true}
-        {{- end }}
         {{- end }}
   volumes:
     - name: tls
@@ -218,24 +211,23 @@ securityContext:
         sources:
           - secret: {name: divco-redis, items: [{key: password, path: password}]}
           - secret: {name: divco-redis-tls, items: [{key: ca.crt, path: ca.crt}]}
-    - name: tmp
-      emptyDir: {sizeLimit: {{ empty $python | ternary "1Gi" $values.python.scratch }}}
     - name: results
       persistentVolumeClaim: {claimName: {{ $values.storage.existingClaim | default "divco-checkpoints" | quote }}}
     {{- if $isGateway }}
     - name: access
       secret: {secretName: divco-tokens, defaultMode: 0440, items: [{key: tokens, path: tokens}]}
     {{- end }}
-    {{- if $datasets }}
-    - name: datasets
-      persistentVolumeClaim: {claimName: {{ quote $datasets }}, readOnly: true}
-    {{- end }}
-    {{- if $python }}
+    {{- if $group }}
+    # On a disk, the kubelet enforces sizeLimit by evicting the pod with all its trials. So the server limits this volume itself.
+    - name: scratch
+      emptyDir: {}
+    # In memory, a write beyond sizeLimit only fails.
+    - name: tmp
+      emptyDir: {medium: Memory, sizeLimit: 128Mi}
     - name: shared-memory
-      emptyDir: {medium: Memory, sizeLimit: {{ $values.python.sharedMemory }}}
-    {{- range $number, $mount := $values.python.mounts }}
-    - name: python-{{ $number }}
-      persistentVolumeClaim: {claimName: {{ quote $mount.claim }}, readOnly: true}
-    {{- end }}
+      emptyDir: {medium: Memory, sizeLimit: 1Gi}
+    {{- else }}
+    - name: tmp
+      emptyDir: {sizeLimit: 1Gi}
     {{- end }}
 {{- end }}

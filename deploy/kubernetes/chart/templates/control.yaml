@@ -13,4 +13,4 @@ spec:
     matchLabels:
       {{- include "divco.labels" "control" | nindent 6 }}
   template:
-    {{- include "divco.server" (list . "control") | nindent 4 }}
+    {{- include "divco.server" (list . "control" dict) | nindent 4 }}

@@ -13,7 +13,7 @@ spec:
     matchLabels:
       {{- include "divco.labels" "gateway" | nindent 6 }}
   template:
-    {{- include "divco.server" (list . "gateway") | nindent 4 }}
+    {{- include "divco.server" (list . "gateway" dict) | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service

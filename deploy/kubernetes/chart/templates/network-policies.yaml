@@ -29,6 +29,9 @@ spec:
       to:
         - podSelector: {{- $redis | nindent 12 }}
     {{- end }}
+    {{- with .Values.networkPolicy.egress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -76,4 +79,27 @@ spec:
     - ports: [{protocol: TCP, port: redis}]
       from:
         - podSelector: {{- $servers | nindent 12 }}
+{{- end }}
+{{- if .Values.networkPolicy.nccl }}
+{{- range include "divco.groups" . | fromJson }}
+{{- $labels := include "divco.groupLabels" . }}
+---
+# NCCL listens on random ports. All workers of a trial are in one group.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: divco-nccl-{{ .name }}
+spec:
+  podSelector:
+    matchLabels: {{- $labels | nindent 6 }}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{- $labels | nindent 14 }}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels: {{- $labels | nindent 14 }}
+{{- end }}
 {{- end }}

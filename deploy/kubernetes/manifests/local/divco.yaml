@@ -103,7 +103,6 @@ spec:
             matchLabels: {app.kubernetes.io/name: divco}
             matchExpressions:
               - {key: app.kubernetes.io/component, operator: In, values: [gateway, control, worker]}
-
 ---
 # Source: divco/templates/disruption-budgets.yaml
 # Evict one pod at a time.
@@ -143,7 +142,6 @@ spec:
     matchLabels:
       app.kubernetes.io/name: divco
       app.kubernetes.io/component: worker
-
 ---
 # Source: divco/templates/service-account.yaml
 # An account without rights or tokens, because no pod uses the Kubernetes API.
@@ -152,7 +150,6 @@ kind: ServiceAccount
 metadata:
   name: divco
 automountServiceAccountToken: false
-
 ---
 # Source: divco/templates/gateway.yaml
 apiVersion: v1
@@ -169,7 +166,6 @@ spec:
     app.kubernetes.io/component: gateway
   ports:
     - {name: api, port: 7400, targetPort: api}
-
 ---
 # Source: divco/templates/redis.yaml
 apiVersion: v1
@@ -186,7 +182,6 @@ spec:
     app.kubernetes.io/component: redis
   ports:
     - {name: redis, port: 6379, targetPort: redis}
-
 ---
 # Source: divco/templates/control.yaml
 # Silos without devices. They run the grains that must keep running when workers start and stop.
@@ -208,110 +203,162 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: divco
         app.kubernetes.io/component: control
+        app.kubernetes.io/name: divco
     spec:
-      serviceAccountName: divco
       automountServiceAccountToken: false
+      containers:
+      - args:
+        - --role=silo
+        - --listen=$(DIVCO_SERVER_ADVERTISE)
+        - --devices=cpu:0
+        command:
+        - /app/divco
+        - serve
+        - --no-restart
+        env:
+        - name: DIVCO_SERVER_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: DIVCO_SERVER_ADVERTISE
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: DIVCO_SERVER_ADMIN_LISTEN
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: DIVCO_SERVER_TLS
+          value: /etc/divco/tls
+        - name: DIVCO_SERVER_REDIS
+          value: divco-redis:6379
+        - name: DIVCO_SERVER_REDIS_USER
+          value: divco
+        - name: DIVCO_SERVER_REDIS_PASSWORD_FILE
+          value: /etc/divco/redis/password
+        - name: DIVCO_SERVER_REDIS_CA
+          value: /etc/divco/redis/ca.crt
+        - name: DIVCO_SERVER_RESULTS
+          value: /results
+        - name: DIVCO_CACHE
+          value: /results/.cache
+        - name: DIVCO_DATA
+          value: /usr/share/datasets
+        - name: DIVCO_SERVER_GROUP_SIZES
+          value: default=2
+        - name: NVIDIA_VISIBLE_DEVICES
+          value: void
+        image: divco-cluster:0.3.1
+        imagePullPolicy: IfNotPresent
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /health/live
+            port: admin
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: server
+        ports:
+        - containerPort: 7402
+          name: admin
+        - containerPort: 7401
+          name: exchange
+        - containerPort: 7403
+          name: silo
+        - containerPort: 7404
+          name: clients
+        readinessProbe:
+          httpGet:
+            path: /health/ready
+            port: admin
+          periodSeconds: 5
+          timeoutSeconds: 4
+        resources:
+          limits:
+            cpu: 2
+            memory: 1Gi
+          requests:
+            cpu: 100m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 150
+          httpGet:
+            path: /health/startup
+            port: admin
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/divco/tls
+          name: tls
+          readOnly: true
+        - mountPath: /etc/divco/redis
+          name: redis
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /results
+          name: results
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1654
-        runAsGroup: 1654
         fsGroup: 1654
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      # Longer than any shutdown, which usually takes seconds. A worker may use 5 minutes to save its state, and 20 s for the rest.
+        runAsGroup: 1654
+        runAsNonRoot: true
+        runAsUser: 1654
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: divco
       terminationGracePeriodSeconds: 340
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: divco
-              app.kubernetes.io/component: control
-      containers:
-        - name: server
-          image: divco-cluster:0.3.1
-          imagePullPolicy: IfNotPresent
-          command: [/app/divco, serve, --no-restart]
-          args:
-            - --role=silo
-            - --listen=$(DIVCO_SERVER_ADVERTISE)
-            - --devices=cpu:0
-          env:
-            - {name: DIVCO_SERVER_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-            - {name: DIVCO_SERVER_REDIS, value: "divco-redis:6379"}
-            - {name: DIVCO_SERVER_REDIS_USER, value: "divco"}
-            - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}
-            - {name: DIVCO_SERVER_REDIS_CA, value: /etc/divco/redis/ca.crt}
-            - {name: DIVCO_SERVER_RESULTS, value: /results}
-            # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
-            - {name: DIVCO_CACHE, value: /results/.cache}
-            - {name: DIVCO_DATA, value: /usr/share/datasets}
-            # Without this, a pod that requests no GPU sees all GPUs of its node.
-            - {name: NVIDIA_VISIBLE_DEVICES, value: void}
-          ports:
-            - {name: admin, containerPort: 7402}
-            - {name: exchange, containerPort: 7401}
-            - {name: silo, containerPort: 7403}
-            - {name: clients, containerPort: 7404}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            limits:
-              cpu: 2
-              memory: 1Gi
-            requests:
-              cpu: 100m
-              memory: 256Mi
-          # Plain HTTP, because the kubelet has no client certificate for TLS.
-          startupProbe:
-            httpGet: {path: /health/startup, port: admin}
-            periodSeconds: 2
-            failureThreshold: 150
-          readinessProbe:
-            httpGet: {path: /health/ready, port: admin}
-            periodSeconds: 5
-            timeoutSeconds: 4
-          livenessProbe:
-            httpGet: {path: /health/live, port: admin}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          volumeMounts:
-            - {name: tls, mountPath: /etc/divco/tls, readOnly: true}
-            - {name: redis, mountPath: /etc/divco/redis, readOnly: true}
-            - {name: tmp, mountPath: /tmp}
-            - {name: results, mountPath: /results}
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: control
+            app.kubernetes.io/name: divco
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: tls
-          secret:
-            secretName: divco-tls
-            defaultMode: 0440
-            items:
-              - {key: ca.crt, path: ca.crt}
-              - {key: silo.crt, path: silo.crt}
-              - {key: silo.key, path: silo.key}
-              - {key: api.crt, path: api.crt}
-              - {key: api.key, path: api.key}
-        - name: redis
-          projected:
-            defaultMode: 0440
-            sources:
-              - secret: {name: divco-redis, items: [{key: password, path: password}]}
-              - secret: {name: divco-redis-tls, items: [{key: ca.crt, path: ca.crt}]}
-        - name: tmp
-          emptyDir: {sizeLimit: 1Gi}
-        - name: results
-          persistentVolumeClaim: {claimName: "divco-checkpoints"}
-
+      - name: tls
+        secret:
+          defaultMode: 288
+          items:
+          - key: ca.crt
+            path: ca.crt
+          - key: silo.crt
+            path: silo.crt
+          - key: silo.key
+            path: silo.key
+          - key: api.crt
+            path: api.crt
+          - key: api.key
+            path: api.key
+          secretName: divco-tls
+      - name: redis
+        projected:
+          defaultMode: 288
+          sources:
+          - secret:
+              items:
+              - key: password
+                path: password
+              name: divco-redis
+          - secret:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: divco-redis-tls
+      - name: results
+        persistentVolumeClaim:
+          claimName: divco-checkpoints
+      - emptyDir:
+          sizeLimit: 1Gi
+        name: tmp
 ---
 # Source: divco/templates/gateway.yaml
 # Serves only the API, as a client of the silos. You can scale it and restart it at any time.
@@ -333,141 +380,209 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: divco
         app.kubernetes.io/component: gateway
+        app.kubernetes.io/name: divco
     spec:
-      serviceAccountName: divco
       automountServiceAccountToken: false
+      containers:
+      - args:
+        - --role
+        - gateway
+        - --listen
+        - 0.0.0.0
+        - --tokens
+        - /etc/divco/access/tokens
+        command:
+        - /app/divco
+        - serve
+        - --no-restart
+        env:
+        - name: DIVCO_SERVER_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: DIVCO_SERVER_ADVERTISE
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: DIVCO_SERVER_ADMIN_LISTEN
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: DIVCO_SERVER_TLS
+          value: /etc/divco/tls
+        - name: DIVCO_SERVER_REDIS
+          value: divco-redis:6379
+        - name: DIVCO_SERVER_REDIS_USER
+          value: divco
+        - name: DIVCO_SERVER_REDIS_PASSWORD_FILE
+          value: /etc/divco/redis/password
+        - name: DIVCO_SERVER_REDIS_CA
+          value: /etc/divco/redis/ca.crt
+        - name: DIVCO_SERVER_RESULTS
+          value: /results
+        - name: DIVCO_CACHE
+          value: /results/.cache
+        - name: DIVCO_DATA
+          value: /usr/share/datasets
+        - name: NVIDIA_VISIBLE_DEVICES
+          value: void
+        image: divco-cluster:0.3.1
+        imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /health/live
+            port: admin
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: server
+        ports:
+        - containerPort: 7402
+          name: admin
+        - containerPort: 7400
+          name: api
+        readinessProbe:
+          httpGet:
+            path: /health/ready
+            port: admin
+          periodSeconds: 5
+          timeoutSeconds: 4
+        resources:
+          limits:
+            cpu: 2
+            memory: 16Gi
+          requests:
+            cpu: 100m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 150
+          httpGet:
+            path: /health/startup
+            port: admin
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/divco/tls
+          name: tls
+          readOnly: true
+        - mountPath: /etc/divco/redis
+          name: redis
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /etc/divco/access
+          name: access
+          readOnly: true
+        - mountPath: /results
+          name: results
+          readOnly: true
+        - mountPath: /results/.uploads
+          name: results
+          subPath: .uploads
       enableServiceLinks: false
+      initContainers:
+      - command:
+        - mkdir
+        - -p
+        - /results/.uploads
+        image: divco-cluster:0.3.1
+        imagePullPolicy: IfNotPresent
+        name: create-uploads
+        resources:
+          limits:
+            cpu: 100m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /results
+          name: results
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1654
-        runAsGroup: 1654
         fsGroup: 1654
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      # Longer than any shutdown, which usually takes seconds. A worker may use 5 minutes to save its state, and 20 s for the rest.
+        runAsGroup: 1654
+        runAsNonRoot: true
+        runAsUser: 1654
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: divco
       terminationGracePeriodSeconds: 340
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: divco
-              app.kubernetes.io/component: gateway
-      # Otherwise the kubelet creates this folder, and the gateway may not be allowed to write to it.
-      initContainers:
-        - name: create-uploads
-          image: divco-cluster:0.3.1
-          imagePullPolicy: IfNotPresent
-          command: [mkdir, -p, /results/.uploads]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            limits:
-              cpu: 2
-              memory: 16Gi
-            requests:
-              cpu: 100m
-              memory: 256Mi
-          volumeMounts:
-            - {name: results, mountPath: /results}
-      containers:
-        - name: server
-          image: divco-cluster:0.3.1
-          imagePullPolicy: IfNotPresent
-          command: [/app/divco, serve, --no-restart]
-          # Listen on all addresses, because kubectl port-forward connects over loopback.
-          args: [--role, gateway, --listen, 0.0.0.0, --tokens, /etc/divco/access/tokens]
-          env:
-            - {name: DIVCO_SERVER_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-            - {name: DIVCO_SERVER_REDIS, value: "divco-redis:6379"}
-            - {name: DIVCO_SERVER_REDIS_USER, value: "divco"}
-            - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}
-            - {name: DIVCO_SERVER_REDIS_CA, value: /etc/divco/redis/ca.crt}
-            - {name: DIVCO_SERVER_RESULTS, value: /results}
-            # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
-            - {name: DIVCO_CACHE, value: /results/.cache}
-            - {name: DIVCO_DATA, value: /usr/share/datasets}
-            # Without this, a pod that requests no GPU sees all GPUs of its node.
-            - {name: NVIDIA_VISIBLE_DEVICES, value: void}
-          ports:
-            - {name: admin, containerPort: 7402}
-            - {name: api, containerPort: 7400}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            limits:
-              cpu: 2
-              memory: 16Gi
-            requests:
-              cpu: 100m
-              memory: 256Mi
-          # Plain HTTP, because the kubelet has no client certificate for TLS.
-          startupProbe:
-            httpGet: {path: /health/startup, port: admin}
-            periodSeconds: 2
-            failureThreshold: 150
-          readinessProbe:
-            httpGet: {path: /health/ready, port: admin}
-            periodSeconds: 5
-            timeoutSeconds: 4
-          livenessProbe:
-            httpGet: {path: /health/live, port: admin}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          # Wait until no Service sends requests here.
-          lifecycle: {preStop: {sleep: {seconds: 5}}}
-          volumeMounts:
-            - {name: tls, mountPath: /etc/divco/tls, readOnly: true}
-            - {name: redis, mountPath: /etc/divco/redis, readOnly: true}
-            - {name: tmp, mountPath: /tmp}
-            - {name: access, mountPath: /etc/divco/access, readOnly: true}
-            # A gateway stores uploads, but can't change results.
-            - {name: results, mountPath: /results, readOnly: true}
-            - {name: results, mountPath: /results/.uploads, subPath: .uploads}
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: gateway
+            app.kubernetes.io/name: divco
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: tls
-          secret:
-            secretName: divco-tls
-            defaultMode: 0440
-            items:
-              - {key: ca.crt, path: ca.crt}
-              - {key: silo.crt, path: silo.crt}
-              - {key: silo.key, path: silo.key}
-              - {key: api.crt, path: api.crt}
-              - {key: api.key, path: api.key}
-        - name: redis
-          projected:
-            defaultMode: 0440
-            sources:
-              - secret: {name: divco-redis, items: [{key: password, path: password}]}
-              - secret: {name: divco-redis-tls, items: [{key: ca.crt, path: ca.crt}]}
-        - name: tmp
-          emptyDir: {sizeLimit: 1Gi}
-        - name: results
-          persistentVolumeClaim: {claimName: "divco-checkpoints"}
-        - name: access
-          secret: {secretName: divco-tokens, defaultMode: 0440, items: [{key: tokens, path: tokens}]}
+      - name: tls
+        secret:
+          defaultMode: 288
+          items:
+          - key: ca.crt
+            path: ca.crt
+          - key: silo.crt
+            path: silo.crt
+          - key: silo.key
+            path: silo.key
+          - key: api.crt
+            path: api.crt
+          - key: api.key
+            path: api.key
+          secretName: divco-tls
+      - name: redis
+        projected:
+          defaultMode: 288
+          sources:
+          - secret:
+              items:
+              - key: password
+                path: password
+              name: divco-redis
+          - secret:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: divco-redis-tls
+      - name: results
+        persistentVolumeClaim:
+          claimName: divco-checkpoints
+      - name: access
+        secret:
+          defaultMode: 288
+          items:
+          - key: tokens
+            path: tokens
+          secretName: divco-tokens
+      - emptyDir:
+          sizeLimit: 1Gi
+        name: tmp
 ---
 # Source: divco/templates/worker.yaml
 # Silos with devices.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: divco-worker
+  name: divco-worker-default
   labels:
     app.kubernetes.io/name: divco
     app.kubernetes.io/component: worker
+    divco/group: "default"
 spec:
   replicas: 2
   # Silos of different versions can't share a cluster, so a rolling update would never end.
@@ -476,113 +591,184 @@ spec:
     matchLabels:
       app.kubernetes.io/name: divco
       app.kubernetes.io/component: worker
+      divco/group: "default"
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: divco
         app.kubernetes.io/component: worker
+        app.kubernetes.io/name: divco
+        divco/group: default
     spec:
-      serviceAccountName: divco
       automountServiceAccountToken: false
+      containers:
+      - args:
+        - --role=silo
+        - --listen=$(DIVCO_SERVER_ADVERTISE)
+        - --devices=cpu:1
+        command:
+        - /app/divco
+        - serve
+        - --no-restart
+        env:
+        - name: DIVCO_SERVER_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: DIVCO_SERVER_ADVERTISE
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: DIVCO_SERVER_ADMIN_LISTEN
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: DIVCO_SERVER_TLS
+          value: /etc/divco/tls
+        - name: DIVCO_SERVER_REDIS
+          value: divco-redis:6379
+        - name: DIVCO_SERVER_REDIS_USER
+          value: divco
+        - name: DIVCO_SERVER_REDIS_PASSWORD_FILE
+          value: /etc/divco/redis/password
+        - name: DIVCO_SERVER_REDIS_CA
+          value: /etc/divco/redis/ca.crt
+        - name: DIVCO_SERVER_RESULTS
+          value: /results
+        - name: DIVCO_CACHE
+          value: /results/.cache
+        - name: DIVCO_DATA
+          value: /usr/share/datasets
+        - name: DIVCO_SERVER_GROUP
+          value: default
+        - name: DIVCO_SERVER_SCRATCH_GIGABYTES
+          value: "5"
+        - name: TMPDIR
+          value: /scratch
+        - name: NVIDIA_VISIBLE_DEVICES
+          value: void
+        image: divco-cluster:0.3.1
+        imagePullPolicy: IfNotPresent
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /health/live
+            port: admin
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: server
+        ports:
+        - containerPort: 7402
+          name: admin
+        - containerPort: 7401
+          name: exchange
+        - containerPort: 7403
+          name: silo
+        - containerPort: 7404
+          name: clients
+        readinessProbe:
+          httpGet:
+            path: /health/ready
+            port: admin
+          periodSeconds: 5
+          timeoutSeconds: 4
+        resources:
+          limits:
+            cpu: 1
+            memory: 2Gi
+          requests:
+            cpu: 500m
+            ephemeral-storage: 5G
+            memory: 1Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 150
+          httpGet:
+            path: /health/startup
+            port: admin
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/divco/tls
+          name: tls
+          readOnly: true
+        - mountPath: /etc/divco/redis
+          name: redis
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /results
+          name: results
+        - mountPath: /scratch
+          name: scratch
+        - mountPath: /dev/shm
+          name: shared-memory
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1654
-        runAsGroup: 1654
         fsGroup: 1654
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      # Longer than any shutdown, which usually takes seconds. A worker may use 5 minutes to save its state, and 20 s for the rest.
+        runAsGroup: 1654
+        runAsNonRoot: true
+        runAsUser: 1654
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: divco
       terminationGracePeriodSeconds: 340
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: divco
-              app.kubernetes.io/component: worker
-      containers:
-        - name: server
-          image: divco-cluster:0.3.1
-          imagePullPolicy: IfNotPresent
-          command: [/app/divco, serve, --no-restart]
-          args:
-            - --role=silo
-            - --listen=$(DIVCO_SERVER_ADVERTISE)
-            - --devices=cpu:1
-          env:
-            - {name: DIVCO_SERVER_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: DIVCO_SERVER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: DIVCO_SERVER_ADMIN_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: DIVCO_SERVER_TLS, value: /etc/divco/tls}
-            - {name: DIVCO_SERVER_REDIS, value: "divco-redis:6379"}
-            - {name: DIVCO_SERVER_REDIS_USER, value: "divco"}
-            - {name: DIVCO_SERVER_REDIS_PASSWORD_FILE, value: /etc/divco/redis/password}
-            - {name: DIVCO_SERVER_REDIS_CA, value: /etc/divco/redis/ca.crt}
-            - {name: DIVCO_SERVER_RESULTS, value: /results}
-            # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
-            - {name: DIVCO_CACHE, value: /results/.cache}
-            - {name: DIVCO_DATA, value: /usr/share/datasets}
-            # Without this, a pod that requests no GPU sees all GPUs of its node.
-            - {name: NVIDIA_VISIBLE_DEVICES, value: void}
-          ports:
-            - {name: admin, containerPort: 7402}
-            - {name: exchange, containerPort: 7401}
-            - {name: silo, containerPort: 7403}
-            - {name: clients, containerPort: 7404}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            limits:
-              cpu: 1
-              memory: 2Gi
-            requests:
-              cpu: 500m
-              memory: 1Gi
-          # Plain HTTP, because the kubelet has no client certificate for TLS.
-          startupProbe:
-            httpGet: {path: /health/startup, port: admin}
-            periodSeconds: 2
-            failureThreshold: 150
-          readinessProbe:
-            httpGet: {path: /health/ready, port: admin}
-            periodSeconds: 5
-            timeoutSeconds: 4
-          livenessProbe:
-            httpGet: {path: /health/live, port: admin}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          volumeMounts:
-            - {name: tls, mountPath: /etc/divco/tls, readOnly: true}
-            - {name: redis, mountPath: /etc/divco/redis, readOnly: true}
-            - {name: tmp, mountPath: /tmp}
-            - {name: results, mountPath: /results}
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: worker
+            app.kubernetes.io/name: divco
+            divco/group: default
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: tls
-          secret:
-            secretName: divco-tls
-            defaultMode: 0440
-            items:
-              - {key: ca.crt, path: ca.crt}
-              - {key: silo.crt, path: silo.crt}
-              - {key: silo.key, path: silo.key}
-              - {key: api.crt, path: api.crt}
-              - {key: api.key, path: api.key}
-        - name: redis
-          projected:
-            defaultMode: 0440
-            sources:
-              - secret: {name: divco-redis, items: [{key: password, path: password}]}
-              - secret: {name: divco-redis-tls, items: [{key: ca.crt, path: ca.crt}]}
-        - name: tmp
-          emptyDir: {sizeLimit: 1Gi}
-        - name: results
-          persistentVolumeClaim: {claimName: "divco-checkpoints"}
-
+      - name: tls
+        secret:
+          defaultMode: 288
+          items:
+          - key: ca.crt
+            path: ca.crt
+          - key: silo.crt
+            path: silo.crt
+          - key: silo.key
+            path: silo.key
+          - key: api.crt
+            path: api.crt
+          - key: api.key
+            path: api.key
+          secretName: divco-tls
+      - name: redis
+        projected:
+          defaultMode: 288
+          sources:
+          - secret:
+              items:
+              - key: password
+                path: password
+              name: divco-redis
+          - secret:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: divco-redis-tls
+      - name: results
+        persistentVolumeClaim:
+          claimName: divco-checkpoints
+      - emptyDir: {}
+        name: scratch
+      - emptyDir:
+          medium: Memory
+          sizeLimit: 128Mi
+        name: tmp
+      - emptyDir:
+          medium: Memory
+          sizeLimit: 1Gi
+        name: shared-memory
 ---
 # Source: divco/templates/redis.yaml
 # Stores membership, reminders and the grains' records. While it's down, training continues and decisions wait.
@@ -603,77 +789,144 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: divco
         app.kubernetes.io/component: redis
+        app.kubernetes.io/name: divco
     spec:
-      serviceAccountName: divco
       automountServiceAccountToken: false
+      containers:
+      - args:
+        - --dir
+        - /data
+        - --appendonly
+        - "yes"
+        - --appendfsync
+        - always
+        - --save
+        - ""
+        - --maxmemory-policy
+        - noeviction
+        - --bind
+        - $(POD_IP)
+        - --port
+        - "0"
+        - --tls-port
+        - "6379"
+        - --tls-auth-clients
+        - "no"
+        - --tls-cert-file
+        - /etc/redis/tls/api.crt
+        - --tls-key-file
+        - /etc/redis/tls/api.key
+        - --tls-ca-cert-file
+        - /etc/redis/tls/ca.crt
+        - --aclfile
+        - /etc/redis/access/users.acl
+        - --protected-mode
+        - "no"
+        command:
+        - redis-server
+        env:
+        - name: POD_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        image: docker.io/library/redis:7.2.17-bookworm
+        livenessProbe:
+          exec:
+            command:
+            - redis-cli
+            - -h
+            - divco-redis-0
+            - --tls
+            - --cacert
+            - /etc/redis/tls/ca.crt
+            - -e
+            - ping
+          failureThreshold: 6
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: redis
+        ports:
+        - containerPort: 6379
+          name: redis
+        readinessProbe:
+          exec:
+            command:
+            - redis-cli
+            - -h
+            - divco-redis-0
+            - --tls
+            - --cacert
+            - /etc/redis/tls/ca.crt
+            - -e
+            - ping
+          periodSeconds: 5
+          timeoutSeconds: 5
+        resources:
+          limits:
+            cpu: 1
+            memory: 1Gi
+          requests:
+            cpu: 250m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          exec:
+            command:
+            - redis-cli
+            - -h
+            - divco-redis-0
+            - --tls
+            - --cacert
+            - /etc/redis/tls/ca.crt
+            - -e
+            - ping
+          failureThreshold: 150
+          periodSeconds: 2
+          timeoutSeconds: 5
+        volumeMounts:
+        - mountPath: /etc/redis/tls
+          name: tls
+          readOnly: true
+        - mountPath: /etc/redis/access
+          name: access
+          readOnly: true
+        - mountPath: /data
+          name: data
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
         fsGroup: 999
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      containers:
-        - name: redis
-          image: docker.io/library/redis:7.2.17-bookworm
-          command: [redis-server]
-          args: [
-            # Write every decision to disk before the servers act on it. There are few decisions, so this hardly takes time.
-            --dir, /data, --appendonly, "yes", --appendfsync, always, --save, "",
-            # Never evict records to free memory.
-            --maxmemory-policy, noeviction,
-            # Accept only TLS.
-            --bind, $(POD_IP), --port, "0", --tls-port, "6379", --tls-auth-clients, "no",
-            --tls-cert-file, /etc/redis/tls/api.crt, --tls-key-file, /etc/redis/tls/api.key, --tls-ca-cert-file, /etc/redis/tls/ca.crt,
-            # The default user has no password, and may only send PING. In protected mode, Redis would therefore refuse all other pods.
-            --aclfile, /etc/redis/access/users.acl, --protected-mode, "no"]
-          env:
-            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-          ports:
-            - {name: redis, containerPort: 6379}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            limits:
-              cpu: 1
-              memory: 1Gi
-            requests:
-              cpu: 250m
-              memory: 256Mi
-          startupProbe:
-            exec: {command: [redis-cli, -h, divco-redis-0, --tls, --cacert, /etc/redis/tls/ca.crt, -e, ping]}
-            periodSeconds: 2
-            timeoutSeconds: 5
-            failureThreshold: 150
-          readinessProbe:
-            exec: {command: [redis-cli, -h, divco-redis-0, --tls, --cacert, /etc/redis/tls/ca.crt, -e, ping]}
-            periodSeconds: 5
-            timeoutSeconds: 5
-          livenessProbe:
-            exec: {command: [redis-cli, -h, divco-redis-0, --tls, --cacert, /etc/redis/tls/ca.crt, -e, ping]}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          volumeMounts:
-            - {name: tls, mountPath: /etc/redis/tls, readOnly: true}
-            - {name: access, mountPath: /etc/redis/access, readOnly: true}
-            - {name: data, mountPath: /data}
+        runAsGroup: 999
+        runAsNonRoot: true
+        runAsUser: 999
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: divco
       volumes:
-        - name: tls
-          secret:
-            secretName: divco-redis-tls
-            defaultMode: 0440
-            items:
-              - {key: ca.crt, path: ca.crt}
-              - {key: api.crt, path: api.crt}
-              - {key: api.key, path: api.key}
-        - name: access
-          secret: {secretName: divco-redis, defaultMode: 0440, items: [{key: users.acl, path: users.acl}]}
+      - name: tls
+        secret:
+          defaultMode: 288
+          items:
+          - key: ca.crt
+            path: ca.crt
+          - key: api.crt
+            path: api.crt
+          - key: api.key
+            path: api.key
+          secretName: divco-redis-tls
+      - name: access
+        secret:
+          defaultMode: 288
+          items:
+          - key: users.acl
+            path: users.acl
+          secretName: divco-redis
   # Kubernetes keeps this claim when the StatefulSet is deleted.
   volumeClaimTemplates:
     - metadata: {name: data}
