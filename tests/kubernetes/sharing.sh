@@ -1,0 +1,108 @@
+# The part of follow-page in which Alice and Bob share two worker groups.
+
+as_bob() { DIVCO_TOKEN=${tokens[bob-lab]} "$@"; }
+
+in_torch_worker() { kubectl exec deployment/divco-worker-torch -- "$@"; }
+
+list_pods() { kubectl get pods --output json | jq --compact-output '.items[] | [.metadata.name, .status.phase, .status.containerStatuses[].restartCount]'; }
+
+# expect_group SWEEP GROUP
+expect_group() { expect "the group of $1" "$2" "$(query '.status.trials[0].devices[0] | split("-")[2]' get "$1")"; }
+
+# await_end SWEEP STATE
+await_end() {
+    await query '.status.trials[0].state | test("succeeded|failed"; "i")' get "$1"
+    query ".status.trials[0].state | test(\"$2\"; \"i\")" get "$1" >/dev/null || { divco get "$1" >&2; false; }
+}
+
+install_groups() {
+    follow "Create the Secrets" "s/namespace divco/namespace $team/"
+    follow "Add a user" 's/^divco token[^#]*/tokens[bob-lab]=$(&) /'
+    follow "Choose the settings"
+    cat >>values.yaml <<END
+allowCode: true
+workerGroups:
+  plain: {replicas: 1}
+  torch: {replicas: 1, cpus: 2, image: "my-divco:1", scratchGigabytes: 0.2}
+END
+    follow Install
+    connect
+    await query '.devices | length == 3' devices
+}
+
+# The group has one device, and Bob's trial never ends. The other group's devices are free, but neither trial may use them.
+preempt() {
+    follow Train '/^divco /d; s/workers: 2/workers: 1, groups: [plain]/'
+    make_endless photos.yaml >long.yaml
+    as_bob divco submit long.yaml --id long
+    await_steps long 1
+    expect_group long plain
+
+    sed 's/workers: 1/&, priority: 10/' photos.yaml >urgent.yaml
+    divco submit urgent.yaml --id urgent
+    await_end urgent succeeded
+    await_steps long 1
+    expect_group long plain
+    # Only a pause makes this trial write a checkpoint.
+    await query '.status.trials[0].checkpoint.step > 0' get long
+    say "Bob's trial has paused for Alice's at step $(checkpoint long step)"
+
+    sed -i 's/, groups: \[plain\]//' long.yaml
+    stop_and_compare_weights
+}
+
+has_no_download() { in_torch_worker sh -c '! find /scratch -name download | grep .'; }
+
+fill_disk() {
+    cp "$repository/tests/kubernetes/downloader.py" .
+    cat >modest.yaml <<END
+apiVersion: divco/v1
+kind: Sweep
+metadata: {name: downloader}
+spec:
+  goal: loss_g
+  resources: {workers: 1, groups: [torch]}
+  trial:
+    step: downloader.py:Downloader
+    arguments: {name: settings, megabytes: 1}
+    dataset: {name: python}
+    batch_size: 8
+    steps: 1000000
+    report_every: 2
+    shards: {data: 1}
+END
+    divco submit modest.yaml --id modest
+    await_steps modest 1
+    expect_group modest torch
+
+    sed 's/settings, megabytes: 1/download, megabytes: 400/' modest.yaml >greedy.yaml
+    as_bob divco submit greedy.yaml --id greedy
+    await_end greedy failed
+    local reason
+    reason=$(query '.status.trials[0].reason' get greedy)
+    say "Bob's trial has failed: $reason"
+    grep -q "scratch folder" <<<"$reason"
+    await has_no_download
+
+    await_steps modest 1
+    expect "the runs and incidents of Alice's trial" "1 0" "$(query '.status.trials[0] | "\(.runs) \(.incident_count // 0)"' get modest)"
+    divco stop modest
+}
+
+share_cluster() {
+    become Helm lab
+    install_groups
+    local pods
+    pods=$(list_pods)
+
+    # Some code ignores TMPDIR. The kubelet only measures volumes about once a minute, so /tmp stays full from here on.
+    in_torch_worker sh -c 'head -c 200M /dev/zero 2>&1 >/tmp/full | grep "No space left"'
+    preempt
+    fill_disk
+    expect "the pods and their restarts" "$pods" "$(list_pods)"
+    expect "evictions" "" "$(kubectl get events --field-selector reason=Evicted --output name)"
+    say "no pod was evicted or restarted"
+
+    follow Uninstall
+    await has_no_pods
+}
