@@ -73,11 +73,11 @@ public sealed class QuotaTests
     [Fact]
     public void All_trials_end_under_overlapping_limits() =>
         Gen.Select(
-                Gen.OneOfConst("ann", "bob", "eve"),
+                Gen.OneOf("ann", "bob", "eve"),
                 Gen.Int[1, 3],
                 Gen.Int[0, 2],
                 Gen.Int[0, 1],
-                Gen.OneOfConst(0, 5, 700)
+                Gen.OneOf(0, 5, 700)
             )
             .List[1, 12]
             .Sample(
