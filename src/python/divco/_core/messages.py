@@ -556,6 +556,7 @@ class PythonStepDefinition(TypedDict):
     rows: RowsDefinition | None
     versions: dict[str, str]
     is_iteration: bool
+    libraries: dict[str, str]
     ranges: dict[str, list[float]]
 
 
