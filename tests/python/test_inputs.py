@@ -356,17 +356,17 @@ class Inputs:
     def create_folder(self):
         return pathlib.Path(tempfile.mkdtemp(dir=os.getcwd()))
 
-    def assert_refused(self, field, project, id=None):
+    def assert_refused(self, field, project, id=None, is_damage=False):
         name = STEP.file if field == STEP.field else field.rpartition(".")[2]
         with pytest.raises((divco.InputError, RuntimeError), match=name):
-            # Only a server compares the weights from which a sweep with an id has started.
-            self.train(project, id, resume=True if id and field == "start_from" else None)
+            # Only a server finds damage, or compares the weights from which a sweep with an id has started.
+            self.train(project, id, resume=True if id and (is_damage or field == "start_from") else None)
 
     def check(self, field, project, change, is_damage):
         first = self.train(project)
         before = self.read_results(first)
         change()
-        self.assert_refused(field, project, first)
+        self.assert_refused(field, project, first, is_damage)
         if is_damage:
             self.assert_refused(field, project)
         else:

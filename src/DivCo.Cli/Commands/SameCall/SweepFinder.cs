@@ -135,7 +135,9 @@ internal sealed class SweepFinder(
         var spec = SweepDefaults.Apply(given);
         if (spec.Trial is { HasStartFrom: true, HasOrigin: false })
         {
-            ParameterPath.Set(spec.Trial, "origin", origin ?? ParameterPath.Get(old.Trial, "origin"));
+            // A stored origin may end with a further digest, which only the server compares.
+            var isSame = origin is null || old.Trial.Origin.StartsWith(origin, StringComparison.Ordinal);
+            ParameterPath.Set(spec.Trial, "origin", isSame ? ParameterPath.Get(old.Trial, "origin") : origin);
         }
 
         return SettingChanges.List(old, spec, path => CallObserver.IsPlace(spec, path));
