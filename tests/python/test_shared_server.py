@@ -68,6 +68,7 @@ def serve():
     pathlib.Path("model.py").write_text(STEP)
     os.mkdir("scratch")
     with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(os.path.abspath("usual/site-packages"))
         patch.setenv("PYTHONPATH", os.path.abspath("usual/site-packages"), prepend=os.pathsep)
         patch.setenv("TMPDIR", os.path.abspath("scratch"))
         with workspace.serve("--devices=cpu:3", "--steps-only", "--scratch-gigabytes=0.01") as address:
@@ -98,7 +99,7 @@ def fill_beside_another_trial(what, workers):
     with serve() as call:
         search = {"parameters": {"arguments.fills": [what, "nothing"]}, "method": "grid"}
         sweep = divco.run(**call, **search, limits={"max_concurrent": 2}, resources={"workers": workers})
-        assert [trial.state for trial in sweep] == ["failed", "succeeded"]
+        assert [sweep[0].state, sweep[1].state] == ["failed", "succeeded"]
         workspace.wait_until("the folders are deleted", lambda: not list(pathlib.Path("scratch").glob("*/model")))
         return sweep[0].reason
 

@@ -192,6 +192,7 @@ class Bundle:
             remember_lines(self._relocate(file), self._archive.read(f"cells/{index}").decode())
 
         sys.path[:0] = [places.find_folder(folder) for folder in contents["path"]]
+        sys.path += contents.get("fallback_path", [])
         folder = places.find_folder(contents["folder"])
         os.makedirs(folder, exist_ok=True)
         os.chdir(folder)

@@ -16,6 +16,7 @@ import os
 import pathlib
 import random
 import re
+import site
 import sys
 import tempfile
 import time
@@ -126,7 +127,8 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     contents: Json = {
         "python": bundle.PYTHON,
         "folder": folder,
-        "path": path,
+        "path": [folder for folder in path if not _is_of_environment(folder)],
+        "fallback_path": [folder for folder in path if _is_of_environment(folder)],
         "module": module,
         "attribute": attribute,
         "modules": own.modules,
@@ -201,6 +203,12 @@ def _check_module_name(module: str, file: pathlib.Path) -> None:
     is_taken = module.partition(".")[0] in sys.stdlib_module_names or (other and not file.samefile(other))
     if is_taken or "." in file.stem:
         raise StepError(f"{file} can't be imported under its name, which has a dot or is another module's; rename it")
+
+
+def _is_of_environment(folder: str) -> bool:
+    """Returns True for a folder of libraries that Python had from its start. It must not hide those of a worker."""
+    given = [*os.environ.get("PYTHONPATH", "").split(os.pathsep), site.getusersitepackages()]
+    return folder in map(os.path.abspath, filter(None, given)) and not sources.is_own(folder)
 
 
 def _list_search_path() -> list[str]:
