@@ -69,6 +69,7 @@ public sealed class OptionLimitTests : IDisposable
             "idle_minutes" => TimeSpan.FromMinutes(settings.IdleMinutes!.Value).TotalMilliseconds < int.MaxValue, // the longest wait of a timer
             "recovery_minutes" => TimeSpan.FromMinutes(settings.RecoveryMinutes) < TimeSpan.MaxValue,
             "stall_minutes" => TimeSpan.FromMinutes(settings.StallMinutes).TotalMilliseconds < int.MaxValue,
+            "scratch_gigabytes" => settings.ScratchGigabytes * 1e9 < long.MaxValue,
             "upload_gigabytes" => $"{(long)(settings.UploadGigabytes * 1e9)}".Length <= 16, // the digits in the name of a part
             "parent_pid" or "stop_after_step" => (int?)property.GetValue(settings) == int.MaxValue, // they are only compared
             _ => throw new InvalidOperationException($"{key} has no case"),

@@ -75,13 +75,12 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
             .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-steps", string.Join(',', hashes)] : (string[])[],
-            "--grow-trials",
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };
 
         // A run has its own records, even if the user has set a place for those of other servers.
-        foreach (var name in (string[])["DATA", "REDIS", "REDIS_USER", "REDIS_PASSWORD_FILE", "REDIS_CA"])
+        foreach (var name in (string[])["RECORDS", "REDIS", "REDIS_USER", "REDIS_PASSWORD_FILE", "REDIS_CA"])
         {
             start.Environment.Remove($"DIVCO_SERVER_{name}");
         }

@@ -1,3 +1,5 @@
+using DivCo.Cluster.Options;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>A trial during one call of <see cref="Scheduler.Assign"/>: the seats that it holds, and those that it has got so far.</summary>

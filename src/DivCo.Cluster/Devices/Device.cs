@@ -1,3 +1,4 @@
+using DivCo.Cluster.Options;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Devices;
@@ -14,7 +15,7 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     private const char RestartMark = '+';
 
     /// <summary>The group of the device's server.</summary>
-    public string Group { get; init; } = WorkerGroups.Default;
+    public string Group { get; init; } = ServerSettings.DefaultGroup;
 
     /// <summary>Model of the GPU or of the processor.</summary>
     public string Model { get; init; } = "";

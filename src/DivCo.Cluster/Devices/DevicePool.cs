@@ -1,3 +1,5 @@
+using DivCo.Cluster.Options;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>The pool's requests and leases in memory. Only a turn runs the <see cref="Scheduler"/>; trials get their answers from its last result.</summary>

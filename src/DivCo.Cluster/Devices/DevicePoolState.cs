@@ -1,3 +1,5 @@
+using DivCo.Cluster.Options;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Options;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Devices;

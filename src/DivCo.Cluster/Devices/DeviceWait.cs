@@ -1,3 +1,5 @@
+using DivCo.Cluster.Options;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>The reason why a trial lacks devices, as users see it.</summary>

@@ -1,3 +1,4 @@
+using DivCo.Cluster.Options;
 using Orleans.Concurrency;
 
 namespace DivCo.Cluster.Devices;

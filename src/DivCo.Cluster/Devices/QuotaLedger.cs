@@ -1,3 +1,5 @@
+using DivCo.Cluster.Options;
+
 namespace DivCo.Cluster.Devices;
 
 /// <summary>The use of the limits of devices during one call of <see cref="Scheduler.Assign"/>. It must see the trials in the queue's order.</summary>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using DivCo.Cluster.Options;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Devices;
@@ -6,8 +7,6 @@ namespace DivCo.Cluster.Devices;
 /// <summary>The named groups of servers, with the most devices that each can have. All workers of a trial are in one group.</summary>
 internal sealed class WorkerGroups
 {
-    public const string Default = "default";
-
     private readonly OrderedDictionary<string, int> _sizes = [];
     private readonly ILookup<string, Device> _devices;
     private readonly Dictionary<DeviceRequest, List<string>> _candidates = [];

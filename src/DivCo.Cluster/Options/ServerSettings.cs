@@ -1,6 +1,5 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
-using DivCo.Cluster.Devices;
 using DivCo.Training.Loop;
 
 namespace DivCo.Cluster.Options;
@@ -12,6 +11,8 @@ namespace DivCo.Cluster.Options;
 /// </summary>
 internal sealed class ServerSettings
 {
+    public const string DefaultGroup = "default";
+
     private const string Name40 = "must be 1 to 40 characters from a-z, 0-9 and -";
     private const string NamePattern = "[a-z0-9](?:[a-z0-9-]{0,38}[a-z0-9])?";
     private const string GroupSize = NamePattern + "=[0-9]{1,7}";
@@ -51,7 +52,7 @@ internal sealed class ServerSettings
         Required(ErrorMessage = Name40),
         RegularExpression(NamePattern, ErrorMessage = Name40)
     ]
-    public string Group { get; init; } = WorkerGroups.Default;
+    public string Group { get; init; } = DefaultGroup;
 
     [
         Description(
@@ -68,10 +69,6 @@ internal sealed class ServerSettings
         "Train only steps in Python: load no libtorch, and leave the GPUs to the steps' own PyTorch (default: only if there is no libtorch)"
     )]
     public bool StepsOnly { get; init; }
-
-    [Description("Let trials without resources.workers use all devices; used by 'divco run'")]
-    [Browsable(false)]
-    public bool GrowTrials { get; init; }
 
     [Description("Duration of a step on simulated devices (default: 1ms)")]
     [Browsable(false)]

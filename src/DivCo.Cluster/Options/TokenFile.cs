@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Cluster.Devices;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Options;

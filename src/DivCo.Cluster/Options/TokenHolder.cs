@@ -1,4 +1,3 @@
-using DivCo.Cluster.Devices;
 using DivCo.Protocol;
 
 namespace DivCo.Cluster.Options;

@@ -579,13 +579,8 @@ internal sealed class CoordinatorGrain(
         await Write(await _removal.Delete(State));
     }
 
-    private Task<TrialReport> SendOrder(TrialRecord trial)
-    {
-        var order = SweepPlan.CreateOrder(State, trial, options.Settings.GrowTrials);
-        return _reader
-            .GetTrialGrain(trial.Index)
-            .Advance(options.IsShared ? order : order with { Resources = ClusterFields.Remove(order.Resources) });
-    }
+    private Task<TrialReport> SendOrder(TrialRecord trial) =>
+        _reader.GetTrialGrain(trial.Index).Advance(SweepPlan.CreateOrder(State, trial, options.IsShared));
 
     private async Task<CoordinatorState> AddUnreportedCheckpoints(CoordinatorState state, List<int> ended)
     {

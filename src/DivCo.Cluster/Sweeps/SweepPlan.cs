@@ -139,8 +139,8 @@ internal static class SweepPlan
             };
     }
 
-    /// <param name="grows">True if trials without <c>resources.workers</c> may use all devices. It isn't stored, so a sweep that moves to a cluster takes no more than it asks for.</param>
-    public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial, bool grows = false)
+    /// <param name="isShared">False if the sweep has its own servers, and by default uses all their devices. It isn't stored, so a sweep that moves to a cluster takes no more than it asks for.</param>
+    public static TrialOrder CreateOrder(CoordinatorState state, TrialRecord trial, bool isShared = true)
     {
         var resources = state.Spec!.Resources;
         var resolved = Resolve(state.Spec!, trial);
@@ -148,7 +148,7 @@ internal static class SweepPlan
             trial.Run,
             TrialHash.Of(resolved),
             resolved,
-            grows ? WorkerCount.OpenIfAbsent(resources) : resources,
+            isShared ? resources : WorkerCount.OpenIfAbsent(ClusterFields.Remove(resources)),
             trial.Stop,
             [.. trial.Checkpoints.Reverse()]
         )

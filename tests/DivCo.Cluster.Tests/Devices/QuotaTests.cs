@@ -1,5 +1,4 @@
 using CsCheck;
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using static DivCo.Cluster.Tests.Devices.TestPool;

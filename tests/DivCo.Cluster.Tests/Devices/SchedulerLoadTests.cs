@@ -42,7 +42,7 @@ public sealed class SchedulerLoadTests(ITestOutputHelper output)
                 .SelectMany(index => TestPool.CreateServer($"s{index}", 8))
                 .ToList();
             var requests = Enumerable
-                .Range(0, 26 * servers)
+                .Range(0, 28 * servers)
                 .Select(CreateRequest)
                 .ToDictionary(request => request.TrialId);
             var seconds = Enumerable.Range(0, 30).Select(_ => MeasureSecond()).ToList();

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cluster.Tests.Devices;

@@ -140,7 +140,7 @@ public static class SweepFields
         new(
             "resources.workers",
             new FieldRule.CountOrRange(SweepLimits.MaxWorkers),
-            "Devices that train one trial together. With a range such as [1, 4], it also takes those that no waiting trial can use, and continues if it loses them. The weights don't depend on the number."
+            "Devices that train one trial together. With a range such as [1, 4], it also borrows those that no waiting trial can use. The weights don't depend on the number."
         )
         {
             Default = new("from 1 to all devices in divco run; 1 on a cluster"),

@@ -1,6 +1,6 @@
 using DivCo.Protocol;
 
-namespace DivCo.Cluster.Devices;
+namespace DivCo.Cluster.Options;
 
 /// <summary>The limits that an operator has set for a user or a team.</summary>
 /// <param name="Name">Its name in a message, such as "bob" or "team vision".</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Cluster.Devices;
+namespace DivCo.Cluster.Options;
 
 /// <summary>A list of names that is compared by its content.</summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
