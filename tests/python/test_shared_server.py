@@ -88,9 +88,8 @@ def small_memory():
     (group / "memory.limit_in_bytes").write_text("3000000000")
     (group / "cgroup.procs").write_text(str(os.getpid()))
     yield group
-    for process in (group / "cgroup.procs").read_text().split():
-        with contextlib.suppress(ProcessLookupError):
-            (parent / "cgroup.procs").write_text(process)
+    (parent / "cgroup.procs").write_text(str(os.getpid()))
+    workspace.wait_until("the server's children have ended", lambda: not (group / "cgroup.procs").read_text())
     group.rmdir()
 
 
