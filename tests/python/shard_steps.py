@@ -14,6 +14,7 @@ import divco
 import torch
 import torch.distributed.nn
 from torch import distributed, nn
+from torch.autograd import backward
 from torch.distributed import ReduceOp, init_process_group
 from torch.nn import functional as F
 from torch.nn.parallel import DistributedDataParallel
@@ -98,6 +99,26 @@ class ForTorchrun(Gan):
         return {"x": result}
 
 
+def mix_ranks(rows):
+    total = rows * 2
+    distributed.all_reduce(total)
+    whole = rows.new_empty(distributed.get_world_size() * len(rows), *rows.shape[1:])
+    distributed.all_gather_into_tensor(whole, rows)
+    return total - whole.mean()
+
+
+class Static(Gan):
+    """Its wrapper has a static graph, and it compiles its collectives."""
+
+    wrapped_by_reference = ("D",)
+
+    def prepare(self):
+        self.G = DistributedDataParallel(self.G, static_graph=True)
+
+    def judge(self, fake, batch):
+        return super().judge(fake, batch | {"x": torch.compile(mix_ranks, backend="aot_eager")(batch["x"])})
+
+
 class Accumulates(Gan):
     """D's gradients stay in their shards for two iterations, also across a checkpoint."""
 
@@ -108,11 +129,21 @@ class Accumulates(Gan):
         is_due = batch["step"] % 3 == 2
         with contextlib.nullcontext() if is_due else self.no_sync():
             loss = self.judge(batch["x"], batch)
-            loss.backward()
+            backward(loss)
         if is_due:
             self.d.step()
             self.d.zero_grad()
         return loss
+
+
+class SharesBuckets(Accumulates):
+    """D's pending gradients are views of its wrapper's bucket."""
+
+    def prepare(self):
+        self.D = DistributedDataParallel(self.D, gradient_as_bucket_view=True)
+
+    def no_sync(self):
+        return contextlib.nullcontext()
 
 
 class SumsByHand(Gan):

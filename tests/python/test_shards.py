@@ -17,7 +17,7 @@ from shard_steps import ROWS, STEPS
 from workspace import PATIENCE_SECONDS
 
 USUAL = ["Gan", "ForTorchrun"]
-VARIANTS = ["Accumulates", "SumsByHand", "Scaled", "Branched", "Collects"]
+VARIANTS = ["Accumulates", "SumsByHand", "Scaled", "Branched", "Collects", "Static"]
 
 
 def train(server, step, shards=2, workers=2, route="grpc", **settings):
@@ -99,6 +99,13 @@ class TestShards:
     def test_a_fork_continues_each_shard(self, step, server):
         whole = train(server, step)
         assert_equal(read_state(train(server, step, start_from=f"{whole.id}@4"))[0], read_state(whole)[0])
+
+    @pytest.mark.long
+    @pytest.mark.parametrize("shards", [2, 3])
+    def test_views_of_a_bucket_continue_exactly(self, shards, server):
+        whole = train(server, steps.SharesBuckets, shards, checkpoint={"every": 1, "keep_last": STEPS})
+        fork = train(server, steps.SharesBuckets, shards, start_from=f"{whole.id}@1")
+        assert_equal(read_state(fork)[0], read_state(whole)[0])
 
     @pytest.mark.long
     def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):

@@ -207,7 +207,8 @@ class Bundle:
         if self._contents["python"] != PYTHON:
             raise MissingError(
                 f"{self.name} comes from Python {self._contents['python']}, but {sys.executable} is Python {PYTHON}; "
-                "set DIVCO_PYTHON to a Python of that version, or put the step into a file: step='train.py:Step'"
+                "name a Python of that version in DIVCO_PYTHON or resources.python, "
+                "or put the step and its load_data into a file: step='train.py:Step'"
             )
         try:
             entry = _StoredEntry(self._file, self._archive.getinfo(OBJECTS))

@@ -23,11 +23,18 @@ def adapting(device: str) -> Iterator[None]:
     ) -> None:
         """A wrapper can't follow its network to the device later."""
         own = [device] if device_ids and device != "cpu" else None
+        if options.pop("static_graph", False):
+            # Its first step has other collectives, so it can't be repeated. This gives the same gradients.
+            options["find_unused_parameters"] = True
+        if distributed.get_world_size().bit_count() > 1:
+            # DDP divides a view, but multiplies a restored gradient by the inverse. That rounds differently.
+            options.pop("gradient_as_bucket_view", None)
         _wrap(wrapper, module.to(device), own, None, *rest, **options)
 
     methods: dict[str, Any] = {
         "__init__": wrap,
         "_ddp_init_helper": _create_final_buckets,
+        "_set_static_graph": lambda *_: None,
         "_passing_sync_batchnorm_handle": lambda *_: None,  # it only refuses CPUs
     }
     with (

@@ -47,6 +47,7 @@ _collectives: "weakref.WeakKeyDictionary[ShardGroup, Collectives]" = weakref.Wea
 _changes = contextlib.ExitStack()
 """Undoes what this module has done to the process."""
 
+_c10d: Any = torch._C._distributed_c10d
 _ProcessGroup: Any = distributed.ProcessGroup  # PyTorch's stubs lack the forms that a group in Python gets
 
 
@@ -117,6 +118,17 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
     def all_gather_single(self, output: Tensor, own: Tensor, opts: Any = None) -> Any:
         return _fill([output], [torch.stack(_collectives[self].gather("all_gather", own))])
 
+    def all_gather_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Any:
+        """torch.compile and the functional collectives use the coalesced forms."""
+        for output, own in zip(outputs, inputs, strict=True):
+            self.all_gather_single(output, own)
+        return _to_work(complete(outputs))
+
+    def reduce_scatter_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Any:
+        for output, whole in zip(outputs, inputs, strict=True):
+            self.reduce_scatter_single(output, whole, opts)
+        return _to_work(complete(outputs))
+
     def gather(self, outputs: list[list[Tensor]], inputs: list[Tensor], opts: Any) -> Any:
         parts = _collectives[self].gather(f"gather to rank {opts.rootRank}", inputs[0])
         return _fill(outputs[0], parts) if outputs else _fill([], [])
@@ -137,6 +149,8 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
     # Their names in older versions of PyTorch.
     _allgather_base = all_gather_single
     _reduce_scatter_base = reduce_scatter_single
+    allgather_into_tensor_coalesced = all_gather_single_coalesced
+    reduce_scatter_tensor_coalesced = reduce_scatter_single_coalesced
 
     send = _lack("send")
     recv = recv_anysource = _lack("recv")
@@ -186,6 +200,8 @@ def install(collectives: Collectives, device: str) -> None:
         table[group] = entry  # it stays, because a loaded step's wrappers outlive the default group
     _changes.callback(setattr, world, "default_pg", world.default_pg)
     world.default_pg = group
+    _c10d._unregister_process_group(BACKEND)
+    _c10d._register_process_group(BACKEND, group)  # compiled code finds its group by name
     _changes.enter_context(parallel_modules.adapting(device))
 
     if collectives.shards > 1:
@@ -239,4 +255,4 @@ def _fill(targets: list[Tensor], values: list[Tensor]) -> Any:
 
 
 def _to_work(future: Future[list[Tensor]]) -> Any:
-    return torch._C._distributed_c10d._create_work_from_future(future)  # type: ignore[attr-defined]
+    return _c10d._create_work_from_future(future)

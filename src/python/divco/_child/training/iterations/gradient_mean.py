@@ -76,22 +76,25 @@ class GradientMean:
 
     @contextlib.contextmanager
     def following_passes(self) -> Iterator[None]:
-        original = torch.autograd.backward
+        """Every pass reaches the engine through this function, however the user's code has imported `backward`."""
+        autograd: Any = torch.autograd
+        original = autograd._engine_run_backward
 
         @torch._disable_dynamo
-        def backward(tensors: Any, *arguments: Any, **keywords: Any) -> None:
-            run = functools.partial(original, tensors, *arguments, **keywords)
-            if torch._C._current_graph_task_id() >= 0:  # a reentrant checkpoint inside a pass
-                run()
-            else:
-                roots = tensors if isinstance(tensors, (list, tuple)) else [tensors]
-                self._run_pass(run, [] if keywords.get("inputs") is not None else roots)
+        def run_engine(
+            roots: Any, gradients: Any, retains: Any, creates: Any, inputs: Any, *rest: Any, **options: Any
+        ) -> Any:
+            run = functools.partial(original, roots, gradients, retains, creates, inputs, *rest, **options)
+            is_reentrant = torch._C._current_graph_task_id() >= 0
+            if is_reentrant or not options.get("accumulate_grad"):
+                return run()
+            return self._run_pass(run, [] if inputs else roots)
 
-        torch.autograd.backward = backward if self._names else original
+        autograd._engine_run_backward = run_engine if self._names else original
         try:
             yield
         finally:
-            torch.autograd.backward = original
+            autograd._engine_run_backward = original
 
     def _run_pass(self, run: Callable[[], None], roots: Iterable[object]) -> None:
         stamps = {name: _Stamp(weight) for weight, name in self._names.items()}
