@@ -45,8 +45,10 @@ def fill(what):
     while what == "memory":
         kept.append(os.urandom(1 << 20))
     if what == "disk":
-        pathlib.Path(tempfile.gettempdir(), "model").write_bytes(os.urandom(20_000_000))
-        threading.Event().wait()
+        pathlib.Path(tempfile.gettempdir(), "model").write_bytes(os.urandom(8_000_000))
+        with tempfile.TemporaryFile() as unnamed:
+            unnamed.write(os.urandom(8_000_000))
+            threading.Event().wait()
 """
 
 

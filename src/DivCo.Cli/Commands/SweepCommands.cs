@@ -152,7 +152,11 @@ internal static class SweepCommands
         using var connection = NearestServer.Connect(arguments, cancel);
         var (sweep, trial) = await connection.GetSweepOrTrial(id);
         var hasEnded = ListStates(sweep, trial).All(state => state.HasEnded());
-        sweep = hasEnded ? sweep : await connection.Stop(id);
+        if (!hasEnded || await OverrulesAsync(connection, sweep))
+        {
+            sweep = await connection.Stop(id);
+        }
+
         terminal.WriteResult(sweep, hasEnded ? DescribeUnchanged(sweep, trial, "stop") : Display.FormatState(sweep));
     }
 
@@ -200,6 +204,13 @@ internal static class SweepCommands
     /// <summary>Returns the exit code for a sweep that has ended. A stopped sweep counts as failed.</summary>
     public static ExitCode GetExitCode(Sweep sweep) =>
         sweep.Status.State == State.Succeeded ? ExitCode.Ok : ExitCode.Failed;
+
+    /// <summary>Returns true for an operator and another user's sweep. Even after its end, a stop then keeps its owner from resuming it.</summary>
+    private static async Task<bool> OverrulesAsync(ClusterConnection connection, Sweep sweep) =>
+        connection.Folder is null
+        && sweep.Status.HasSubmittedBy
+        && await connection.Cluster.GetAccessAsync(new(), connection.Deadline) is { Role: "operator" } caller
+        && caller.Name != sweep.Status.SubmittedBy;
 
     /// <summary>Returns the state of a trial, or those of a sweep and all its trials. Some may have failed, even if the sweep has succeeded.</summary>
     private static IEnumerable<State> ListStates(Sweep sweep, Trial? trial) =>

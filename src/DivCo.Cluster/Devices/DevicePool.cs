@@ -17,14 +17,15 @@ internal sealed class DevicePool
     private DateTimeOffset _lastArrival;
     private bool _hasUnstoredChanges;
 
-    /// <summary>Starts from the stored leases. Each stays valid for the full timeout, counted from now.</summary>
+    /// <summary>Starts from the stored leases and requests. Each stays valid for the full timeout, counted from now.</summary>
     public DevicePool(DevicePoolState stored, TimeProvider time)
     {
         _time = time;
         State = stored.Copy();
-        foreach (var lease in stored.Leases.Values)
+        var now = time.GetTimestamp();
+        foreach (var request in stored.Waiting.Concat(stored.Leases.Values.Select(lease => lease.Request)))
         {
-            _trials[lease.TrialId] = new Entry(lease.Request) { LastSeen = time.GetTimestamp() };
+            _trials[request.TrialId] = new Entry(request) { LastSeen = now, WaitsSince = now };
         }
     }
 
@@ -224,7 +225,7 @@ internal sealed class DevicePool
         /// <summary>True if the answer is for an earlier request.</summary>
         public bool IsNew { get; set; }
 
-        /// <summary>False for a stored lease whose trial hasn't asked yet. It may belong to a deleted sweep, and must stay inactive.</summary>
+        /// <summary>False for a stored request whose trial hasn't asked yet. It may belong to a deleted sweep, and must stay inactive.</summary>
         public bool HasAsked { get; set; }
     }
 }

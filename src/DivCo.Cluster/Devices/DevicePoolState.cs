@@ -8,11 +8,16 @@ namespace DivCo.Cluster.Devices;
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record DevicePoolState
 {
+    private const int MaxWaiting = 256;
+
     /// <summary>Token of the newest lease. Tokens only increase, so the pool recognises a trial that still uses an outdated lease.</summary>
     public long LastToken { get; set; }
 
     /// <summary>Leases by the id of the trial that holds them.</summary>
     public Dictionary<string, Lease> Leases { get; set; } = [];
+
+    /// <summary>The first waiting trials at the last change. Without them, a restarted pool would serve those that ask first.</summary>
+    public List<DeviceRequest> Waiting { get; set; } = [];
 
     /// <summary>The last announced limits. They still hold while no server with a token file runs.</summary>
     public List<Quota> Quotas { get; set; } = [];
@@ -20,7 +25,7 @@ public sealed record DevicePoolState
     internal DevicePoolState Copy() => this with { Leases = new(Leases) };
 
     /// <summary>Returns the state in which the trials have the free devices that are assigned to them.</summary>
-    internal DevicePoolState Follow(IEnumerable<Assignment> assignments, DateTimeOffset now)
+    internal DevicePoolState Follow(List<Assignment> assignments, DateTimeOffset now)
     {
         var next = Copy();
         foreach (var assignment in assignments)
@@ -36,6 +41,14 @@ public sealed record DevicePoolState
             }
         }
 
+        var waiting =
+            from assignment in assignments
+            let request = assignment.Request
+            where !next.Leases.ContainsKey(request.TrialId)
+            let hasTrained = request.HardwareClass is not null
+            orderby hasTrained descending, request.Priority descending
+            select request;
+        next.Waiting = [.. waiting.Take(MaxWaiting)];
         return next;
     }
 

@@ -19,10 +19,11 @@ public sealed record ScratchFolder(string Path)
         where folder.LinkTarget is null
         select new ScratchFolder(folder.FullName);
 
-    /// <summary>Returns the bytes that the files take on the disk. Those that vanish meanwhile don't count.</summary>
+    /// <summary>Returns the bytes that the files take on the disk. Open files count even if they have no name.</summary>
     public long MeasureBytes()
     {
-        var line = Run("""du -sk -- "$0" 2>/dev/null || true""", Path);
+        const string Unnamed = """$(find /proc/[0-9]*/fd -lname "$0/* (deleted)" 2>/dev/null)""";
+        var line = Run($"""du -skcH -- "$0" {Unnamed} 2>/dev/null | tail -n 1""", Path);
         return long.TryParse(line.Split('\t')[0], CultureInfo.InvariantCulture, out var blocks) ? blocks * 1024 : 0;
     }
 

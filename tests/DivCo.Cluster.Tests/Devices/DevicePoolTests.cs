@@ -81,6 +81,17 @@ public sealed class DevicePoolTests
         Assert.NotNull(Ask(_second).Lease);
     }
 
+    [Fact]
+    public void A_restarted_pool_keeps_the_place_of_a_trial_that_asks_late()
+    {
+        var token = Ask(_first).Lease!.Token;
+        Ask(_second);
+        _pool.Release(_first.TrialId, token, keepsPlace: true);
+        _pool = new(_pool.Plan(devices: []).State, _time);
+        Assert.Null(Ask(_second).Lease);
+        Assert.NotNull(Ask(_first).Lease);
+    }
+
     private PoolAnswer Ask(DeviceRequest request, long token = 0)
     {
         _pool.Request(request, token);

@@ -187,6 +187,11 @@ internal sealed class PythonTrial(
         {
             return base.Train(communicator, reports, stopRequested, abort);
         }
+        catch (Exception e) when (e is PeerLostException or OperationCanceledException && _kill.IsCancellationRequested)
+        {
+            // This worker's children are gone too. Otherwise it would fail again in the next quorum, and that would count twice.
+            throw new ChildException(ChildFault.Crash, e.Message, e);
+        }
         catch (ChildException e) when (e.IsFailedAudit)
         {
             GetLastCommit();
