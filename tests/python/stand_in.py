@@ -69,6 +69,7 @@ def imitate_bundle(create: Create) -> Any:
         create=construct,
         names_other_gpu=False,
         data=None,
+        list_libraries=list,
         list_warnings=list,
         expect=lambda *_: None,
         reads=reads,
