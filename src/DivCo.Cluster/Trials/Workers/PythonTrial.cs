@@ -2,6 +2,7 @@ using System.Diagnostics;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
