@@ -136,16 +136,6 @@ class Accumulates(Gan):
         return loss
 
 
-class SharesBuckets(Accumulates):
-    """D's pending gradients are views of its wrapper's bucket."""
-
-    def prepare(self):
-        self.D = DistributedDataParallel(self.D, gradient_as_bucket_view=True)
-
-    def no_sync(self):
-        return contextlib.nullcontext()
-
-
 class SumsByHand(Gan):
     wrapped_by_reference = ()
 
@@ -288,6 +278,18 @@ class Killed(ForTorchrun):
                 os.rmdir(self.file)
                 os.kill(os.getpid(), signal.SIGKILL)
         return super().judge(fake, batch)
+
+
+class SharesBuckets(Accumulates, Killed):
+    """D's pending gradients are views of its wrapper's bucket."""
+
+    def prepare(self):
+        self.rank = distributed.get_rank()
+        network = nn.Sequential(nn.Linear(self.D.in_features, 64), nn.Linear(64, 1))
+        self.D = DistributedDataParallel(network, gradient_as_bucket_view=True)
+
+    def no_sync(self):
+        return contextlib.nullcontext()
 
 
 class Forgetful(Killed):

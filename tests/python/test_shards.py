@@ -103,9 +103,10 @@ class TestShards:
     @pytest.mark.long
     @pytest.mark.parametrize("shards", [2, 3])
     def test_views_of_a_bucket_continue_exactly(self, shards, server):
-        whole = train(server, steps.SharesBuckets, shards, checkpoint={"every": 1, "keep_last": STEPS})
-        fork = train(server, steps.SharesBuckets, shards, start_from=f"{whole.id}@1")
-        assert_equal(read_state(fork)[0], read_state(whole)[0])
+        arguments = {"file": os.path.abspath("kill")}
+        expected = read_state(train(server, steps.SharesBuckets, shards, arguments=arguments))
+        os.mkdir("kill")
+        assert_equal(read_state(train(server, steps.SharesBuckets, shards, arguments=arguments)), expected)
 
     @pytest.mark.long
     def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
