@@ -71,13 +71,7 @@ public sealed class QuotaTests
     /// <summary>The pool checks the limits after each turn, and that it comes to rest.</summary>
     [Fact]
     public void All_trials_end_under_overlapping_limits() =>
-        Gen.Select(
-                Gen.OneOf("ann", "bob", "eve"),
-                Gen.Int[1, 3],
-                Gen.Int[0, 2],
-                Gen.Int[0, 1],
-                Gen.OneOf(0, 5, 700)
-            )
+        Gen.Select(Gen.OneOf("ann", "bob", "eve"), Gen.Int[1, 3], Gen.Int[0, 2], Gen.Int[0, 1], Gen.OneOf(0, 5, 700))
             .List[1, 12]
             .Sample(
                 trials =>
