@@ -359,11 +359,11 @@ public sealed class CommandTests : IAsyncLifetime
         _cluster.Change(sweep => FakeSweep.With(sweep, State.Succeeded, 200));
         Assert.Mentions((await CallAsync(["resume", "demo"])).Out, "demo", "succeeded", "nothing");
         Assert.Mentions((await CallAsync(["stop", "demo/0"])).Out, "demo/0", "nothing");
-        Assert.Empty(_cluster.Calls);
+        Assert.Equal(["stop demo/0"], _cluster.Calls); // an operator's stop also binds the owner of an ended sweep
         _cluster.Change(sweep => FakeSweep.With(sweep, State.Stopped, 150));
         Assert.Mentions((await CallAsync(["stop", "demo"])).Out, "demo", "nothing");
         await CallAsync(["resume", "demo"]);
-        Assert.Equal(["resume demo"], _cluster.Calls);
+        Assert.Equal(["stop demo/0", "stop demo", "resume demo"], _cluster.Calls);
     }
 
     [Theory]

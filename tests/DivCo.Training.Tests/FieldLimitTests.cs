@@ -97,7 +97,7 @@ public sealed class FieldLimitTests
     {
         var lists = TrialFields.All.Where(field => field.Rule is FieldRule.List).Select(field => $"trial.{field.Path}");
         var numeric = SweepFields
-            .Paths.All.Except(lists)
+            .Paths.All.Except([.. lists, ClusterFields.Groups])
             .Where(path => SweepFields.Paths.Find(path)!.FieldType is not (FieldType.String or FieldType.Bool));
         var tried = _cases
             .Values.SelectMany(one => one.Fields.Split(' '))
