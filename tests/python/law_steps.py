@@ -350,7 +350,7 @@ class Measured:
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step"]
+    return case in [*ITERATIONS, "lightning_gan:Step", "readme"]
 
 
 def create(case):

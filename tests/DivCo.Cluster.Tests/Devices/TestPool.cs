@@ -53,17 +53,23 @@ internal sealed class TestPool
         ).FirstOrDefault();
 
     /// <summary>Returns the rule that these leases break. Null if they keep all.</summary>
-    public static string? FindViolation(DevicePoolState state)
+    public static string? FindViolation(PoolTurn turn)
     {
+        var state = turn.State;
+
+        // A lease lists the devices of a crashed server until its trial returns them. Nothing runs there.
+        var living = turn.Assignments.ToDictionary(
+            trial => trial.Request.TrialId,
+            trial => trial.Held.Concat(trial.Added.Select(worker => worker[0])).Select(device => device.Silo)
+        );
         foreach (var lease in state.Leases.Values)
         {
             var others = state.Leases.Values.Where(other => other.TrialId != lease.TrialId).ToList();
-            var servers = others.SelectMany(other => other.Devices).Select(device => device.Silo);
+            var servers = others.SelectMany(other => living[other.TrialId]);
             var violation = lease switch
             {
                 _ when others.Exists(other => other.ListHeld().Intersect(lease.ListHeld()).Any()) => "shares a device",
-                { IsExclusive: true } when lease.Devices.Any(device => servers.Contains(device.Silo)) =>
-                    "shares a server",
+                { IsExclusive: true } when living[lease.TrialId].Intersect(servers).Any() => "shares a server",
                 _ when lease.Devices.Any(device => device.GetClass(lease.Request.Runtime) != lease.GetClass()) =>
                     "mixes hardware classes",
                 _ when others.Count(other => other.Request.Sweep == lease.Request.Sweep)
@@ -146,7 +152,7 @@ internal sealed class TestPool
             var turn = _pool.Plan(Devices);
             _pool.Publish(turn);
             Assignments = turn.Assignments;
-            Assert.Null(FindViolation(State) ?? FindExceeded(turn));
+            Assert.Null(FindViolation(turn) ?? FindExceeded(turn));
         }
 
         Assert.Fail($"The scheduler never comes to rest: {string.Join("; ", Pauses.TakeLast(4))}");

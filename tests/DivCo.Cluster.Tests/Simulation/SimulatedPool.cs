@@ -68,7 +68,7 @@ internal sealed class SimulatedPool
         _assignments = turn.Assignments;
         if (
             turn.MustBeStored
-            && (Devices.TestPool.FindViolation(turn.State) ?? Devices.TestPool.FindExceeded(turn)) is { } violation
+            && (Devices.TestPool.FindViolation(turn) ?? Devices.TestPool.FindExceeded(turn)) is { } violation
         )
         {
             _cluster.Invariants.Report(violation);

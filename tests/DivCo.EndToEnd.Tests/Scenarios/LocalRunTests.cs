@@ -91,7 +91,7 @@ public sealed class LocalRunTests
         var ended = await run.End();
         Assert.True(ended.ExitCode == 1, $"{run}");
         Assert.Mentions(ended.Errors, "silo-0", "5 times", "60 s", "code 137");
-        Assert.Matches(@"to continue: \S*/divco run ", ended.Errors); // the full path, because divco isn't in the PATH
+        Assert.Mentions(ended.Errors, "is saved", "repeat the same call");
         Assert.Empty(scenario.Processes.Servers());
         Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await Run(scenario, "mine")));
     }
