@@ -210,10 +210,11 @@ internal sealed class DeviceMap
             Array.ForEach(slots, slot => slot.Holder = trial);
 
             // A trial may still save its state on a quarantined device. One that has restarted must suit it like a new one.
+            // An exclusive lease doesn't get it back, because other leases may still list devices of that server.
             if (
                 _slots.GetValueOrDefault(device.Id)?.Device is { } present
                 && present.GetClass(trial.Request.Runtime) == lease.GetClass()
-                && (present == device || trial.Fit.Suits(present))
+                && (present == device || (!lease.IsExclusive && trial.Fit.Suits(present)))
             )
             {
                 trial.Held.Add(new Seat(slots));

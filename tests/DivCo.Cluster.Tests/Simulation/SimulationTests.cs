@@ -70,8 +70,9 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [InlineData(9567)] // an old record waited for workers to halt that had already gone on in that epoch
     [InlineData(3737)] // halted workers served another trial, and then ignored the command to halt
     [InlineData(142)] // a record that had not yet marked its folder took the next sweep's new folder for its own
-    public void A_schedule_of_the_past_keeps_the_invariants(int schedule) =>
-        Assert.Null(Search(Mistake.None, schedule, 1));
+    [InlineData(316, true)] // a trial that must run alone got a restarted device back, beside another trial
+    public void A_schedule_of_the_past_keeps_the_invariants(int schedule, bool growsTrials = false) =>
+        Assert.Null(Search(Mistake.None, schedule, 1, growsTrials: growsTrials));
 
     /// <summary>
     /// Searches in batches, so that an interrupted search can continue. The finished batches are
