@@ -84,7 +84,7 @@ public sealed class GenerateTests : IDisposable
         File.WriteAllText(At("in/notes.txt"), "no image");
         File.WriteAllText(At("in/broken.png"), "no image");
 
-        var result = await Generate(checkpoint, "--input", At("in"));
+        var result = await Generate(checkpoint, "--input", At("in"), "--size", "input");
         string[] translated = ["frame_0001.png", "frame_0002.png", "grid.png.png", "城市/街.png"];
         Assert.Equivalent(
             (string[])[.. translated, "one.jpg.png", "one.png.png", "grid.png", "latents.safetensors"],
@@ -99,7 +99,7 @@ public sealed class GenerateTests : IDisposable
         );
         Assert.Mentions($"{result.Json.GetProperty("left_out")}", "broken.png", "notes.txt");
 
-        var scaled = await Generate(checkpoint, "--input", At("in"), "--size", "model", "--count", "2");
+        var scaled = await Generate(checkpoint, "--input", At("in"), "--count", "2");
         Assert.Equal(
             ((32, 32), 5),
             (SizeOf(scaled, "frame_0001-0001.png"), scaled.Json.GetProperty("scaled").GetInt32())
@@ -119,7 +119,8 @@ public sealed class GenerateTests : IDisposable
         }.Write(At("model"));
         WriteImage("in/a.png", 32, 32);
         WriteImage("in/huge.png", 8000, 8000, isBlank: true);
-        var refusal = await Refuse(1, checkpoint, "--input", At("in"), "--tile", "8000");
+        Assert.Mentions(await Refuse(2, checkpoint, "--input", At("in"), "--tile", "8000"), "--tile", "--size input");
+        var refusal = await Refuse(1, checkpoint, "--input", At("in"), "--size", "input", "--tile", "8000");
         Assert.Mentions(refusal, "huge.png", "8000", "GB", "GB", "--tile", "--size");
         Assert.False(Directory.Exists(At("refused")));
     }

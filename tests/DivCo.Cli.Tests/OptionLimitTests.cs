@@ -257,7 +257,8 @@ public sealed class OptionLimitTests : IDisposable
         await Generate("--condition", "0", "--count", "1");
         var model = new UntrainedCheckpoint("paired").Write(Path.Combine(_folder, "translator"));
         var image = Path.Combine(_folder, "out", "grid.png");
-        return ["generate", model, "--input", image, "--output-dir", Path.Combine(_folder, "translated")];
+        var folder = Path.Combine(_folder, "translated");
+        return ["generate", model, "--input", image, "--size", "input", "--output-dir", folder];
     }
 
     /// <summary>The first images appear long before the last ones exist, and Ctrl-C leaves only complete files.</summary>

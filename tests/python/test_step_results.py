@@ -279,7 +279,9 @@ class TestCommands:
             best.load_into(D=network)
 
         PIL.Image.new("RGB", (21, 13)).save("odd.png")
-        best.generate("sized", input="odd.png")
+        best.generate("scaled", input="odd.png")
+        assert read_image("scaled/target/odd.png").shape == read_image("all/target/0.png").shape
+        best.generate("sized", input="odd.png", size="input")
         assert read_image("sized/target/odd.png").shape == (1, 3, 13, 21)
 
         table = command("get", sweep.id)

@@ -42,12 +42,11 @@ internal static class GenerateCommand
         "A",
         "B"
     );
-    public static readonly Option<string> Size = Arguments.Either(
-        "--size",
-        "input: translate each input as a whole, in tiles if necessary; model: crop or scale it as in training",
-        "input",
-        "model"
-    );
+    public static readonly Option<string?> Size = new Option<string?>("--size")
+    {
+        Description =
+            "input: translate each input at its own size, in tiles if necessary; model: crop or scale it to the model's size (default: model if the training scaled its images)",
+    }.AcceptOnlyFromAmong("input", "model");
     public static readonly Option<int[]> Tile = Arguments.Lengths(
         "--tile",
         "Size of the tiles in pixels or values of the input, for all axes or for each (default: a step's tiling, or what the memory allows)",
@@ -112,9 +111,6 @@ internal static class GenerateCommand
             where arguments.IsGiven(rule.Option) && arguments.IsGiven(other)
             select $"{other.Name}: cannot be combined with {rule.Option.Name}; remove one of them",
             .. FindWithoutInput(arguments, From),
-            .. from option in (Option[])[Tile, Overlap]
-            where arguments.IsGiven(option) && arguments.GetValue(Size) == "model"
-            select $"{option.Name}: cannot be combined with --size model; remove one of them",
         ];
         return errors.Length > 0
             ? throw new CommandException(ExitCode.Usage, errors)
@@ -125,6 +121,21 @@ internal static class GenerateCommand
                 inference => PythonStepGeneration.Run(inference, arguments, terminal),
                 cancel
             );
+    }
+
+    /// <summary>Returns true if inputs get the model's size. By default, the model sees things at the scale of its training.</summary>
+    /// <exception cref="CommandException">An option is about tiles, but inputs of the model's size need none.</exception>
+    internal static bool ScalesInputs(ParseResult arguments, TrainingConfig config)
+    {
+        var wereScaled = config.Task != Tasks.Tensors && !config.Dataset.HasPatches;
+        var scales = arguments.GetValue(Size) is { } size ? size == "model" : wereScaled;
+        string[] errors =
+        [
+            .. from option in (Option[])[Tile, Overlap]
+            where scales && arguments.IsGiven(option)
+            select $"{option.Name}: inputs get the model's size, so they need no tiles; remove the option, or keep their size with --size input",
+        ];
+        return errors.Length > 0 ? throw new CommandException(ExitCode.Usage, errors) : scales;
     }
 
     internal static TileOptions ReadTileOptions(ParseResult arguments) =>
@@ -154,6 +165,7 @@ internal static class GenerateCommand
         var checkpoint = inference.Checkpoint;
         var config = inference.Checkpoint.Config;
         CheckInputOptions(arguments, config);
+        var scales = ScalesInputs(arguments, config);
         var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
         var inputs = arguments.GetValue(Input) is { Length: > 0 } paths
             ? FindInputs(paths, side, inference.Runner)
@@ -180,7 +192,6 @@ internal static class GenerateCommand
         }
 
         var size = generator.ImageSize;
-        var scales = arguments.GetValue(Size) == "model";
         var others = inputs?.Images.Where(image => image.Size is { } own && own != (size.Width, size.Height)).ToList()
             ?? [];
         var runner =
@@ -194,9 +205,9 @@ internal static class GenerateCommand
                     (long)config.Model.CountRowsPerCall(generator.Rows) * size.Pixels,
                     "a batch of images"
                 );
-        if (others.Count > 0 && (scales || !config.Dataset.HasPatches))
+        if (others.Count > 0 && scales)
         {
-            terminal.WriteRemark(DescribeSizes(others.Count, size, config, scales));
+            terminal.WriteRemark(DescribeScaling(others.Count, size, config));
         }
 
         var remark = LimitRemarks(terminal);
@@ -286,14 +297,6 @@ internal static class GenerateCommand
         }
     }
 
-    private static string DescribeScaling(TrainingConfig config) =>
-        config.Dataset switch
-        {
-            { HasPatches: true } => "cropping the middle of",
-            { Crop: false } => "squeezing",
-            _ => "scaling the middle part of",
-        };
-
     /// <summary>Returns the classes of a checkpoint, or the vectors of attributes that the user named. Null if the trial has no labels.</summary>
     internal static LabelledImages? CreateLabels(OfflineCheckpoint checkpoint, string[] conditions)
     {
@@ -326,16 +329,15 @@ internal static class GenerateCommand
             );
     }
 
-    internal static string DescribeSizes(int inputs, ImageSize trained, TrainingConfig config, bool scales)
+    internal static string DescribeScaling(int inputs, ImageSize trained, TrainingConfig config)
     {
-        var counted = CountText.Format(inputs, "image");
-        var size = $"{trained.Width} x {trained.Height}";
-        if (!scales)
+        var change = config.Dataset switch
         {
-            return $"translating {counted} without scaling, but the model was trained on {size}; to scale as in training, use --size model";
-        }
-
-        return $"{DescribeScaling(config)} {counted} to {size}, as in training";
+            { HasPatches: true } => "cropping the middle of",
+            { Crop: false } => "scaling",
+            _ => "scaling the middle part of",
+        };
+        return $"{change} {CountText.Format(inputs, "image")} to {trained.Width} x {trained.Height}, as in training";
     }
 
     /// <summary>Returns the number of images for each condition, and their latents.</summary>

@@ -228,7 +228,7 @@ internal sealed class PythonStepGeneration(
     /// <param name="grid">Null if all rows have the training's size.</param>
     private void ChooseTiles(RowGrid? grid, DataRow example)
     {
-        if (arguments.GetValue(Size) == "model")
+        if (ScalesInputs(arguments, Config))
         {
             return;
         }
@@ -321,9 +321,9 @@ internal sealed class PythonStepGeneration(
         var sized = Probe.Batch.Where(tensor => Probe.Sized.Contains(tensor.Name) && step.IsImage(tensor));
         ChooseTiles(others > 0 ? RowGrid.ForImages([.. Images, .. sized]) : null, ChooseExample(inference, arguments));
         var isScaled = _tiled is null;
-        if (others > 0 && (isScaled || !Config.Dataset.HasPatches))
+        if (others > 0 && isScaled)
         {
-            terminal.WriteRemark(DescribeSizes(others, new(height, width), Config, isScaled));
+            terminal.WriteRemark(DescribeScaling(others, new(height, width), Config));
         }
 
         List<DataRow> rows = [];
