@@ -66,14 +66,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             return pairs with { AreHalves = domains is null };
         }
 
-        return domains
-            ?? Read(root, request with { Kind = DatasetKind.LabelledImages }, _ => true)
-            // A single class with subfolders is more likely a folder around the data set, as archives create it.
-            ?? Read(root, request with { Kind = DatasetKind.LabelledImages, Subfolders = true }, layout =>
-                layout.Parts.Count > 1
-            )
-            // No kind of data fits. Most folders are meant to hold classes, so throw the error that says why the folder can't be read as classes.
-            ?? Create(root, request with { Kind = DatasetKind.LabelledImages });
+        return domains ?? ReadClasses(root, request with { Kind = DatasetKind.LabelledImages }, areChosen: areClasses);
     }
 
     /// <summary>
@@ -104,6 +97,26 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 
     private static DatasetRequest CreateRequest(string path) =>
         new(ImageFolder.DatasetName, Split.Train, 32, 3, DataRoot: null) { Path = path };
+
+    /// <param name="areChosen">True if the user has said that the folders are classes.</param>
+    private static FolderGuess ReadClasses(FolderTree root, DatasetRequest request, bool areChosen)
+    {
+        // A single class with subfolders is more likely a folder around the data set, as archives create it.
+        var deeper = request with { Subfolders = true };
+        if (FolderLayout.Find(root, request) is null && FolderLayout.Find(root, deeper)?.Parts.Count > 1)
+        {
+            request = deeper;
+        }
+
+        // If no kind of data fits, this throws the error for classes, which most folders are meant to hold.
+        var layout = FolderLayout.Read(root, request);
+        if (!areChosen)
+        {
+            SuspectClasses.Check(root, layout.Parts);
+        }
+
+        return Create(root, request);
+    }
 
     private static FolderGuess? Read(FolderTree root, DatasetRequest request, Func<FolderLayout, bool> isMeant)
     {

@@ -148,8 +148,17 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 
     private static string[] NamesOf(Split split) => split == Split.Train ? _trainNames : _testNames;
 
-    public static bool IsSplit(FolderTree folder) =>
-        _trainNames.Concat(_testNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
+    public static bool IsSplit(string name) =>
+        _trainNames.Concat(_testNames).Contains(name, StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>Returns the folder of one side, such as testA, if the split lacks the other side. Otherwise null.</summary>
+    public (FolderTree Folder, string Missing)? FindLoneSide() =>
+        (FindSide("A"), FindSide("B")) switch
+        {
+            ({ } a, null) => (a, $"{UsualSplitName}B"),
+            (null, { } b) => (b, $"{UsualSplitName}A"),
+            _ => null,
+        };
 
     private static bool HoldsImages(FolderTree folder) => folder.WithSubfolders().Any(one => one.Images.Count > 0);
 
@@ -249,7 +258,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     /// <summary>Includes folders that can't be read, so that they are refused instead of skipped.</summary>
     private IEnumerable<FolderTree> ClassFoldersIn(FolderTree parent) =>
         parent.Folders.Where(folder =>
-            (parent != root || !IsSplit(folder)) && (folder.Fault is not null || HoldsImages(folder))
+            (parent != root || !IsSplit(folder.Name)) && (folder.Fault is not null || HoldsImages(folder))
         );
 
     /// <summary>Pairs the files that have the same name in both folders. Their extensions may differ.</summary>
@@ -297,7 +306,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         List<FolderTree> folders =
             request.Subfolders || request.Labels is not null ? [.. folder.WithSubfolders()] : [folder];
         folders.ForEach(ThrowIfUnreadable);
-        if (folders.Skip(1).FirstOrDefault(inner => IsSplit(inner) && HoldsImages(inner)) is { } split)
+        if (folders.Skip(1).FirstOrDefault(inner => IsSplit(inner.Name) && HoldsImages(inner)) is { } split)
         {
             throw Refusal(
                 $"{split.Path} is named like a split, but dataset.{(request.Labels is null ? "subfolders" : "labels")} would mix its images with others; put the training images into {root.Path}/train, and the test images into {root.Path}/test."

@@ -53,7 +53,7 @@ public sealed record FolderReport(
     /// <summary>The table and the columns that the labels come from. Null if the folders are the classes.</summary>
     public string? Labels { get; init; }
 
-    /// <summary>A warning if the folders that became classes may only store images. Otherwise null.</summary>
+    /// <summary>A warning if the folders that became classes may only store images, or if one side lacks test images. Otherwise null.</summary>
     public string? Doubt { get; init; }
 
     /// <summary>Number of test images.</summary>

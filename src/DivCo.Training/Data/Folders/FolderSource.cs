@@ -100,10 +100,7 @@ internal sealed class FolderSource : CachedSource
         return report with
         {
             Labels = _layout.Labels?.Origin,
-            Doubt =
-                Description.Kind == DatasetKind.LabelledImages && _layout.Labels is null
-                    ? TableLayout.DoubtFolders(_root, _layout)
-                    : null,
+            Doubt = Description.Kind == DatasetKind.LabelledImages ? DoubtClasses() : DoubtSides(),
             HeldBack = test?.Files.Count() ?? 0,
             LeftOut = IgnoredFiles.Find(_root, test is null ? [_layout] : [_layout, test]),
         };
@@ -241,6 +238,13 @@ internal sealed class FolderSource : CachedSource
             ? $"each {faulty[0].Fault}; they are {CountText.List(sorted.ConvertAll(file => file.Name), MostNamed)}"
             : CountText.List(sorted.ConvertAll(file => $"{file}"), MostNamed);
     }
+
+    private string? DoubtClasses() => _layout.Labels is null ? TableLayout.DoubtFolders(_root, _layout) : null;
+
+    private string? DoubtSides() =>
+        new LayoutReader(_root, Request with { Split = Split.Test }).FindLoneSide() is var (folder, missing)
+            ? $"{Path.GetRelativePath(_root.Path, folder.Path)} isn't used, because test images need both sides; add a folder {missing}"
+            : null;
 
     private FolderLayout? FindLayout(Split split) => FolderLayout.Find(_root, Request with { Split = split });
 

@@ -111,7 +111,7 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
 
         var reason = isInClass
             ? "in subfolders of a class (dataset.subfolders: true includes them)"
-            : "in folders that belong to no class or split";
+            : "in folders that the task doesn't use";
         return new Found(folder.Path, images, "image", reason);
     }
 

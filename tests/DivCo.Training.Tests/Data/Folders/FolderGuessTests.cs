@@ -1,3 +1,4 @@
+using System.Drawing;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 
@@ -45,6 +46,67 @@ public sealed class FolderGuessTests : IDisposable
 
         Assert.NotEqual(DatasetKinds.NeededBy(task), FolderGuess.Create(_tree.Root).Kind);
         Assert.Equal(DatasetKinds.NeededBy(task), FolderGuess.Create(_tree.Root, task).Kind);
+    }
+
+    [Theory]
+    [InlineData("train_A train_B test_A test_B")]
+    [InlineData("train_img train_label")]
+    [InlineData("train2017 val2017")]
+    [InlineData("images testImages")]
+    public void Folders_that_are_named_like_splits_are_only_classes_if_the_user_says_so(string folders)
+    {
+        var names = folders.Split(' ');
+        Array.ForEach(names, name => _tree.Add($"{name}/1.png", 1, 8, 8));
+        var refusal = Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root));
+        Assert.Mentions(refusal.Message, names[^1], "ln -s", "--task class_conditional");
+        Assert.Equal(names.Length, FolderGuess.Create(_tree.Root, "class_conditional").Parts.Count);
+    }
+
+    [Fact]
+    public void A_class_inside_a_split_may_have_any_name()
+    {
+        _tree.Add("train/bullet_train/1.png", 1, 8, 8).Add("train/test_tube/2.png", 2, 8, 8);
+        Assert.Equal(2, FolderGuess.Create(_tree.Root).Parts.Count);
+    }
+
+    [Theory]
+    [InlineData("", "", 0)]
+    [InlineData("train/", "_mask", 0)]
+    [InlineData("", "", 100)]
+    public void Equal_names_are_only_refused_as_classes_if_they_show_the_same_scenes(
+        string split,
+        string ending,
+        int otherScenes
+    )
+    {
+        foreach (var number in Enumerable.Range(0, 12))
+        {
+            _tree.Add($"{split}photos/{number}.png", DrawSquare(number, inside: 40, outside: 200));
+            _tree.Add($"{split}shapes/{number}{ending}.png", DrawSquare(number + otherScenes, inside: 255, outside: 0));
+        }
+
+        if (otherScenes > 0)
+        {
+            Assert.Equal([12, 12], FolderGuess.Create(_tree.Root).Parts);
+            return;
+        }
+
+        var refusal = Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root));
+        Assert.Mentions(refusal.Message, "photos", "shapes", "trainA", "trainB");
+
+        static byte[] DrawSquare(int scene, int inside, int outside)
+        {
+            var place = new Random(scene * scene * 7919);
+            var square = new Rectangle(place.Next(24), place.Next(24), 16, 16);
+            return ImagePng.Draw(40, 40, 1, 8, (_, x, y) => square.Contains(x, y) ? inside : outside);
+        }
+    }
+
+    [Fact]
+    public void Test_images_of_one_side_get_a_warning_that_names_the_other()
+    {
+        _tree.Add("trainA/1.png", 1, 8, 8).Add("trainB/2.png", 2, 8, 8).Add("testA/3.png", 3, 8, 8);
+        Assert.Mentions(FolderReport.Create(_tree.Request(DatasetKind.ImageDomains, 8)).Doubt!, "testA", "testB");
     }
 
     [Fact]

@@ -1,0 +1,127 @@
+using System.Numerics.Tensors;
+using System.Text.RegularExpressions;
+using DivCo.Protocol;
+
+namespace DivCo.Training.Data.Folders;
+
+/// <summary>Signs that folders aren't classes, although they fit no other layout. They only lead to a question, never to another guess.</summary>
+internal static partial class SuspectClasses
+{
+    /// <summary>Fewer files can match by chance.</summary>
+    private const int FewestCompared = 8;
+
+    private const int MostCompared = 32;
+    private const int Side = 32;
+
+    private static readonly PixelFormat _grey = new(1, PixelFormat.Bytes);
+    private static readonly ImageForm _thumbnail = new([_grey], new ImageSize(Side, Side), Crop: false);
+
+    /// <exception cref="DatasetException">The folders look like splits, or like the sides of pairs. The message says how to arrange them.</exception>
+    public static void Check(FolderTree root, IReadOnlyList<FolderPart> classes)
+    {
+        if ((DescribeSplits(classes) ?? DescribeSides(classes)) is { } finding)
+        {
+            throw new DatasetException(
+                $"dataset.path: in {root.Path}, {finding}, so they may not be classes. "
+                    + "For pairs or two domains, name the inputs trainA and testA, and the targets trainB and testB; "
+                    + $"links will do: ln -s FOLDER {root.Path}/trainA. For other images, name the splits train and test. "
+                    + "If they are classes, set task: class_conditional (divco init --task class_conditional)."
+            );
+        }
+    }
+
+    /// <summary>Inside a folder named train, a name such as bullet_train is a class.</summary>
+    private static string? DescribeSplits(IReadOnlyList<FolderPart> classes)
+    {
+        var names = classes
+            .Where(part => classes.Count > 1 && part.Place == part.Name)
+            .Select(part => part.Name)
+            .Where(name => WordBreak().Split(name).Any(LayoutReader.IsSplit))
+            .ToList();
+        return names.Count > 0 ? $"some folders are named like splits ({CountText.List(names)})" : null;
+    }
+
+    /// <summary>The files of classes are often numbered too, so equal names aren't enough.</summary>
+    private static string? DescribeSides(IReadOnlyList<FolderPart> classes)
+    {
+        var bySize = classes.OrderByDescending(part => part.Files.Count).ToList();
+        foreach (var (larger, smaller) in bySize.Zip(bySize.Skip(1)))
+        {
+            var pairs = NameFiles(larger)
+                .Join(NameFiles(smaller), one => one.Name, one => one.Name, (a, b) => new ImageFile(a.Path, b.Path))
+                .ToList();
+            if (2 * pairs.Count >= larger.Files.Count)
+            {
+                return AreAligned(pairs)
+                    ? $"the folders {larger.Place} and {smaller.Place} show the same scenes under the same names"
+                    : null;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Names the files without the ending that all of them have, such as _mask.</summary>
+    private static IEnumerable<(string Name, string Path)> NameFiles(FolderPart part)
+    {
+        var stems = part.Files.Select(file => Path.GetFileNameWithoutExtension(file.Path)).ToList();
+        var ending = stems.Min(stem =>
+            stem.Reverse().Zip(stems[0].Reverse()).TakeWhile(letters => letters.First == letters.Second).Count()
+        );
+        return stems.Zip(part.Files, (stem, file) => (Name: stem[..^ending], file.Path)).DistinctBy(one => one.Name);
+    }
+
+    /// <summary>Returns true if an image's edges match those of its partner better than those of other images.</summary>
+    private static bool AreAligned(List<ImageFile> pairs)
+    {
+        var spread = pairs.Chunk(Math.Max(1, pairs.Count / MostCompared)).Select(chunk => chunk[0]).Take(MostCompared);
+        var edges = spread.Select(FindEdges).OfType<(float[] Input, float[] Target)>().ToList();
+        if (edges.Count < FewestCompared)
+        {
+            return false;
+        }
+
+        var wins = edges.Sum(own =>
+            edges.Count(other =>
+                TensorPrimitives.Dot(own.Input, own.Target) > TensorPrimitives.Dot(own.Input, other.Target)
+            )
+        );
+
+        // Between unrelated images, the partner wins half of the comparisons, with a standard error of 0.3 / √n.
+        var share = (double)wins / (edges.Count * (edges.Count - 1));
+        return share > 0.5 + (1 / Math.Sqrt(edges.Count));
+    }
+
+    /// <summary>Returns null if a file isn't usable. The report on the data names such files.</summary>
+    private static (float[] Input, float[] Target)? FindEdges(ImageFile pair)
+    {
+        try
+        {
+            return (FindEdges(pair.Path), FindEdges(pair.Target!));
+        }
+        catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns the strength of the edges in a thumbnail, with the mean 0 and the norm 1. A flat image gives zeros.</summary>
+    private static float[] FindEdges(string path)
+    {
+        var values = _thumbnail.Prepare(ImageDecoder.Decode(ImageScan.ReadBytes(path)), part: 0).ToValues();
+        float[] edges =
+        [
+            .. from y in Enumerable.Range(0, Side - 1)
+            from x in Enumerable.Range(0, Side - 1)
+            let at = (y * Side) + x
+            select Math.Abs(values[at + 1] - values[at]) + Math.Abs(values[at + Side] - values[at]),
+        ];
+        TensorPrimitives.Subtract(edges, edges.Average(), edges);
+        TensorPrimitives.Divide(edges, Math.Max(1e-6f, TensorPrimitives.Norm(edges)), edges);
+        return edges;
+    }
+
+    /// <summary>Splits train_A, trainImages and val2017 into their words.</summary>
+    [GeneratedRegex("[^A-Za-z]|(?<=[a-z])(?=[A-Z])")]
+    private static partial Regex WordBreak();
+}
