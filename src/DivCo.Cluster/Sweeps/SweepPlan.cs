@@ -196,7 +196,7 @@ internal static class SweepPlan
         {
             state = SweepControl.Stop(
                 state,
-                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {States.Headline(state.Trials.Last(IsFailure).Reason)}"
+                $"{CountText.Format(CountFailures(state), "trial")} failed, more than limits.max_failed ({spec.Limits.MaxFailed}); last failure: {States.Headline(ListFailures(state).Last().Reason)}"
             );
         }
 
@@ -267,10 +267,17 @@ internal static class SweepPlan
     /// <summary>Ends a sweep that has no queued or running trials. If it has ended already, nothing changes.</summary>
     public static CoordinatorState End(CoordinatorState state) => End(state, TrialSearch.MaxTrials(state));
 
-    /// <summary>Counts failed trials. Doesn't count trials that diverged, because their settings are at fault, not the cluster.</summary>
-    public static int CountFailures(CoordinatorState state) => state.Trials.Count(IsFailure);
+    /// <summary>Counts the failed trials, except those whose own settings are at fault.</summary>
+    public static int CountFailures(CoordinatorState state) => ListFailures(state).Count();
 
-    private static bool IsFailure(TrialRecord trial) => trial.Phase == TrialPhase.Failed && !trial.HasDiverged;
+    /// <summary>A lack of memory is only due to the settings once other settings have trained.</summary>
+    private static IEnumerable<TrialRecord> ListFailures(CoordinatorState state)
+    {
+        var doOthersFit = state.Trials.Any(trial => trial is { Step: > 0, Report.IsOutOfMemory: false });
+        return state.Trials.Where(trial =>
+            trial is { Phase: TrialPhase.Failed, HasDiverged: false } && !(doOthersFit && trial.Report.IsOutOfMemory)
+        );
+    }
 
     /// <summary>Returns true if more trials have failed than <c>limits.max_failed</c> allows.</summary>
     public static bool HasTooManyFailures(CoordinatorState state, SweepSpec spec) =>

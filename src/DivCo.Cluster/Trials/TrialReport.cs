@@ -54,6 +54,9 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.HasDiverged"/>
     public bool HasDiverged { get; init; }
 
+    /// <summary>True if the run has used up its tries after running out of memory.</summary>
+    public bool IsOutOfMemory { get; init; }
+
     /// <inheritdoc cref="LatestMetrics.Start"/>
     public Dictionary<string, double>? StartMetrics { get; init; }
 
@@ -100,6 +103,7 @@ public sealed record TrialReport(
             Warning = status.Warning,
             Conflict = status.Conflict,
             HasDiverged = state.HasDiverged,
+            IsOutOfMemory = state.Shortages.Count >= ShortageLimit.MaxShortages,
             StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
             Remark = state.Remark,

@@ -209,6 +209,20 @@ public sealed class CollapseTests
         Assert.Equal(TrialPhase.Queued, SweepControl.Resume(state, index: 2).Trials[2].Phase); // a user may still resume a single trial
     }
 
+    [Theory]
+    [InlineData(10, SweepPhase.Succeeded)]
+    [InlineData(0, SweepPhase.Failed)]
+    public void Trials_that_run_out_of_memory_only_end_a_sweep_in_which_nothing_has_trained(int step, SweepPhase end)
+    {
+        var spec = Specs.Random(maxTrials: 8, maxConcurrent: 8);
+        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
+        var tooLarge = Specs.Report(TrialPhase.Failed) with { Step = 0, IsOutOfMemory = true };
+        var reports = state.Trials.ToDictionary(trial => trial.Index, _ => tooLarge);
+        reports[7] = step > 0 ? Specs.Report(TrialPhase.Succeeded) with { Step = step } : tooLarge;
+        Assert.Equal(end, SweepPlan.Next(SweepPlan.ApplyReports(state, reports)).Phase);
+        Assert.Equal(step > 0 ? 0 : 8, SweepPlan.CountFailures(SweepPlan.ApplyReports(state, reports)));
+    }
+
     private static TrialReport Diverged() => Specs.Report(TrialPhase.Failed) with { Step = 10, HasDiverged = true };
 
     private static CoordinatorState Collapsed(string policy)
