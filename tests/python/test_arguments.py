@@ -31,6 +31,7 @@ class TestRefusals:
             (enum.IntEnum("Mode", "FAST").FAST, "value.name"),
             (collections.namedtuple("Size", "height")(1), "tuple(value)"),
             (collections.OrderedDict(), "dict(value)"),
+            (collections.OrderedDict(model=collections.OrderedDict()), "each mapping inside"),
             (torch.float16, "name"),
             ({1}, "sorted(value)"),
             (numpy.float64(1), "value.item()"),

@@ -221,6 +221,13 @@ internal sealed record SweepFile(
             return;
         }
 
+        if (OtherTools.FindError(root) is { } foreign)
+        {
+            reader.AddError(root.Place, "", foreign);
+            reader.UnreadableFields.Add("name");
+            return;
+        }
+
         reader.Places[""] = tree.Place;
         foreach (var (key, _) in root.Entries.Where(entry => !EnvelopeKeys.Contains(entry.Key.Text)))
         {

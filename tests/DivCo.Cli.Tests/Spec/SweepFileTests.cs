@@ -349,6 +349,14 @@ public sealed class SweepFileTests
     [InlineData("? {a: b}\n: c")]
     public void Anything_but_a_sweep_is_an_error(string text) => Assert.NotEmpty(SweepFile.Parse("f", text).Errors);
 
+    [Theory]
+    [InlineData("{program: train.py, method: grid, parameters: {lr: {values: [1, 2]}}}", "W&B")]
+    [InlineData("{method: bayes, metric: {name: psnr, goal: maximize}, parameters: {}}", "W&B")]
+    [InlineData("{defaults: [{model: small}], lr: 0.1}", "Hydra")]
+    [InlineData("{apiVersion: kubeflow.org/v1beta1, kind: Experiment, spec: {maxTrialCount: 3}}", "Katib")]
+    public void A_file_of_another_tool_gets_one_error_that_names_it(string text, string tool) =>
+        Assert.Mentions($"{Assert.Single(SweepFile.Parse("f", text).Errors)}", tool, "docs/sweeps.md");
+
     [Fact]
     public void A_file_that_is_large_or_binary_is_an_error_of_its_first_line()
     {

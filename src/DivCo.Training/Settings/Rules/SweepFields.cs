@@ -99,7 +99,7 @@ public static class SweepFields
         new(
             "limits.max_failed",
             new FieldRule.Range(0, SweepLimits.MaxTrials),
-            "Number of failed trials that the sweep tolerates; one more ends it. Trials that have diverged don't count."
+            "Number of failed trials that the sweep tolerates; one more ends it. Trials that have diverged don't count, nor those that run out of memory while others have trained."
         )
         {
             Default = 3,
@@ -348,6 +348,8 @@ public static class SweepFields
                 $"to rank trials, write {GoalForms} below spec; your own modules belong in trial.metrics",
             ["trial", "validation" or "held_out"] =>
                 "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
+            [.., "lambda_identity" or "lambda_idt"] =>
+                "the identity loss is part of a recipe: call divco.run(folder, step=divco.recipes.Cycle(..., identity=True)); see docs/recipes.md",
             _ => AdviseStep(name),
         };
 
@@ -355,13 +357,7 @@ public static class SweepFields
     private static string? AdviseStep(string name) =>
         name.Split('.')
             .Any(part =>
-                part
-                    is "losses"
-                        or "gradient_penalty"
-                        or "lambda_gp"
-                        or "lambda_identity"
-                        or "reverse_generator"
-                        or "reverse_discriminator"
+                part is "losses" or "gradient_penalty" or "lambda_gp" or "reverse_generator" or "reverse_discriminator"
             )
             ? "for other losses or more networks, write a step, as docs/steps.md shows"
             : null;

@@ -118,8 +118,13 @@ def _suggest_replacement(value: Any) -> str:
         return "str(value)"
     if isinstance(value, enum.Enum):
         return "value.name"
+    if type(value).__module__.startswith("omegaconf."):
+        return "OmegaConf.to_container(value, resolve=True)"
+    if hasattr(type(value), "to_dict"):  # the configs of transformers and ml_collections
+        return "value.to_dict()"
     if isinstance(value, Mapping):
-        return "dict(value)"
+        is_nested = any(isinstance(item, Mapping) and type(item) is not dict for item in value.values())
+        return "dict(value) with a dict for each mapping inside it" if is_nested else "dict(value)"
     if isinstance(value, (tuple, range)):
         return "tuple(value)"
     if isinstance(value, (set, frozenset)):
