@@ -8,19 +8,12 @@ using DivCo.Protocol.Exchange.V1;
 namespace DivCo.Collectives;
 
 /// <summary>
-/// One all-reduce, which sums a buffer over all ranks. The buffer is divided into chunks, each owned by one rank. Every rank sends its
-/// partial sums of a chunk to the owner. The owner adds them along the reduction tree and sends the result to all ranks. So the data makes
-/// two hops. If all ranks have the same number of shards, and that number is a power of two, this sends no more bytes than a ring all-reduce.
+/// One all-reduce, which sums a buffer over all ranks. The buffer is divided into chunks, each owned by one rank. The ranks of each process first add
+/// up their sums of a chunk, as far as the reduction tree allows. The owner adds the sums of the processes, and sends the total once to each process:
+/// see <see cref="ChunkPath"/>. If all processes have the same number of shards, and that number is a power of two, they send each other no more bytes
+/// than a ring all-reduce would.
 /// </summary>
-/// <param name="ranks">The ranks that take part, each with the shards whose sums it has.</param>
-internal sealed class AllReduce<T>(
-    PeerChannel channel,
-    Operation operation,
-    int totalShards,
-    int length,
-    IReadOnlyList<(int Rank, ShardRange Shards)> ranks,
-    SumProgress? progress = null
-)
+internal sealed class AllReduce<T>
     where T : unmanaged, INumber<T>
 {
     /// <summary>
@@ -29,18 +22,37 @@ internal sealed class AllReduce<T>(
     /// </summary>
     private const int Window = 64;
 
-    private readonly ChunkLayout _layout = new(length, Unsafe.SizeOf<T>(), ranks.Count);
-    private readonly TreeNode _root = TreeNode.Root(totalShards);
-    private readonly TreeNode[] _padding = ReductionTree.Padding(totalShards);
-    private readonly Dictionary<int, TreeNode[]> _nodesOfRanks = ranks.ToDictionary(
-        each => each.Rank,
-        each => ReductionTree.Decompose(each.Shards)
-    );
-    private readonly Dictionary<int, ReductionTree<Payload>> _ownChunks = [];
-    private readonly Loan _loan = new(channel.Rank);
+    private readonly PeerChannel _channel;
+    private readonly int _totalShards;
+    private readonly SumProgress? _progress;
+    private readonly ChunkLayout _layout;
+    private readonly ChunkPath[] _paths;
+    private readonly Loan _loan;
+    private readonly Dictionary<int, OpenSum> _openSums = [];
     private readonly HashSet<int> _finishedEarly = [];
     private int _firstUnfinished;
     private bool _nothingContributed;
+
+    /// <param name="channel">The channel, on which the operation has begun.</param>
+    /// <param name="ranks">The ranks that take part, in order, each with the shards whose sums it has.</param>
+    public AllReduce(
+        PeerChannel channel,
+        int totalShards,
+        int length,
+        IReadOnlyList<(int Rank, ShardRange Shards)> ranks,
+        SumProgress? progress = null
+    )
+    {
+        _channel = channel;
+        _totalShards = totalShards;
+        _progress = progress;
+        _layout = new(length, Unsafe.SizeOf<T>(), ranks.Count);
+        _loan = new(channel.Rank);
+        var groups = channel.Quorum.GroupByProcess(ranks.Select(each => each.Rank));
+        _paths = ChunkPath.ForRank(channel.Rank, groups, ranks.ToDictionary(), _layout.Count);
+    }
+
+    private TreeNode Root => TreeNode.Root(_totalShards);
 
     public void Run(IReadOnlyList<(TreeNode Node, Memory<T> Sum)> own, Span<T> result)
     {
@@ -56,101 +68,88 @@ internal sealed class AllReduce<T>(
 
     private void Exchange(IReadOnlyList<(TreeNode Node, Memory<T> Sum)> own, Span<T> result)
     {
-        // 1. Count the messages to expect: partial sums of this rank's chunks, and the results of all other chunks.
-        var mine = channel.Rank;
-        var owned = _layout.OwnedBy(ranks.TakeWhile(each => each.Rank != mine).Count());
-        foreach (var (place, (rank, _)) in ranks.Index())
+        // 1. Count the messages to expect: for each chunk, the sums of its sources, and the total from its target.
+        foreach (var path in _paths)
         {
-            if (rank != mine)
+            foreach (var (source, nodes) in path.Sources)
             {
-                channel.Expect(rank, (owned * _nodesOfRanks[rank].Length) + _layout.OwnedBy(place));
+                _channel.Expect(source, nodes.Length);
+            }
+
+            if (path.Target is { } target)
+            {
+                _channel.Expect(target, 1);
             }
         }
 
-        channel.Kill?.TriggerAt(channel.Device, operation, KillPhase.BeforeSend);
+        _channel.Kill?.TriggerAt(_channel.Device, _channel.Operation, KillPhase.BeforeSend);
 
-        // 2. Send this rank's partial sums to the owners of the chunks, or add them to its own chunks.
-        // Process incoming messages in between. All ranks handle the chunks in the same order. So no
-        // rank waits forever: the others have already sent their parts of the first unfinished chunk.
+        // 2. Put this rank's sums into each chunk, and process incoming messages in between. All ranks handle the chunks
+        // in the same order. So no rank waits forever: the others have already put their sums into the first unfinished chunk.
         for (var chunk = 0; chunk < _layout.Count; chunk++)
         {
             while (
-                channel.IsWaiting
-                && (chunk - _firstUnfinished >= Window ? channel.Receive() : channel.TryReceive()) is { } received
+                _channel.IsWaiting
+                && (chunk - _firstUnfinished >= Window ? _channel.Receive() : _channel.TryReceive()) is { } received
             )
             {
                 HandleMessage(received.From, received.Message, result);
             }
 
             var range = _layout.RangeOf(chunk);
-            progress?.Needed(range.End.Value);
-            var owner = OwnerOf(chunk);
-            if (owner == mine)
-            {
-                TreeOf(chunk);
-            }
-
+            _progress?.Needed(range.End.Value);
+            var open = SumOf(chunk);
             foreach (var (node, sum) in own)
             {
-                var part = sum.IsEmpty ? null : Payload.Lend(sum[range], _loan);
-                if (owner == mine)
-                {
-                    _ownChunks[chunk].Put(node, part);
-                }
-                else
-                {
-                    channel.Send(owner, channel.CreateMessage(MessageKind.Contribution, chunk, node, part));
-                }
+                open.Tree.Put(node, sum.IsEmpty ? null : Payload.Lend(sum[range], _loan));
             }
 
-            // If this rank has no shards, it has nothing to add, and the chunk is finished when the last partial sum arrives.
-            if (owner == mine && own.Count > 0)
-            {
-                PublishIfFinished(chunk, result);
-            }
+            open.HasOwn = true;
+            SendIfComplete(chunk, result);
         }
 
         // 3. Process the remaining messages in any order; the tree determines the order of the additions.
-        while (channel.IsWaiting)
+        while (_channel.IsWaiting)
         {
-            var (from, message) = channel.Receive();
+            var (from, message) = _channel.Receive();
             HandleMessage(from, message, result);
         }
 
         if (_nothingContributed)
         {
-            throw new InvalidOperationException($"{operation}: no shard of any rank contributed, so there is no sum.");
+            throw new InvalidOperationException(
+                $"{_channel.Operation}: no shard of any rank contributed, so there is no sum."
+            );
         }
     }
 
     private void HandleMessage(int from, PeerMessage message, Span<T> result)
     {
         Check(from, message);
-        channel.Accept(from, message);
-        channel.Kill?.TriggerAt(channel.Device, operation, KillPhase.AfterFirstChunk);
+        _channel.Accept(from, message);
+        _channel.Kill?.TriggerAt(_channel.Device, _channel.Operation, KillPhase.AfterFirstChunk);
         if (message.Kind == MessageKind.Contribution)
         {
-            TreeOf(message.Chunk).Put(message.Node, message.Payload);
-            PublishIfFinished(message.Chunk, result);
+            var open = SumOf(message.Chunk);
+            open.Tree.Put(message.Node, message.Payload);
+            open.MissingNodes--;
+            SendIfComplete(message.Chunk, result);
         }
         else
         {
-            Write(message.Chunk, message.Payload, result);
+            Publish(message.Chunk, message.Payload, result);
         }
     }
 
-    private int OwnerOf(int chunk) => ranks[_layout.OwnerOf(chunk)].Rank;
-
-    private ReductionTree<Payload> TreeOf(int chunk)
+    private OpenSum SumOf(int chunk)
     {
-        if (!_ownChunks.TryGetValue(chunk, out var tree))
+        if (!_openSums.TryGetValue(chunk, out var open))
         {
-            tree = new ReductionTree<Payload>(Add);
-            tree.PutAbsent(_padding);
-            _ownChunks.Add(chunk, tree);
+            open = new(new(Add)) { MissingNodes = _paths[chunk].Sources.Values.Sum(nodes => nodes.Length) };
+            _openSums.Add(chunk, open);
         }
 
-        return tree;
+        return open;
     }
 
     /// <summary>Returns left + right. Reuses the memory of one of them if this rank may overwrite it.</summary>
@@ -201,32 +200,50 @@ internal sealed class AllReduce<T>(
         var reading = new Loan.Reading(payload.Loan);
         return reading.IsAllowed
             ? reading
-            : throw channel.FailPeer(payload.Loan!.Lender, "it failed before its sums were read");
+            : throw _channel.FailPeer(payload.Loan!.Lender, "it failed before its sums were read");
     }
 
-    private void PublishIfFinished(int chunk, Span<T> result)
+    /// <summary>Passes a chunk on, once it has the sums of this rank and of all its sources.</summary>
+    private void SendIfComplete(int chunk, Span<T> result)
     {
-        if (!_ownChunks[chunk].IsFinished(_root, out var sum))
+        if (_openSums[chunk] is not { HasOwn: true, MissingNodes: 0, Tree: var tree })
         {
             return;
         }
 
-        if (sum is not null && ranks.Count > 1)
+        _openSums.Remove(chunk);
+        if (_paths[chunk].Target is { } target)
         {
-            sum = EnsureOwned(sum);
-        }
-
-        sum?.AddReferences(ranks.Count - 1);
-        var message = channel.CreateMessage(MessageKind.Result, chunk, _root, sum);
-        foreach (var (rank, _) in ranks)
-        {
-            if (rank != channel.Rank)
+            // A sum may still be a neighbour's buffer. That loan lasts until the neighbour has the total, or fails.
+            foreach (var (node, sum) in tree.Nodes)
             {
-                channel.Send(rank, message);
+                _channel.Send(target, _channel.CreateMessage(MessageKind.Contribution, chunk, node, sum));
             }
         }
+        else
+        {
+            tree.PutAbsent(ReductionTree.Padding(_totalShards));
+            Publish(chunk, tree.Nodes.Single().Sum, result);
+        }
+    }
 
-        Write(chunk, sum, result);
+    /// <summary>Sends the total of a chunk to this rank's sources, and writes it into the result.</summary>
+    private void Publish(int chunk, Payload? total, Span<T> result)
+    {
+        var sources = _paths[chunk].Sources;
+        if (total is not null && sources.Count > 0)
+        {
+            total = EnsureOwned(total);
+            total.AddReferences(sources.Count);
+        }
+
+        var message = _channel.CreateMessage(MessageKind.Result, chunk, Root, total);
+        foreach (var source in sources.Keys)
+        {
+            _channel.Send(source, message);
+        }
+
+        Write(chunk, total, result);
     }
 
     private void Write(int chunk, Payload? sum, Span<T> result)
@@ -244,8 +261,8 @@ internal sealed class AllReduce<T>(
         _finishedEarly.Add(chunk);
         while (_finishedEarly.Remove(_firstUnfinished))
         {
-            progress?.Finished(_layout.RangeOf(_firstUnfinished).End.Value);
-            channel.RestartTimeout();
+            _progress?.Finished(_layout.RangeOf(_firstUnfinished).End.Value);
+            _channel.RestartTimeout();
             _firstUnfinished++;
         }
     }
@@ -253,27 +270,39 @@ internal sealed class AllReduce<T>(
     /// <summary>Validates a message: kind, chunk, node and length must be what this rank expects from the peer.</summary>
     private void Check(int from, PeerMessage message)
     {
-        var chunkExists = message.Chunk >= 0 && message.Chunk < _layout.Count;
+        var path = _paths.ElementAtOrDefault(message.Chunk);
         var expected = message.Kind switch
         {
-            MessageKind.Contribution => chunkExists
-                && OwnerOf(message.Chunk) == channel.Rank
-                && _nodesOfRanks.GetValueOrDefault(from, []).Contains(message.Node),
-            MessageKind.Result => chunkExists && OwnerOf(message.Chunk) == from && message.Node == _root,
+            MessageKind.Contribution => path?.Sources.GetValueOrDefault(from)?.Contains(message.Node) == true,
+            MessageKind.Result => path?.Target == from && message.Node == Root,
             _ => false,
         };
         if (!expected)
         {
-            throw channel.FailPeer(
+            throw _channel.FailPeer(
                 from,
-                $"it sent {message.Kind} of chunk {message.Chunk}, {message.Node}, which is not expected from it in a sum of {totalShards} shards"
+                $"it sent {message.Kind} of chunk {message.Chunk}, {message.Node}, which is not expected from it in a sum of {_totalShards} shards"
             );
         }
 
         var bytes = _layout.LengthOf(message.Chunk) * Unsafe.SizeOf<T>();
         if (message.Payload is { } payload && payload.Length != bytes)
         {
-            throw channel.FailPeer(from, $"it sent {payload.Length} bytes for chunk {message.Chunk}, expected {bytes}");
+            throw _channel.FailPeer(
+                from,
+                $"it sent {payload.Length} bytes for chunk {message.Chunk}, expected {bytes}"
+            );
         }
+    }
+
+    /// <summary>The sums of a chunk that this rank has received, but not yet passed on.</summary>
+    private sealed class OpenSum(ReductionTree<Payload> tree)
+    {
+        public ReductionTree<Payload> Tree => tree;
+
+        public bool HasOwn { get; set; }
+
+        /// <summary>Number of sums that the sources have yet to send.</summary>
+        public int MissingNodes { get; set; }
     }
 }

@@ -74,7 +74,7 @@ public sealed partial class Communicator : IDisposable
     /// <param name="totalShards">Number of shards of all ranks together. Must be the same on all ranks.</param>
     /// <param name="result">Receives the sum. Must be as long as the sums in <paramref name="own"/>, and may be one of them. Undefined after an exception.</param>
     /// <param name="ranks">
-    /// The only ranks that make this call, each with the range of its <paramref name="own"/>. Together they must have all shards. Null for all ranks.
+    /// The only ranks that make this call, each with the range of its <paramref name="own"/>. These must cover all shards, in order. Null for all ranks.
     /// </param>
     /// <param name="progress">Null if the sums are complete, and the result is only needed at the end.</param>
     /// <exception cref="PeerLostException">A peer left, went silent, or sent something invalid.</exception>
@@ -108,7 +108,7 @@ public sealed partial class Communicator : IDisposable
         Begin(Collective.AllReduce, operation);
         try
         {
-            new AllReduce<T>(_channel, operation, totalShards, length, ranks, progress).Run(own, result);
+            new AllReduce<T>(_channel, totalShards, length, ranks, progress).Run(own, result);
             End(Collective.AllReduce);
         }
         catch (Exception exception)

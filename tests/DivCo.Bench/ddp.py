@@ -1,8 +1,8 @@
 """Measures a transformer's step on several workers, on each route of divco and with DDP. Prints JSON.
 
-    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1] [--runs 3] [--iteration] [--small]
+    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1 | --cpus 4] [--runs 3] [--iteration] [--small]
 
-Without GPUs, each side has two CPU workers, and DDP uses gloo. The sides take turns. The time is that on the clock,
+Without GPUs, each side has CPU workers, and DDP uses gloo. The sides take turns. The time is that on the clock,
 from the end of the warm-up to the end of the last step. It includes divco's audits and reports, but no checkpoint.
 """
 
@@ -191,12 +191,13 @@ def list_sides(options):
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--gpus", type=lambda text: text.split(","), default=[], help="numbers of GPUs, such as 0,1")
+    parser.add_argument("--cpus", type=int, choices=(2, 4, 8, 16), default=2, help="number of workers without GPUs")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--iteration", action="store_true", help="instead of an update; on CPUs, with a larger step")
     parser.add_argument("--small", action="store_true", help="only test this script; its times mean nothing")
     parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
     options = parser.parse_args()
-    options.workers = len(options.gpus) or 2
+    options.workers = len(options.gpus) or options.cpus
     size_on_cpus = "second" if options.iteration else "cpu"
     options.size = "gpu" if options.gpus else size_on_cpus
     if options.small:

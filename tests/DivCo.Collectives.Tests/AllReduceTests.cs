@@ -82,7 +82,7 @@ public sealed class AllReduceTests
         loan.Revoke();
         var channel = new PeerChannel(own, [null, new LocalPeerLink(quorum, 0, peer)]);
         channel.Begin(operation, Stopwatch.GetTimestamp());
-        var sum = new AllReduce<float>(channel, operation, totalShards: 2, length: 1, [(0, new(0, 1)), (1, new(1, 1))]);
+        var sum = new AllReduce<float>(channel, totalShards: 2, length: 1, [(0, new(0, 1)), (1, new(1, 1))]);
         var lost = Assert.Throws<PeerLostException>(() =>
             sum.Run([(TreeNode.Leaf(0), hasOwnShard ? new[] { 2f } : null)], new float[1])
         );

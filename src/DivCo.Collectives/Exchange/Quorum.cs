@@ -66,6 +66,25 @@ public sealed record Quorum
     /// <summary>Identifies the quorum: the first 8 bytes of the SHA-256 of all its fields.</summary>
     public ulong Hash { get; }
 
+    /// <summary>
+    /// Divides ranks into groups that follow each other in one process. A device's id starts with its server's name, so each server is one group.
+    /// </summary>
+    public int[][] GroupByProcess(IEnumerable<int> ranks)
+    {
+        List<List<int>> groups = [];
+        foreach (var rank in ranks)
+        {
+            if (groups.Count == 0 || Addresses[rank] != Addresses[groups[^1][0]])
+            {
+                groups.Add([]);
+            }
+
+            groups[^1].Add(rank);
+        }
+
+        return [.. groups.Select(group => group.ToArray())];
+    }
+
     public bool Equals(Quorum? other) =>
         other is not null && Hash == other.Hash && Epoch == other.Epoch && TrialId == other.TrialId;
 

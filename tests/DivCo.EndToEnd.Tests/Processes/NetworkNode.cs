@@ -14,6 +14,9 @@ internal sealed class NetworkNode(string bridge, string @namespace, string cable
 
     public bool IsIsolated { get; private set; }
 
+    /// <summary>All bytes that the node has sent so far, with their headers.</summary>
+    public long SentBytes => long.Parse(File.ReadAllText($"/sys/class/net/{cable}/statistics/rx_bytes"));
+
     public void Create()
     {
         Network.RunIp("netns", "add", @namespace);

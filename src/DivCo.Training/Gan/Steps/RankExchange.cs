@@ -13,7 +13,8 @@ namespace DivCo.Training.Gan;
 
 /// <summary>
 /// Creates the exchanges of one rank. The GPUs of one process form a group, and copy tensors directly. Groups communicate through host memory.
-/// Every CPU device is a group of its own. All sums follow one binary tree over the shards, so they have the same bits for any groups.
+/// Every CPU device is a group of its own: the all-reduce adds up those of a process. All sums follow one binary tree over the shards, so they have the
+/// same bits for any groups.
 /// </summary>
 internal sealed class RankExchange : IDisposable
 {
@@ -41,20 +42,10 @@ internal sealed class RankExchange : IDisposable
         _device = device;
 
         // The points at which a test kills the process are in the all-reduce between groups, so a single process needs several groups for that.
-        var addresses = communicator.Quorum.Addresses;
-        var areApart = device.Gpu is null || (communicator.Kill is not null && addresses.Distinct().Count() == 1);
-        List<List<int>> groups = [];
-        for (var rank = 0; rank < communicator.Size; rank++)
-        {
-            if (rank == 0 || areApart || addresses[rank] != addresses[rank - 1])
-            {
-                groups.Add([]);
-            }
-
-            groups[^1].Add(rank);
-        }
-
-        _groups = [.. groups.Select(group => group.ToArray())];
+        var ranks = Enumerable.Range(0, communicator.Size);
+        var processes = communicator.Quorum.GroupByProcess(ranks);
+        var areApart = device.Gpu is null || (communicator.Kill is not null && processes.Length == 1);
+        _groups = areApart ? [.. ranks.Chunk(1)] : processes;
         _group = _groups.Single(group => group.Contains(communicator.Rank));
         _copies = _group.Length > 1 ? new GpuCopies(communicator, device) : null;
     }
