@@ -9,7 +9,7 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
     private const int Inputs = 1024;
     private const int Outputs = 2048;
 
-    /// <summary>Steps 8 and 16 have audits, in which an iteration exchanges its gradient once more.</summary>
+    /// <summary>The counted steps lie between the audits of steps 8 and 16, in which an iteration exchanges gradients too.</summary>
     private const int FirstStep = 9;
     private const int EndStep = 15;
 
