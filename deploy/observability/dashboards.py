@@ -1,402 +1,611 @@
 #!/usr/bin/env python3
-"""Writes the Grafana dashboards from the table below.
+"""Writes the Grafana dashboards: 'cluster' for operators, and 'sweeps' for researchers.
 
-    deploy/observability/dashboards.py            writes grafana/dashboards/*.json
-    deploy/observability/dashboards.py --check    fails if a file differs from what this would write
-
-A panel is (title, unit, legend, queries, description). A query can also be (expression, legend).
+deploy/observability/dashboards.py            writes grafana/dashboards/*.json
+deploy/observability/dashboards.py --check    fails if a file differs from what this would write
 """
 
 import json
 import pathlib
-import re
+import string
 import sys
+from typing import NamedTuple
 
 FOLDER = pathlib.Path(__file__).resolve().parent / "grafana" / "dashboards"
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
-RATE = "$__rate_interval"  # for frequent events; rare ones are counted over 15 minutes
+GRID_WIDTH = 24
+
+# Queries
+
+RATE = "$__rate_interval"
+NOW = "2m"  # the window of a rate in a table
+RARE = "15m"  # the window for rare events
+
+# Filters by the viewer's choices.
+GROUP = 'divco_group=~"$group"'
+OWNER = 'divco_owner=~"$owner"'
+SWEEP = 'divco_sweep_id=~"$sweep"'
+TRIAL = 'divco_trial_id=~"$trial"'
+
+# Two installations may have equal ids, so the namespace is part of each key.
+PER_DEVICE = "namespace, divco_device_id"
+PER_TRIAL = "namespace, divco_trial_id"
 
 
-def quantile(q, metric, by="", window=RATE):
-    labels = f"le, {by}" if by else "le"
-    return f"histogram_quantile({q}, sum by ({labels}) (rate({metric}_bucket[{window}])))"
+def select(metric, *filters):
+    """Returns a metric in the chosen namespaces. Outside of Kubernetes, that label is empty, which 'All' matches."""
+    labels = ", ".join(['namespace=~"$namespace"', *filters])
+    return f"{metric}{{{labels}}}"
 
 
-def mean(metric, by, window=RATE):
-    return f"sum by ({by}) (rate({metric}_sum[{window}])) / sum by ({by}) (rate({metric}_count[{window}]))"
+def rate(metric, by, *filters, window=RATE):
+    return f"sum by ({by}) (rate({select(metric, *filters)}[{window}]))"
 
 
-DASHBOARDS = {
-    "sweeps": [
-        (
-            "Sweeps",
-            "short",
-            "{{divco_state}}",
-            "sum by (divco_state) (divco_sweep_count)",
-            "Unfinished sweeps by state.",
-        ),
-        (
-            "Trials",
-            "short",
-            "{{divco_state}}",
-            "sum by (divco_state) (divco_trial_count)",
-            "Unfinished trials by state.",
-        ),
-        (
-            "State changes of trials",
-            "short",
-            "{{divco_state}}",
-            "sum by (divco_state) (increase(divco_trial_transitions_total[15m]))",
-            "In the last 15 minutes, by new state.",
-        ),
-        (
-            "Trials that wait for devices",
-            "short",
-            "{{divco_reason}}",
-            "sum by (divco_reason) (divco_queue_length)",
-            "devices: all are in use, or too few are free; add some if this keeps growing. limit: "
-            "limits.max_concurrent holds the trial back.",
-        ),
-        (
-            "Time in the queue",
-            "s",
-            "",
-            [
-                (quantile(0.5, "divco_queue_duration_seconds", window="15m"), "median"),
-                (quantile(0.95, "divco_queue_duration_seconds", window="15m"), "95 %"),
-            ],
-            "From the first request for devices until the trial got them. Trials that started in the last 15 minutes.",
-        ),
-        (
-            "Samples",
-            "cps",
-            "samples",
-            f"sum(rate(divco_training_samples_total[{RATE}]))",
-            "Conditions trained per second, in all trials.",
-        ),
-        (
-            "Checkpoints",
-            "cpm",
-            "checkpoints",
-            f"60 * sum(rate(divco_checkpoint_size_bytes_count[{RATE}]))",
-            "Saved per minute, in all trials.",
-        ),
-    ],
-    "training": [
-        (
-            "Time of a step",
-            "s",
-            "",
-            [
-                (quantile(0.5, "divco_training_step_duration_seconds"), "median"),
-                (quantile(0.95, "divco_training_step_duration_seconds"), "95 %"),
-            ],
-            "On all devices.",
-        ),
-        (
-            "Where the time goes",
-            "percentunit",
-            "{{divco_phase}}",
-            f"sum by (divco_phase) (rate(divco_training_step_phase_seconds_sum[{RATE}])) / "
-            f"scalar(sum(rate(divco_training_step_duration_seconds_sum[{RATE}])))",
-            "Share of the step time: data, compute, exchange (moving gradients), wait (for other workers, "
-            "an earlier checkpoint or a full disk).",
-        ),
-        (
-            "Samples by leading device",
-            "cps",
-            "{{divco_device_id}}",
-            f"sum by (divco_device_id) (rate(divco_training_samples_total[{RATE}]))",
-            "Each line is a trial, named after the device of its first worker.",
-        ),
-        (
-            "Losses",
-            "short",
-            "{{divco_device_id}} {{divco_loss}}",
-            'divco_training_loss and on (divco_device_id) (divco_training_running{divco_role="lead"} > 0)',
-            "Last values of running trials.",
-        ),
-        (
-            "Gradient norms",
-            "short",
-            "{{divco_device_id}} {{divco_network}}",
-            'divco_training_gradient_norm and on (divco_device_id) (divco_training_running{divco_role="lead"} > 0)',
-            "The largest norm between two reports, before clipping. A norm that keeps growing announces a divergence.",
-        ),
-        (
-            "Learning rates",
-            "sci",
-            "{{divco_device_id}} {{divco_network}}",
-            'divco_training_learning_rate and on (divco_device_id) (divco_training_running{divco_role="lead"} > 0)',
-            "Last values of running trials.",
-        ),
-        (
-            "Skipped updates",
-            "short",
-            "{{divco_device_id}}",
-            "sum by (divco_device_id) (increase(divco_training_skips_total[15m]))",
-            "Updates with a NaN or an infinity in the last 15 minutes. divco why names their rows.",
-        ),
-        (
-            "Compute of a step by device",
-            "s",
-            "{{divco_device_id}}",
-            "sum by (divco_device_id) "
-            f'(rate(divco_training_step_phase_seconds_sum{{divco_phase="compute"}}[{RATE}])) / sum by '
-            f'(divco_device_id) (rate(divco_training_step_phase_seconds_count{{divco_phase="compute"}}[{RATE}]))',
-            "If one device needs more time than the others, the others wait for it.",
-        ),
-        (
-            "Wait of a step by device",
-            "s",
-            "{{divco_device_id}}",
-            "sum by (divco_device_id) "
-            f'(rate(divco_training_step_phase_seconds_sum{{divco_phase="wait"}}[{RATE}])) / sum by '
-            f'(divco_device_id) (rate(divco_training_step_phase_seconds_count{{divco_phase="wait"}}[{RATE}]))',
-            "The device that waits least is the slowest: the others wait for it.",
-        ),
-        (
-            "Checkpoints: time to write, and time the steps wait",
-            "s",
-            "",
-            [
-                (quantile(0.95, "divco_checkpoint_duration_seconds", window="15m"), "written, 95 %"),
-                (quantile(0.95, "divco_checkpoint_wait_seconds", window="15m"), "waited, 95 %"),
-            ],
-            "Training continues while a checkpoint is written, but stops while steps wait.",
-        ),
-        (
-            "Age of the newest checkpoint",
-            "s",
-            "{{divco_device_id}}",
-            "time() - divco_checkpoint_time_seconds and on (divco_device_id) "
-            '(divco_training_running{divco_role="lead"} > 0)',
-            "How much training is lost if all workers of a trial fail.",
-        ),
-    ],
-    "exchange": [
-        (
-            "Elements moved",
-            "Bps",
-            "{{divco_exchange_link}} {{network_io_direction}}",
-            f"sum by (divco_exchange_link, network_io_direction) (rate(divco_exchange_io_bytes_total[{RATE}]))",
-            "Data that workers exchange, by type of connection.",
-        ),
-        (
-            "Time of a collective",
-            "s",
-            "{{divco_exchange_operation}}",
-            quantile(0.95, "divco_exchange_operation_duration_seconds", "divco_exchange_operation"),
-            "95th percentile, including waits.",
-        ),
-        (
-            "Waiting by collective",
-            "percentunit",
-            "{{divco_exchange_operation}}",
-            f"sum by (divco_exchange_operation) (rate(divco_exchange_operation_wait_seconds_sum[{RATE}])) / sum "
-            f"by (divco_exchange_operation) (rate(divco_exchange_operation_duration_seconds_sum[{RATE}]))",
-            "Share of the time spent waiting for slower workers and for the network.",
-        ),
-        (
-            "Collectives",
-            "ops",
-            "{{divco_exchange_operation}}",
-            f"sum by (divco_exchange_operation) (rate(divco_exchange_operation_duration_seconds_count[{RATE}]))",
-            "Finished per second, counted on each worker.",
-        ),
-        (
-            "Waiting by server",
-            "percentunit",
-            "{{instance}}",
-            f"sum by (instance) (rate(divco_exchange_operation_wait_seconds_sum[{RATE}])) / sum by (instance) "
-            f"(rate(divco_exchange_operation_duration_seconds_sum[{RATE}]))",
-            "The server that waits least is the slowest: the others wait for it.",
-        ),
-        (
-            "Peers lost",
-            "short",
-            "{{instance}}",
-            "sum by (instance) (increase(divco_exchange_peers_lost_total[15m]))",
-            "In the last 15 minutes: timed out, disconnected, or sent invalid data.",
-        ),
-        (
-            "Streams refused and parked",
-            "short",
-            "",
-            [
-                ("sum(increase(divco_exchange_streams_refused_total[15m]))", "refused"),
-                ("sum(divco_exchange_streams_parked)", "parked"),
-            ],
-            "Refused: streams of an earlier quorum, in the last 15 minutes. Parked: "
-            "streams that wait for this worker to join.",
-        ),
-        (
-            "State sent to new workers",
-            "Bps",
-            "{{instance}}",
-            f"sum by (instance) (rate(divco_exchange_state_io_bytes_total[{RATE}]))",
-            "Weights and optimizer state that joining workers copy.",
-        ),
-    ],
-    "cluster": [
-        (
-            "Devices",
-            "short",
-            "{{divco_state}}",
-            "sum by (divco_state) (divco_device_count)",
-            "Number of devices by state.",
-        ),
-        (
-            "Quorum epochs by cause",
-            "short",
-            "{{divco_cause}}",
-            "sum by (divco_cause) (increase(divco_quorum_changes_total[15m]))",
-            "How often trials changed their set of workers in the last 15 minutes, by cause.",
-        ),
-        (
-            "Time until a quorum trains",
-            "s",
-            "",
-            [
-                (quantile(0.5, "divco_quorum_formation_duration_seconds", window="15m"), "median"),
-                (quantile(0.95, "divco_quorum_formation_duration_seconds", window="15m"), "95 %"),
-            ],
-            "From a change of the workers until the trial trains again, in the last 15 minutes.",
-        ),
-        (
-            "Storage: writes",
-            "ms",
-            "{{state_name}}",
-            quantile(0.95, "orleans_storage_write_latency_milliseconds", "state_name", "5m"),
-            "95th percentile. Each decision waits until it is written to Redis or to disk.",
-        ),
-        (
-            "Grain calls",
-            "ms",
-            "",
-            [
-                (quantile(0.5, "orleans_app_requests_latency_milliseconds"), "median"),
-                (quantile(0.95, "orleans_app_requests_latency_milliseconds"), "95 %"),
-            ],
-            "Duration of calls between grains, and from the API to grains.",
-        ),
-        (
-            "API calls",
-            "reqps",
-            "{{http_route}}",
-            "sum by (http_route) "
-            f'(rate(http_server_request_duration_seconds_count{{http_route=~"/divco.v1.*"}}[{RATE}]))',
-            "Finished calls by method.",
-        ),
-        (
-            "Memory",
-            "bytes",
-            "{{instance}}",
-            "dotnet_process_memory_working_set_bytes",
-            "Resident memory of each server.",
-        ),
-        (
-            "CPU",
-            "percentunit",
-            "{{instance}}",
-            f"sum by (instance) (rate(dotnet_process_cpu_time_seconds_total[{RATE}]))",
-            "Cores in use on each server.",
-        ),
-        (
-            "Pauses for garbage collection",
-            "percentunit",
-            "{{instance}}",
-            f"rate(dotnet_gc_pause_time_seconds_total[{RATE}])",
-            "Share of the time.",
-        ),
-        ("Grains", "short", "{{grain_type}}", "sum by (grain_type) (orleans_grains)", "Active grains by type."),
-        (
-            "Servers",
-            "short",
-            "servers",
-            "count(dotnet_process_memory_working_set_bytes)",
-            "Servers that Prometheus scrapes.",
-        ),
-        (
-            "Free disk space",
-            "percentunit",
-            "{{divco_folder}}",
-            "min by (divco_folder) (divco_disk_free_bytes / divco_disk_size_bytes)",
-            "Trials pause while the disk of the results folder is full.",
-        ),
-        (
-            "Time until certificates expire",
-            "s",
-            "{{divco_certificate}}",
-            "min by (divco_certificate) (divco_certificate_expiry_seconds - time())",
-            "Empty without TLS.",
-        ),
-        (
-            "GPUs: in use",
-            "percent",
-            "{{Hostname}} {{gpu}}",
-            "DCGM_FI_DEV_GPU_UTIL",
-            "Share of the time in which a kernel ran, on all GPUs. Empty without NVIDIA's DCGM exporter.",
-        ),
-        (
-            "GPUs: memory in use",
-            "mbytes",
-            "{{Hostname}} {{gpu}}",
-            "DCGM_FI_DEV_FB_USED",
-            "On all GPUs. Empty without NVIDIA's DCGM exporter.",
-        ),
+def quantile(q, histogram, by="le", window=RARE):
+    return f"histogram_quantile({q}, {rate(f'{histogram}_bucket', by, window=window)})"
+
+
+def events(counter, window):
+    return f"round(increase({counter}[{window}]))"
+
+
+def leases(*filters):
+    """Returns the lease of each device. A collector keeps ended series for minutes, so the newest one wins."""
+    return f"topk by ({PER_DEVICE}) (1, {select('divco_device_lease_start_seconds', *filters)})"
+
+
+def with_trial(per_device, *filters):
+    """Adds the trial to the series of each device, and leaves out the devices that the filters don't match."""
+    return f"{per_device} * on ({PER_DEVICE}) group_left (divco_trial_id) ({leases(*filters)} ^ 0)"
+
+
+def mean_per_device(histogram, *filters, window=RATE):
+    seconds = rate(f"{histogram}_sum", PER_DEVICE, *filters, window=window)
+    count = rate(f"{histogram}_count", PER_DEVICE, *filters, window=window)
+    return f"({seconds} / {count})"
+
+
+def step_time(*filters, phase=None, window=RATE):
+    """Returns the seconds that each device needs for a step, or for one phase of a step."""
+    if phase is None:
+        return with_trial(mean_per_device("divco_training_step_duration_seconds", window=window), *filters)
+    seconds = mean_per_device("divco_training_step_phase_seconds", f'divco_phase="{phase}"', window=window)
+    return with_trial(seconds, *filters)
+
+
+def step_share(phase, *filters, window=RATE):
+    """Returns the share of each trial's steps that its devices spend in one phase."""
+    part = step_time(*filters, phase=phase, window=window)
+    whole = step_time(*filters, window=window)
+    return f"sum by ({PER_TRIAL}) ({part}) / sum by ({PER_TRIAL}) ({whole})"
+
+
+def last_seen(metric, *filters):
+    """Returns a gauge's last value in the dashboard's time range, so that a table also has trials that have ended."""
+    return f"last_over_time({select(metric, *filters)}[$__range])"
+
+
+def last_result(metric, by=PER_TRIAL):
+    """Returns a value of each chosen trial. If several servers have led it, the one with its last step counts."""
+    leader = f"topk by ({PER_TRIAL}) (1, {last_seen('divco_trial_step', *CHOSEN)})"
+    return f"max by ({by}) ({last_seen(metric, *CHOSEN)} and on (instance, {PER_TRIAL}) {leader})"
+
+
+def last_end(by, *filters):
+    """Returns the time of each trial's last end in milliseconds, with further labels."""
+    newest = f"topk by ({PER_TRIAL}) (1, {last_seen('divco_trial_end_seconds', *filters)})"
+    return f"1000 * max by ({PER_TRIAL}, {by}) ({newest})"
+
+
+def curve(metric, *labels):
+    return f"max by ({', '.join([PER_TRIAL, *labels])}) ({select(metric, *CHOSEN)})"
+
+
+# Panels
+
+LABEL_TITLES = {
+    "divco_device_id": "device",
+    "divco_trial_id": "trial",
+    "divco_sweep_id": "sweep",
+    "divco_owner": "owner",
+    "divco_group": "group",
+    "divco_node": "node",
+    "divco_parameters": "settings",
+    "divco_metric": "metric",
+    "divco_state": "result",
+    "divco_reason": "reason",
+}
+
+LINKS = {
+    "trial": [{"title": "Page of the trial", "url": "${board:raw}/sweeps/${__value.raw}", "targetBlank": True}],
+    "sweep": [
+        {"title": "Page of the sweep", "url": "${board:raw}/sweeps/${__value.raw}", "targetBlank": True},
+        {
+            "title": "Curves of the sweep",
+            "url": "/d/divco-sweeps?var-sweep=${__value.raw}&${namespace:queryparam}&${board:queryparam}",
+        },
     ],
 }
 
 
-def in_namespace(expression):
-    """Limits all metrics to the namespaces that the viewer chose.
+class Column(NamedTuple):
+    """A column of a table with the values of a query. The query's labels become columns too."""
 
-    Outside of Kubernetes, the label is empty, which 'All' matches too.
-    """
-    metric = r"(\b(?:by|on) \([^)]*\))|\b((?:divco|dotnet|http|orleans)_\w+)(?:\{([^}]*)\})?"
-
-    def labels(own):
-        return ", ".join(filter(None, ['namespace=~"$namespace"', own]))
-
-    return re.sub(metric, lambda found: found[1] or f"{found[2]}{{{labels(found[3])}}}", expression)
+    title: str
+    unit: str
+    query: str
 
 
-def panel(index, title, unit, legend, queries, description):
-    queries = [(queries, legend)] if isinstance(queries, str) else queries
+def create_panel(kind, title, description, size, queries, defaults, options):
+    """Returns a panel without its id and position. The queries are a dictionary from legends to expressions."""
+    width, height = size
+    is_chart = kind == "timeseries"
+    targets = [
+        {
+            "refId": letter,
+            "datasource": DATASOURCE,
+            "expr": expression,
+            "legendFormat": legend,
+            "format": "table" if kind == "table" else "time_series",
+            "range": is_chart,
+            "instant": not is_chart,
+        }
+        for letter, (legend, expression) in zip(string.ascii_uppercase, queries.items(), strict=False)
+    ]
     return {
-        "id": index + 1,
-        "type": "timeseries",
+        "type": kind,
         "title": title,
         "description": description,
         "datasource": DATASOURCE,
-        "gridPos": {"h": 8, "w": 12, "x": 12 * (index % 2), "y": 8 * (index // 2)},
-        "fieldConfig": {
-            "defaults": {
-                "unit": unit,
-                "min": 0 if title != "Losses" else None,
-                "custom": {"lineWidth": 2, "fillOpacity": 10, "showPoints": "never"},
-            },
-            "overrides": [],
-        },
-        "options": {
-            "legend": {"displayMode": "list", "placement": "bottom"},
-            "tooltip": {"mode": "multi", "sort": "desc"},
-        },
-        "targets": [
-            {
-                "refId": chr(ord("A") + at),
-                "datasource": DATASOURCE,
-                "expr": in_namespace(expression),
-                "legendFormat": name,
-                "range": True,
-            }
-            for at, (expression, name) in enumerate(queries)
-        ],
+        "gridPos": {"w": width, "h": height},
+        "fieldConfig": {"defaults": defaults, "overrides": []},
+        "options": options,
+        "targets": targets,
     }
 
 
-def dashboard(name, panels):
+def stat(title, description, query, is_bad=False):
+    """Returns a panel with one count. If it's bad, any count above 0 is red."""
+    steps = [{"color": "text", "value": None}, *([{"color": "red", "value": 1}] if is_bad else [])]
+    defaults = {"unit": "none", "decimals": 0, "noValue": "0", "thresholds": {"mode": "absolute", "steps": steps}}
+    options = {"reduceOptions": {"calcs": ["lastNotNull"]}, "graphMode": "none", "textMode": "value"}
+    return create_panel("stat", title, description, (3, 4), {title: query}, defaults, options)
+
+
+def bars(title, description, legend, query):
+    defaults = {"unit": "none", "min": 0, "color": {"mode": "palette-classic"}, "displayName": legend}
+    options = {"reduceOptions": {"calcs": ["lastNotNull"]}, "orientation": "horizontal", "displayMode": "basic"}
+    return create_panel("bargauge", title, description, (6, 4), {title: query}, defaults, options)
+
+
+def chart(title, description, unit, queries, width=8, is_stacked=False, is_signed=False):
+    custom = {
+        "lineWidth": 2,
+        "fillOpacity": 40 if is_stacked else 0,
+        "showPoints": "never",
+        "stacking": {"mode": "normal" if is_stacked else "none"},
+    }
+    defaults = {"unit": unit, "custom": custom} | ({} if is_signed else {"min": 0})
+    options = {"legend": {"displayMode": "list", "placement": "bottom"}, "tooltip": {"mode": "multi", "sort": "desc"}}
+    return create_panel("timeseries", title, description, (width, 8), queries, defaults, options)
+
+
+def table(title, description, columns, sort_by, is_descending=False):
+    """Returns a table with a row for each set of labels. A column is the name of a label, or a Column."""
+    values = [column for column in columns if isinstance(column, Column)]
+    options = {"sortBy": [{"displayName": sort_by, "desc": is_descending}]}
+    queries = {column.title: column.query for column in values}
+    panel = create_panel("table", title, description, (GRID_WIDTH, 7), queries, {}, options)
+
+    # Grafana only names the values after their queries if there are several.
+    fields = [f"Value #{target['refId']}" for target in panel["targets"]] if len(values) > 1 else ["Value"]
+    field_of = dict(zip(values, fields, strict=True))
+    titles = {field_of.get(column, column): LABEL_TITLES.get(column) or column.title for column in columns}
+    layout = {
+        "excludeByName": {"Time": True},
+        "renameByName": titles,
+        "indexByName": {field: index for index, field in enumerate([*titles, "namespace"])},
+    }
+    panel["transformations"] = [{"id": "merge", "options": {}}, {"id": "organize", "options": layout}]
+
+    settings = [(column.title, "unit", column.unit) for column in values]
+    settings += [(name, "links", LINKS[name]) for name in titles.values() if name in LINKS]
+    settings += [(name, "custom.minWidth", 480) for name in titles.values() if name in ("reason", "settings")]
+    panel["fieldConfig"]["overrides"] = [
+        {"matcher": {"id": "byName", "options": name}, "properties": [{"id": setting, "value": value}]}
+        for name, setting, value in settings
+    ]
+    return panel
+
+
+def queue_table(*filters):
+    place = select("divco_queue_place", *filters)
+    waited = select("divco_queue_wait_seconds", *filters)
+    return table(
+        "Waiting trials",
+        "The first 50 of the cluster. Place 0 means that free devices wouldn't help the trial.",
+        [
+            Column("place", "none", f"max by ({PER_TRIAL}, divco_owner, divco_reason) ({place})"),
+            "divco_trial_id",
+            "divco_owner",
+            Column("waited", "s", f"max by ({PER_TRIAL}) ({waited})"),
+            "divco_reason",
+        ],
+        sort_by="place",
+    )
+
+
+def failure_table(*filters):
+    ends = last_end("divco_owner, divco_reason", 'divco_state="failed"', *filters)
+    return table(
+        "Failed trials",
+        "In the dashboard's time range. A trial's page has the whole reason, and its log.",
+        ["divco_trial_id", "divco_owner", Column("failed", "dateTimeFromNow", ends), "divco_reason"],
+        sort_by="failed",
+        is_descending=True,
+    )
+
+
+PHASES = ["data", "compute", "exchange", "wait"]
+PHASES_EXPLAINED = (
+    "data: loading rows. compute: the step itself, and its metrics. exchange: moving gradients. "
+    "wait: for a slower worker, an earlier checkpoint or a full disk."
+)
+STRAGGLER_EXPLAINED = "If one device of a trial computes longer than the others, they wait for it."
+
+# The dashboard for operators
+
+IN_USE = leases(GROUP, OWNER)
+FAILURES = select("divco_trial_transitions_total", 'divco_state="failed"', OWNER)
+PREEMPTIONS = select("divco_trial_preemptions_total", OWNER)
+MOVES = select("divco_trial_moves_total", OWNER)
+QUEUED = select("divco_trial_count", 'divco_state="queued"', OWNER)
+FAULTS = select("divco_quorum_changes_total", 'divco_cause!~"first|join|leave"')
+
+
+def count_devices(state):
+    devices = select("divco_device_count", f'divco_state="{state}"', GROUP)
+    return f"sum({devices})"
+
+
+def of_running(metric):
+    return f"max by ({PER_TRIAL}) ({select(metric)} and on ({PER_TRIAL}) {IN_USE})"
+
+
+def phase_of_devices(phase):
+    return f"max by ({PER_DEVICE}) ({step_time(GROUP, OWNER, phase=phase, window=NOW)})"
+
+
+CLUSTER = {
+    "Now": [
+        stat("Devices in use", "Of all owners.", count_devices("leased")),
+        stat("Free devices", "Usable, and without a trial.", count_devices("free")),
+        stat("Quarantined", "The page Devices has the reasons.", count_devices("quarantined"), is_bad=True),
+        stat("Waiting trials", "In all groups.", f"sum({QUEUED})"),
+        stat("Preemptions", "In the dashboard's time range.", f"sum({events(PREEMPTIONS, '$__range')})"),
+        stat("Failures", "Of trials, in the time range.", f"sum({events(FAILURES, '$__range')})", is_bad=True),
+        bars(
+            "Share of each owner",
+            "The devices that each owner has now.",
+            "${__field.labels.divco_owner}",
+            f"count by (divco_owner) ({IN_USE})",
+        ),
+    ],
+    "Trials": [
+        table(
+            "Running trials",
+            f"If a trial is slow, the shares of its steps show why. {PHASES_EXPLAINED}",
+            [
+                "divco_trial_id",
+                "divco_sweep_id",
+                "divco_owner",
+                "divco_group",
+                Column(
+                    "devices", "none", f"count by ({PER_TRIAL}, divco_sweep_id, divco_owner, divco_group) ({IN_USE})"
+                ),
+                Column("started", "dateTimeFromNow", f"1000 * max by ({PER_TRIAL}) ({IN_USE})"),
+                Column("progress", "percentunit", of_running("divco_trial_progress")),
+                Column("time of a step", "s", f"max by ({PER_TRIAL}) ({step_time(GROUP, OWNER, window=NOW)})"),
+                *[Column(phase, "percentunit", step_share(phase, GROUP, OWNER, window=NOW)) for phase in PHASES],
+            ],
+            sort_by="devices",
+            is_descending=True,
+        ),
+        queue_table(OWNER),
+        failure_table(OWNER),
+    ],
+    "Devices": [
+        table(
+            "Devices in use",
+            f"With the seconds of a step by phase. {STRAGGLER_EXPLAINED}",
+            [
+                "divco_device_id",
+                "divco_node",
+                "divco_group",
+                "divco_trial_id",
+                "divco_owner",
+                Column(
+                    "since",
+                    "dateTimeFromNow",
+                    f"1000 * max by ({PER_DEVICE}, divco_node, divco_group, divco_trial_id, divco_owner) ({IN_USE})",
+                ),
+                *[Column(phase, "s", phase_of_devices(phase)) for phase in PHASES],
+            ],
+            sort_by="trial",
+        ),
+        chart(
+            "GPUs: busy",
+            "Share of the time in which a kernel ran. Empty without NVIDIA's DCGM exporter.",
+            "percent",
+            {"{{Hostname}} {{gpu}}": "DCGM_FI_DEV_GPU_UTIL"},
+            width=12,
+        ),
+        chart(
+            "GPUs: memory in use",
+            "Empty without NVIDIA's DCGM exporter.",
+            "mbytes",
+            {"{{Hostname}} {{gpu}}": "DCGM_FI_DEV_FB_USED"},
+            width=12,
+        ),
+    ],
+    "Sharing over time": [
+        chart(
+            "Devices by owner",
+            "Whose trials have had the devices.",
+            "none",
+            {"{{divco_owner}}": f"count by (divco_owner) ({IN_USE})"},
+            is_stacked=True,
+        ),
+        chart(
+            "Waiting trials by owner",
+            "If trials keep waiting while no device is free, add devices.",
+            "none",
+            {"{{divco_owner}}": f"sum by (divco_owner) ({QUEUED})"},
+            is_stacked=True,
+        ),
+        chart(
+            "Demand by group",
+            "The devices that running and waiting trials need. Autoscalers follow this.",
+            "none",
+            {"{{divco_group}}": f"sum by (divco_group) ({select('divco_device_wanted', GROUP)})"},
+        ),
+        chart(
+            "Time in the queue",
+            "Of the trials that got devices in the last 15 minutes.",
+            "s",
+            {
+                "median": quantile(0.5, "divco_queue_duration_seconds"),
+                "95 %": quantile(0.95, "divco_queue_duration_seconds"),
+            },
+        ),
+        chart(
+            "Preemptions, moves and failures",
+            "In the last 15 minutes. A trial's page and its trace have the reasons.",
+            "none",
+            {
+                "{{divco_owner}} preempted": f"sum by (divco_owner) ({events(PREEMPTIONS, RARE)})",
+                "{{divco_owner}} moved": f"sum by (divco_owner) ({events(MOVES, RARE)})",
+                "{{divco_owner}} failed": f"sum by (divco_owner) ({events(FAILURES, RARE)})",
+            },
+        ),
+        chart(
+            "Faults of workers",
+            "In the last 15 minutes, by cause. peer_lost also counts a step that fails or runs out of memory.",
+            "none",
+            {"{{divco_cause}}": f"sum by (divco_cause) ({events(FAULTS, RARE)})"},
+        ),
+    ],
+    "Storage and servers": [
+        chart(
+            "Free disk space",
+            "Trials pause while the disk of the results is full. The list of sweeps has their sizes.",
+            "percentunit",
+            {
+                "{{divco_folder}}": "min by (divco_folder) "
+                f"({select('divco_disk_free_bytes')} / {select('divco_disk_size_bytes')})"
+            },
+        ),
+        chart(
+            "Memory of Redis",
+            "No trial starts while Redis is full. Empty without Redis.",
+            "bytes",
+            {
+                "used": f"max({select('divco_redis_memory_used_bytes')})",
+                "limit": f"max({select('divco_redis_memory_limit_bytes')})",
+            },
+        ),
+        chart(
+            "Time to save a decision",
+            "95th percentile. Each decision waits until it's written to Redis or to disk.",
+            "ms",
+            {"{{state_name}}": quantile(0.95, "orleans_storage_write_latency_milliseconds", "le, state_name", "5m")},
+        ),
+        chart(
+            "Memory of the servers",
+            "Resident memory, without that of the steps' Python.",
+            "bytes",
+            {"{{instance}}": select("dotnet_process_memory_working_set_bytes")},
+        ),
+        chart(
+            "Cores of the servers",
+            "Cores in use, without those of the steps' Python.",
+            "none",
+            {"{{instance}}": rate("dotnet_process_cpu_time_seconds_total", "instance")},
+        ),
+        chart(
+            "Gradients sent",
+            "If a server sends as much as its network can carry, its trials spend their steps in the exchange.",
+            "Bps",
+            {
+                "{{instance}} {{divco_exchange_link}}": rate(
+                    "divco_exchange_io_bytes_total", "instance, divco_exchange_link", 'network_io_direction="transmit"'
+                )
+            },
+        ),
+    ],
+}
+
+# The dashboard for researchers
+
+CHOSEN = (OWNER, SWEEP, TRIAL)
+BY_DEVICE = "{{divco_trial_id}} on {{divco_device_id}}"
+
+SWEEPS = {
+    "Trials": [
+        table(
+            "Trials",
+            "Those that have trained in the dashboard's time range. The sweep's page has all trials, and their ranks.",
+            [
+                "divco_trial_id",
+                "divco_sweep_id",
+                Column(
+                    "step", "none", last_result("divco_trial_step", f"{PER_TRIAL}, divco_sweep_id, divco_parameters")
+                ),
+                Column("progress", "percentunit", last_result("divco_trial_progress")),
+                Column("goal", "short", last_result("divco_trial_goal", f"{PER_TRIAL}, divco_metric")),
+                "divco_metric",
+                Column("samples/s", "short", last_result("divco_trial_speed")),
+                "divco_state",
+                Column(
+                    "ended",
+                    "dateTimeFromNow",
+                    f"{last_end('divco_state', *CHOSEN)} unless on ({PER_TRIAL}) {leases()}",
+                ),
+                "divco_parameters",
+            ],
+            sort_by="goal",
+        ),
+        chart(
+            "Goal",
+            "The metric that the sweep optimizes, from the newest checkpoint.",
+            "short",
+            {"{{divco_trial_id}} {{divco_metric}}": curve("divco_trial_goal", "divco_metric")},
+            width=12,
+            is_signed=True,
+        ),
+        chart(
+            "Losses",
+            "From the last report.",
+            "short",
+            {"{{divco_trial_id}} {{divco_loss}}": curve("divco_trial_loss", "divco_loss")},
+            width=12,
+            is_signed=True,
+        ),
+    ],
+    "Waiting and failed trials": [queue_table(OWNER, SWEEP), failure_table(OWNER, SWEEP)],
+    "Speed": [
+        chart(
+            "Samples per second",
+            "Including the time for checkpoints and metrics.",
+            "short",
+            {
+                "{{divco_trial_id}}": f"sum by ({PER_TRIAL}) "
+                f"({with_trial(rate('divco_training_samples_total', PER_DEVICE), *CHOSEN)})"
+            },
+        ),
+        chart(
+            "Where the time of a step goes",
+            PHASES_EXPLAINED,
+            "percentunit",
+            {f"{{{{divco_trial_id}}}} {phase}": step_share(phase, *CHOSEN) for phase in PHASES},
+        ),
+        chart(
+            "Compute of a step by device", STRAGGLER_EXPLAINED, "s", {BY_DEVICE: step_time(*CHOSEN, phase="compute")}
+        ),
+    ],
+    "Stability": [
+        chart(
+            "Gradient norms",
+            "The largest norm between two reports, before clipping. A norm that keeps growing announces a divergence.",
+            "short",
+            {"{{divco_trial_id}} {{divco_network}}": curve("divco_trial_gradient_norm", "divco_network")},
+        ),
+        chart(
+            "Learning rates",
+            "From the last report.",
+            "sci",
+            {"{{divco_trial_id}} {{divco_network}}": curve("divco_trial_learning_rate", "divco_network")},
+        ),
+        chart(
+            "Skipped updates",
+            "Updates with a NaN or an infinity so far. The trial's page names their rows.",
+            "none",
+            {"{{divco_trial_id}}": curve("divco_trial_skips")},
+        ),
+    ],
+    "Checkpoints": [
+        chart(
+            "Age of the newest checkpoint",
+            "How much training is lost if all workers of a trial fail.",
+            "s",
+            {"{{divco_trial_id}}": f"time() - {curve('divco_trial_checkpoint_time_seconds')}"},
+            width=12,
+        ),
+        chart(
+            "Time of a checkpoint",
+            "Means of 15 minutes. Training continues while a checkpoint is written, but stops while the steps wait.",
+            "s",
+            {
+                f"{{{{divco_trial_id}}}} {name}": with_trial(mean_per_device(histogram, window=RARE), *CHOSEN)
+                for name, histogram in [
+                    ("writes", "divco_checkpoint_duration_seconds"),
+                    ("waits", "divco_checkpoint_wait_seconds"),
+                ]
+            },
+            width=12,
+        ),
+    ],
+}
+
+# Dashboards
+
+
+def variable(name, label, series):
+    """Returns a menu with the values that a label has in some series."""
+    return {
+        "name": name,
+        "label": name.capitalize(),
+        "type": "query",
+        "datasource": DATASOURCE,
+        "query": f"label_values({series}, {label})",
+        "refresh": 2,
+        "sort": 7,  # natural order, so trial 10 follows trial 9
+        "multi": True,
+        "includeAll": True,
+        "allValue": ".*",
+        "current": {"text": "All", "value": "$__all"},
+    }
+
+
+def known_trials(*filters):
+    return select("", '__name__=~"divco_trial_step|divco_queue_wait_seconds"', *filters)
+
+
+def arrange(rows):
+    """Returns the rows and their panels as one list, with ids and positions."""
+    panels = []
+    top = 0
+    for title, members in rows.items():
+        position = {"x": 0, "y": top, "w": GRID_WIDTH, "h": 1}
+        panels.append({"type": "row", "title": title, "collapsed": False, "panels": [], "gridPos": position})
+        left, top, bottom = 0, top + 1, top + 1
+        for panel in members:
+            size = panel["gridPos"]
+            if left + size["w"] > GRID_WIDTH:
+                left, top = 0, bottom
+            panels.append(panel | {"gridPos": {"x": left, "y": top} | size})
+            left += size["w"]
+            bottom = max(bottom, top + size["h"])
+        top = bottom
+    return [{"id": number} | panel for number, panel in enumerate(panels, start=1)]
+
+
+def dashboard(name, variables, rows):
+    datasource = {"name": "datasource", "label": "Data source", "type": "datasource", "query": "prometheus"}
+    namespace = variable("namespace", "namespace", "divco_server_ready")
+    board = {"name": "board", "label": "Address of the pages", "type": "textbox", "query": "http://localhost:7400"}
+    other = {"type": "dashboards", "tags": ["divco"], "title": "DivCo", "includeVars": True, "keepTime": True}
     return {
         "uid": f"divco-{name}",
         "title": f"DivCo {name}",
@@ -404,50 +613,34 @@ def dashboard(name, panels):
         "schemaVersion": 39,
         "editable": True,
         "graphTooltip": 1,
-        "refresh": "10s",
+        "refresh": "30s",
         "time": {"from": "now-1h", "to": "now"},
-        "templating": {
-            "list": [
-                {
-                    "name": "datasource",
-                    "type": "datasource",
-                    "query": "prometheus",
-                    "label": "Data source",
-                    "current": {},
-                },
-                {
-                    "name": "namespace",
-                    "type": "query",
-                    "datasource": DATASOURCE,
-                    "query": "label_values(divco_server_ready, namespace)",
-                    "label": "Namespace",
-                    "refresh": 2,
-                    "includeAll": True,
-                    "allValue": ".*",
-                    "current": {"text": "All", "value": "$__all"},
-                },
-            ]
-        },
-        "links": [
-            {
-                "type": "dashboards",
-                "tags": ["divco"],
-                "title": "DivCo",
-                "asDropdown": True,
-                "includeVars": True,
-                "keepTime": True,
-            }
-        ],
-        "panels": [panel(index, *each) for index, each in enumerate(panels)],
+        "templating": {"list": [datasource, namespace, *variables, board]},
+        "links": [other],
+        "panels": arrange(rows),
     }
+
+
+OWNERS = variable("owner", "divco_owner", select("divco_trial_count"))
+DASHBOARDS = {
+    "cluster": ([variable("group", "divco_group", select("divco_device_count")), OWNERS], CLUSTER),
+    "sweeps": (
+        [
+            OWNERS,
+            variable("sweep", "divco_sweep_id", known_trials(OWNER)),
+            variable("trial", "divco_trial_id", known_trials(OWNER, SWEEP)),
+        ],
+        SWEEPS,
+    ),
+}
 
 
 def main():
     wrong = []
     FOLDER.mkdir(parents=True, exist_ok=True)
-    for name, panels in DASHBOARDS.items():
+    for name, (variables, rows) in DASHBOARDS.items():
         path = FOLDER / f"{name}.json"
-        text = json.dumps(dashboard(name, panels), indent=2) + "\n"
+        text = json.dumps(dashboard(name, variables, rows), indent=2) + "\n"
         if "--check" not in sys.argv:
             path.write_text(text)
         elif not path.exists() or path.read_text() != text:

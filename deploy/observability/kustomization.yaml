@@ -12,9 +12,7 @@ configMapGenerator:
         grafana_dashboard: "1"
     files:
       - grafana/dashboards/cluster.json
-      - grafana/dashboards/exchange.json
       - grafana/dashboards/sweeps.json
-      - grafana/dashboards/training.json
 
 generatorOptions:
   disableNameSuffixHash: true

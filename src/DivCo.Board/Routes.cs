@@ -1,4 +1,5 @@
 using DivCo.Board.Pages;
+using DivCo.Protocol.V1;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http.Extensions;
 using Microsoft.AspNetCore.Http.Features;
@@ -35,20 +36,37 @@ public static class Routes
             .WithMetadata(api, sessions, new ShownFolder(folder), new AllowedHosts(allowedHosts))
             .AddEndpointFilter(Guard);
         board.MapLogin();
-        board.MapGet("", async (HttpContext call, Api cluster) =>
-            await Html.Page<SweepsPage>(call, new { Sweeps = await cluster.ListSweeps(), Now })
-        );
-        board.MapGet("live", (HttpContext call, Api cluster) =>
-            Live.Stream(call, async () =>
-                [await Live.RenderPart<SweepList>(call, "sweeps", new { Sweeps = await cluster.ListSweeps(), Now })]
+        board.MapGet("", async (HttpContext call, Api cluster, [AsParameters] SweepFilter filter) =>
+            await Html.Page<SweepsPage>(
+                call,
+                new
+                {
+                    Sweeps = await ListSweeps(cluster),
+                    Filter = filter,
+                    Now,
+                }
             )
         );
+        board.MapGet("live", (HttpContext call, Api cluster, [AsParameters] SweepFilter filter) =>
+            Live.Stream(call, async () => [
+                    await Live.RenderPart<SweepList>(
+                        call,
+                        "sweeps",
+                        new
+                        {
+                            Sweeps = await ListSweeps(cluster),
+                            Filter = filter,
+                            Now,
+                        }
+                    ),
+                ])
+        );
         board.MapGet("devices", async (HttpContext call, Api cluster) =>
-            await Html.Page<DevicesPage>(call, new { (await cluster.ListDevices()).Devices })
+            await Html.Page<DevicesPage>(call, new { Pool = await cluster.ListDevices() })
         );
         board.MapGet("devices/live", (HttpContext call, Api cluster) =>
             Live.Stream(call, async () =>
-                [await Live.RenderPart<DeviceList>(call, "devices", new { (await cluster.ListDevices()).Devices })]
+                [await Live.RenderPart<DeviceList>(call, "devices", new { Pool = await cluster.ListDevices() })]
             )
         );
         board.MapGet("compare", Comparison.Page);
@@ -108,6 +126,9 @@ public static class Routes
             throw new RpcException(new Status(StatusCode.InvalidArgument, $"The form is malformed: {e.Message}"));
         }
     }
+
+    /// <summary>Returns all sweeps. The page filters them itself, because it offers all owners and states as choices.</summary>
+    private static Task<IReadOnlyList<Sweep>> ListSweeps(Api cluster) => cluster.ListSweeps(withSizes: true);
 
     /// <summary>
     /// Runs before and after the method that handles a request. Sets the security headers, identifies the user, rejects changes that other websites

@@ -116,6 +116,8 @@ internal static class CommandTree
             }.WithAction(invoke, SweepCommands.GetAsync),
             new Subcommand("list", Computes.Never, "List the sweeps of a cluster or a results folder.")
             {
+                Arguments.Owner,
+                Arguments.SweepState,
                 Arguments.Tag,
                 Arguments.Results,
             }.WithAction(invoke, SweepCommands.ListAsync),
@@ -283,7 +285,7 @@ internal static class CommandTree
             new Subcommand(
                 "devices",
                 Computes.With(Arguments.Here),
-                "List the devices of a cluster and the trials that use them."
+                "List the devices of a cluster, the trials that use them, and those that wait."
             )
             {
                 Arguments.Here,

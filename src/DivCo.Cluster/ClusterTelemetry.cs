@@ -5,13 +5,16 @@ using System.Text.Json;
 namespace DivCo.Cluster;
 
 /// <summary>
-/// Metrics and traces of the grains. Grains report events so rarely that new tags for each event cost little. No tag contains the id of a sweep or
-/// trial, because each id would become a separate time series.
+/// Metrics and traces of the grains. Grains report events so rarely that new tags for each event cost little. A counter's series never ends,
+/// so only a <see cref="LiveGauge"/> may have the id of a sweep or trial as a tag.
 /// </summary>
 internal static class ClusterTelemetry
 {
     /// <summary>Name of the meter and of the activity source.</summary>
     public const string Name = "DivCo.Cluster";
+
+    /// <summary>Name of the meter of <see cref="Live"/>.</summary>
+    public const string LiveName = "DivCo.Cluster.Live";
 
     public const string State = "divco.state";
 
@@ -35,6 +38,8 @@ internal static class ClusterTelemetry
     ];
 
     public static readonly ActivitySource Source = new(Name);
+
+    public static readonly LiveGauges Live = new(LiveName, TimeProvider.System);
 
     private static readonly Meter _meter = new(Name);
 
@@ -65,25 +70,25 @@ internal static class ClusterTelemetry
     public static readonly UpDownCounter<long> Sweeps = _meter.CreateUpDownCounter<long>(
         "divco.sweep.count",
         "{sweep}",
-        "Unfinished sweeps by state, coordinated by this silo"
+        "Unfinished sweeps by state and owner, coordinated by this silo"
     );
 
     public static readonly UpDownCounter<long> Trials = _meter.CreateUpDownCounter<long>(
         "divco.trial.count",
         "{trial}",
-        "Unfinished trials by state, led by this silo"
+        "Unfinished trials by state and owner, led by this silo"
     );
 
     public static readonly UpDownCounter<long> Devices = _meter.CreateUpDownCounter<long>(
         "divco.device.count",
         "{device}",
-        "Devices of the cluster by state, reported by the device pool"
+        "Devices of the cluster by group and state, reported by the device pool"
     );
 
     public static readonly UpDownCounter<long> Waiting = _meter.CreateUpDownCounter<long>(
         "divco.queue.length",
         "{trial}",
-        "Trials waiting for devices, reported by the device pool. The tag divco.reason is devices, or limit if limits.max_concurrent delays them"
+        "Trials waiting for devices, reported by the device pool. The tag divco.reason is devices, or limit if that of their sweep or owner delays them"
     );
 
     public static readonly UpDownCounter<long> Stalled = _meter.CreateUpDownCounter<long>(
@@ -122,7 +127,19 @@ internal static class ClusterTelemetry
     private static readonly Counter<long> _trialTransitions = _meter.CreateCounter<long>(
         "divco.trial.transitions",
         "{trial}",
-        "Changes of a trial's state, by new state"
+        "Changes of a trial's state, by new state and owner"
+    );
+
+    private static readonly Counter<long> _preemptions = _meter.CreateCounter<long>(
+        "divco.trial.preemptions",
+        "{trial}",
+        "Times that a trial gave its devices to another one or to its owner's limit, by owner"
+    );
+
+    private static readonly Counter<long> _moves = _meter.CreateCounter<long>(
+        "divco.trial.moves",
+        "{trial}",
+        "Times that a trial gave its devices up for others that suit it better, by owner"
     );
 
     private static readonly Counter<long> _quorumChanges = _meter.CreateCounter<long>(
@@ -162,20 +179,38 @@ internal static class ClusterTelemetry
         {
             _quorumChanges.Add(0, new KeyValuePair<string, object?>("divco.cause", cause));
         }
+    }
 
+    /// <summary>Adds zero to the counters of an owner, for the same reason as <see cref="InitializeCounters()"/>.</summary>
+    public static void InitializeCounters(string? owner)
+    {
+        _preemptions.Add(0, TagOwner(owner));
+        _moves.Add(0, TagOwner(owner));
         foreach (var state in (string[])["queued", "running", "succeeded", "stopped", "paused", "cut short", "failed"])
         {
-            _trialTransitions.Add(0, new KeyValuePair<string, object?>(State, state));
+            _trialTransitions.Add(0, new(State, state), TagOwner(owner));
         }
     }
+
+    /// <param name="owner">Null or empty if the owner isn't known.</param>
+    public static KeyValuePair<string, object?> TagOwner(string? owner) =>
+        new("divco.owner", string.IsNullOrEmpty(owner) ? "unknown" : owner);
+
+    /// <summary>Returns the tags that name a trial, its sweep and its owner, in metrics and spans alike.</summary>
+    public static KeyValuePair<string, object?>[] TagTrial(string trialId, string? owner) =>
+        [new("divco.trial.id", trialId), new("divco.sweep.id", trialId.Split('/')[0]), TagOwner(owner)];
 
     public static void SetReady(bool isReady) => _ready.Record(isReady ? 1 : 0);
 
     /// <summary>Sets the function that each scrape asks whether the cluster's records are lost. If so, the alert DivcoRecordsLost fires.</summary>
     public static void ObserveRecordsLost(Func<bool> areLost) => _areRecordsLost = areLost;
 
-    public static void CountTrialTransition(string state) =>
-        _trialTransitions.Add(1, new KeyValuePair<string, object?>(State, state));
+    public static void CountTrialTransition(string state, string? owner) =>
+        _trialTransitions.Add(1, new(State, state), TagOwner(owner));
+
+    public static void CountPreemption(string? owner) => _preemptions.Add(1, TagOwner(owner));
+
+    public static void CountMove(string? owner) => _moves.Add(1, TagOwner(owner));
 
     public static void CountQuorumChange(string cause) =>
         _quorumChanges.Add(1, new KeyValuePair<string, object?>("divco.cause", cause));
@@ -185,7 +220,7 @@ internal static class ClusterTelemetry
     /// <param name="owner">Null if the owner isn't known.</param>
     /// <param name="team">Null if the owner has no team.</param>
     public static void CountDeviceTime(TimeSpan time, string? owner, string? team) =>
-        _deviceTime.Add(time.TotalSeconds, new("divco.owner", owner ?? "unknown"), new("divco.team", team ?? ""));
+        _deviceTime.Add(time.TotalSeconds, TagOwner(owner), new("divco.team", team ?? ""));
 
     public static void RecordQueueTime(TimeSpan waited) => _queueTimes.Record(waited.TotalSeconds);
 

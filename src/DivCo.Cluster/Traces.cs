@@ -10,10 +10,11 @@ internal static class Traces
 {
     /// <summary>Starts a span that continues a stored trace. Null if no trace was stored, or if the trace isn't recorded.</summary>
     /// <param name="trace">The stored value of <see cref="Current"/>.</param>
-    public static Activity? Begin(string name, string? trace, ActivityKind kind = ActivityKind.Internal) =>
+    /// <param name="since">When the span began. Null for now.</param>
+    public static Activity? Begin(string name, string? trace, DateTimeOffset? since = null) =>
         ActivityContext.TryParse(trace, null, isRemote: true, out var parent)
         && parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
-            ? ClusterTelemetry.Source.StartActivity(name, kind, parent)
+            ? ClusterTelemetry.Source.StartActivity(name, ActivityKind.Internal, parent, startTime: since ?? default)
             : null;
 
     /// <summary>The current span's context, for storing. Null if there is no recorded span.</summary>

@@ -32,14 +32,21 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
     /// <param name="warnings">Receives the warnings about sweeps that can't be listed.</param>
     /// <param name="owner">The name of the user who submitted them. Null for all users.</param>
     /// <param name="states">Null for all states.</param>
+    /// <param name="withSizes">True to add the space that each takes on disk.</param>
     public async Task<IReadOnlyList<Sweep>> ListSweeps(
         List<string>? warnings = null,
         string? owner = null,
-        IEnumerable<State>? states = null
+        IEnumerable<State>? states = null,
+        bool withSizes = false
     )
     {
         List<Sweep> sweeps = [];
-        var request = new ListSweepsRequest { SubmittedBy = owner ?? "", States = { states ?? [] } };
+        var request = new ListSweepsRequest
+        {
+            SubmittedBy = owner ?? "",
+            States = { states ?? [] },
+            WithSizes = withSizes,
+        };
         var pages = 0;
         do
         {

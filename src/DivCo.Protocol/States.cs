@@ -5,6 +5,22 @@ namespace DivCo.Protocol;
 /// <summary>Extensions for the states of sweeps and trials.</summary>
 public static class States
 {
+    /// <summary>The states that a list of sweeps can show.</summary>
+    public static IReadOnlyList<State> OfSweeps { get; } =
+    [State.Queued, State.Running, State.Stopping, State.Stopped, State.Succeeded, State.Failed, State.Interrupted];
+
+    /// <summary>Returns the state of a sweep with this name. Null if there is none.</summary>
+    public static State? FindOfSweep(string? name) =>
+        OfSweeps.Where(state => state.Describe() == name).Cast<State?>().FirstOrDefault();
+
+    /// <summary>Returns the state that users see: a running sweep is queued while all its trials wait for devices.</summary>
+    public static State GetShownState(this SweepStatus status) =>
+        status is { State: State.Running, Waiting.Length: > 0 } ? State.Queued : status.State;
+
+    /// <summary>Returns the reason that belongs to <see cref="GetShownState"/>.</summary>
+    public static string GetShownReason(this SweepStatus status) =>
+        status is { State: State.Running, Waiting.Length: > 0, IsUnavailable: false } ? status.Waiting : status.Reason;
+
     /// <summary>Returns the name of a state, for all messages, tables, pages and metrics.</summary>
     public static string Describe(this State state) =>
         state == State.CutShort ? "cut short" : state.ToString().ToLowerInvariant();

@@ -69,7 +69,7 @@ public static class SweepAnswers
     /// <summary>Returns true if a sweep has the owner and one of the states that a list asks for.</summary>
     public static bool Matches(this ListSweepsRequest request, Sweep sweep) =>
         (request.SubmittedBy == "" || request.SubmittedBy == sweep.Status.SubmittedBy)
-        && (request.States.Count == 0 || request.States.Contains(sweep.Status.State));
+        && (request.States.Count == 0 || request.States.Contains(sweep.Status.GetShownState()));
 
     private static Sweep WithoutLists(Sweep sweep)
     {

@@ -38,9 +38,22 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
                 {
                     Id = $"worker-{i / 4}/cpu{i % 4}",
                     Silo = $"worker-{i / 4}",
+                    Node = $"rack-{i / 4}",
+                    Group = "default",
+                    Owner = i % 4 < 2 ? "alice" : "",
                     HardwareClass = "cpu avx2, libtorch 2.10.0",
                     TrialId = i % 4 < 2 ? $"fashion-tau/{56 + (i % 4)}" : "",
                 })
+        );
+        Cluster.Queue.Add(
+            new()
+            {
+                TrialId = "fashion-tau/59",
+                Place = 1,
+                Owner = "alice",
+                WaitedSeconds = 200,
+                Reason = "waiting for 8 devices; fashion-tau/56 comes first, because it was queued earlier",
+            }
         );
         (_board, _channel) = await Serve(Cluster.Address, Sessions);
         Address = _board.Urls.Single();

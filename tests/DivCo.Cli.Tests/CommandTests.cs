@@ -32,6 +32,7 @@ public sealed class CommandTests : IAsyncLifetime
             }
         );
         _cluster.Devices.Add(new() { Id = "silo-0/cpu1" });
+        _cluster.Queue.Add(new() { TrialId = "wide/0", Reason = "waiting for 4 devices" });
         _cluster.Servers.Add(
             new()
             {
@@ -57,6 +58,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(new[] { "stop", "demo" }, "demo stopped: the sweep Stopped")]
     [InlineData(new[] { "resume", "demo/0" }, "demo queued")]
     [InlineData(new[] { "devices" }, "silo-0/cpu1")]
+    [InlineData(new[] { "devices" }, "waiting for 4 devices")]
     [InlineData(new[] { "why", "demo" }, "  training        45:00   75%  trained new steps")]
     [InlineData(new[] { "get", "demo" }, "time: queued 15:00, training 45:00, 1.50 device-hours")]
     [InlineData(new[] { "get", "demo/0" }, "time: unknown")]
@@ -206,6 +208,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(2, "checkpoints", "demo")]
     [InlineData(2, "devices", "--server", "nonsense")]
     [InlineData(2, "devices", "--output", "xml")]
+    [InlineData(2, "list", "--state", "busy")]
     [InlineData(2, "run", "VALID", "--devices", "tpu")]
     [InlineData(2, "run", "VALID", "--devices", "2")]
     [InlineData(2, "run", "VALID", "--devices", "cpu:1")]

@@ -41,6 +41,14 @@ groups:
         annotations:
           summary: "a server can't write to Redis ({{ $value }} in total)"
           runbook: "Trials continue, but no new ones start. Start Redis again with the same data, or free its disk. Never replace it with an empty one."
+      # Redis needs spare memory while it rewrites its append-only file.
+      - alert: DivcoRedisAlmostFull
+        expr: max(divco_redis_memory_used_bytes / divco_redis_memory_limit_bytes) > 0.7
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Redis uses {{ $value | humanizePercentage }} of its memory"
+          runbook: "No trial starts when it's full. Give Redis more memory: raise its maxmemory, or the limit of its pod."
       - alert: DivcoRecordsLost
         expr: max(divco_records_lost) > 0
         labels: {severity: critical}
@@ -65,13 +73,17 @@ groups:
         annotations:
           summary: "the disk of the {{ $labels.divco_folder }} folder is full: {{ $value | humanizePercentage }} is free"
           runbook: "Trials are paused and continue when there is space. Delete sweeps that you no longer need (divco delete), or enlarge the disk."
+      # A disk that fills quickly gets its warning four hours ahead.
       - alert: DivcoDiskAlmostFull
-        expr: folder:divco_disk_free:ratio < 0.05 and folder:divco_disk_free:ratio >= 0.01
+        expr: >
+          (folder:divco_disk_free:ratio < 0.05
+          or folder:divco_disk_free:ratio < 0.25 and predict_linear(folder:divco_disk_free:ratio[1h], 4 * 3600) < 0)
+          and folder:divco_disk_free:ratio >= 0.01
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "only {{ $value | humanizePercentage }} of the {{ $labels.divco_folder }} folder's disk is free"
-          runbook: "Trials pause when it's full. Delete sweeps that you no longer need (divco delete), lower trial.checkpoint.keep_last, or enlarge the disk."
+          runbook: "Trials pause when it's full. Delete sweeps that you no longer need (divco list shows their sizes), lower trial.checkpoint.keep_last, or enlarge the disk."
       - alert: DivcoCheckpointsFail
         expr: sum(divco_trial_blocked) > 0 unless on () folder:divco_disk_free:ratio < 0.01
         for: 2m
@@ -120,7 +132,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} more trials wait for devices than 15 minutes ago, although devices are free"
-          runbook: "Run divco why SWEEP: the trials probably wait for another group, for their owner's limit, or for more devices than are free."
+          runbook: "Run divco devices to see the queue: the trials probably wait for another group, for their owner's limit, or for more devices than are free."
       - alert: DivcoStraggler
         expr: >
           device:divco_compute_seconds:mean5m > on () group_left 1.5 * quantile(0.5, device:divco_compute_seconds:mean5m)
@@ -136,4 +148,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.divco_device_id }} spends {{ $value | humanizePercentage }} of its steps waiting"
-          runbook: "In the dashboard exchange, look at 'Waiting by server': the server that waits least is the slow one. If all wait alike, check the network."
+          runbook: "In the dashboard cluster, look at the table 'Devices in use': the trial's device that waits least is the slow one. If all wait alike, check the network."

@@ -2,6 +2,8 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Commands;
 
@@ -29,8 +31,10 @@ internal static class DeviceCommands
             "no devices",
             devices,
             ("device", device => device.Id),
+            ("node", device => device.Node),
             ("group", device => device.Group),
             ("trial", device => DescribeUse(device)),
+            ("owner", device => device.Owner.Length > 0 ? device.Owner : "-"),
             ("model", device => device.Model),
             ("memory", device => $"{device.MemoryBytes / Gibi:0} GiB"),
             ("driver", device => device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-"),
@@ -59,10 +63,30 @@ internal static class DeviceCommands
             terminal.Out.WriteLine($"{string.Join(", ", build.Select(server => server.Name))}: {name}");
         }
 
+        WriteQueue(answer, terminal);
         return ExitCode.Ok;
     }
 
-    private static string DescribeUse(Protocol.V1.Device device) =>
+    private static void WriteQueue(ListDevicesResponse answer, Terminal terminal)
+    {
+        terminal.Out.WriteLine();
+        terminal.WriteTable(
+            "no trial waits for devices",
+            answer.Queue,
+            ("place", trial => trial.Place > 0 ? $"{trial.Place}" : "-"),
+            ("trial", trial => trial.TrialId),
+            ("owner", trial => trial.Owner.Length > 0 ? trial.Owner : "-"),
+            ("priority", trial => $"{trial.Priority}"),
+            ("waited", trial => Display.Format(TimeSpan.FromSeconds(trial.WaitedSeconds))),
+            ("reason", trial => trial.Reason)
+        );
+        if (answer.MoreQueued > 0)
+        {
+            terminal.Out.WriteLine($"and {CountText.Format(answer.MoreQueued, "more trial")}");
+        }
+    }
+
+    private static string DescribeUse(Device device) =>
         device switch
         {
             { TrialId.Length: > 0 } => device.TrialId,

@@ -119,7 +119,13 @@ internal static class SweepCommands
     {
         using var connection = NearestServer.Connect(arguments, cancel);
         List<string> warnings = [];
-        var sweeps = await connection.ListSweeps(warnings);
+        State[] states = States.FindOfSweep(arguments.GetValue(Arguments.SweepState)) is { } state ? [state] : [];
+        var sweeps = await connection.ListSweeps(
+            warnings,
+            arguments.GetValue(Arguments.Owner),
+            states,
+            withSizes: true
+        );
         warnings.ForEach(warning => terminal.Write(new Message(MessageKind.Warning, warning)));
         if (arguments.GetValue(Arguments.Tag) is { Length: > 0 } tag)
         {
@@ -136,12 +142,13 @@ internal static class SweepCommands
             "no sweeps",
             sweeps,
             ("sweep", sweep => sweep.Id),
-            ("state", sweep => sweep.Status.State.Describe()),
+            ("state", sweep => sweep.Status.GetShownState().Describe()),
             ("submitted", sweep => sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-"),
             ("by", sweep => sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-"),
             ("team", sweep => sweep.Status.HasTeam ? sweep.Status.Team : "-"),
             ("best", sweep => sweep.Status.Best + (sweep.Status.Tied.Count > 0 ? " (tie)" : "")),
-            ("reason", sweep => sweep.Status.Reason)
+            ("disk", sweep => sweep.Status.HasDiskBytes ? CountText.FormatBytes(sweep.Status.DiskBytes) : "-"),
+            ("reason", sweep => sweep.Status.GetShownReason())
         );
     }
 

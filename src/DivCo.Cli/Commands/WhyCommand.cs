@@ -108,7 +108,7 @@ internal static class WhyCommand
 
     private static IEnumerable<string> Explain(Sweep sweep) =>
         [
-            Display.FormatState(sweep),
+            Display.FormatShownState(sweep),
             .. Explain(sweep.Status.TimeSpent),
             .. sweep.Status.Trials.Where(one => one.Waiting.Length > 0).Select(one => $"  {one.Id}: {one.Waiting}"),
             .. sweep

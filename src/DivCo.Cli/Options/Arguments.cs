@@ -192,6 +192,16 @@ internal static class Arguments
         Description = "Show only sweeps with this tag in their metadata",
         HelpName = "tag",
     };
+    public static readonly Option<string?> Owner = new("--owner")
+    {
+        Description = "Show only sweeps that this user has submitted",
+        HelpName = "user",
+    };
+    public static readonly Option<string?> SweepState = new Option<string?>("--state")
+    {
+        Description = $"Show only sweeps in this state: {ListSweepStates()}",
+        HelpName = "state",
+    }.Must(name => States.FindOfSweep(name) is not null, $"must be one of {ListSweepStates()}");
     public static readonly Option<bool> Yes = new("--yes", "-y") { Description = "Delete without confirmation" };
 
     public static readonly Option<string?> ServerPath = new("--server-path")
@@ -320,6 +330,8 @@ internal static class Arguments
         });
         return option;
     }
+
+    private static string ListSweepStates() => string.Join(", ", States.OfSweeps.Select(state => state.Describe()));
 
     private static T Parse<T>(ArgumentResult result, string name, T min, T max)
         where T : struct, INumber<T> => Parse(result.Tokens.Single().Value, result, name, min, max);

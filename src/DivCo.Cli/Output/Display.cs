@@ -17,6 +17,10 @@ internal static class Display
 
     public static string FormatState(Sweep sweep) => FormatState(sweep.Id, sweep.Status.State, sweep.Status.Reason);
 
+    /// <summary>Formats the state of a sweep for a user who asks for it. Right after a change, a short wait would only be noise.</summary>
+    public static string FormatShownState(Sweep sweep) =>
+        FormatState(sweep.Id, sweep.Status.GetShownState(), sweep.Status.GetShownReason());
+
     public static string Format(Value value) =>
         value.KindCase switch
         {

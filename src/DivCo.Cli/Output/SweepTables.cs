@@ -60,7 +60,7 @@ internal static class SweepTables
             .ToList();
         var hidden = sweep.Status.Trials.Count - shown.Count;
         return new Rows([
-            new Text($"{sweep.Id} {sweep.Status.State.Describe()}  {sweep.Status.Reason}"),
+            new Text($"{sweep.Id} {sweep.Status.GetShownState().Describe()}  {sweep.Status.Reason}"),
             new Text(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
             FittingTable.Create(columns, [.. sweep.Status.Trials.Where(shown.Contains)], width),
             .. hidden > 0 ? (IRenderable[])[new Text($"and {CountText.Format(hidden, "more trial")}")] : [],
@@ -169,7 +169,7 @@ internal static class SweepTables
             terminal.Out.WriteLine($"checkpoints and pictures of the other trials: {Display.Program} get {sweep.Id}");
         }
 
-        terminal.Out.WriteLine(Display.FormatState(sweep));
+        terminal.Out.WriteLine(Display.FormatShownState(sweep));
 
         IEnumerable<string> PlacesOf(Trial trial) =>
             FormatPaths(trial, withFiles: isHere && (!onlyBest || trial.Id == sweep.Status.Best));

@@ -21,8 +21,14 @@ internal sealed record Assignment(DeviceRequest Request)
     /// <summary>The reason why the trial must save a checkpoint and give back all its devices. Null if it needn't.</summary>
     public string? PauseReason { get; init; }
 
+    /// <summary>True if the pause is for another trial or for a limit. False if the trial moves to other devices.</summary>
+    public bool IsPreempted { get; init; }
+
     /// <summary>Null if the trial has its fewest workers.</summary>
     public DeviceWait? Wait { get; init; }
+
+    /// <summary>True if the trial can't train until it gets devices. A trial that only waits to grow doesn't count.</summary>
+    public bool IsWaiting => Wait is not null && Held.Count < Request.Min;
 
     /// <summary>Null if the trial has no devices.</summary>
     public string? Group => Held.Concat(Added.Select(worker => worker[0])).FirstOrDefault()?.Group;

@@ -12,6 +12,9 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
 
     private static readonly TimeSpan _shortestTurn = TimeSpan.FromMinutes(10);
 
+    /// <inheritdoc cref="Assignment.IsPreempted"/>
+    private bool _isPreempted;
+
     public DeviceRequest Request => request;
 
     public DeviceFit Fit => field ??= map.GetFit(lease is null ? request : request.On(lease));
@@ -108,7 +111,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         {
             if (slot is { Holder: { } holder, IsNeeded: true })
             {
-                holder.Pause($"{request.TrialId} {ExplainPlaceBefore(holder)}");
+                holder.Preempt($"{request.TrialId} {ExplainPlaceBefore(holder)}");
             }
 
             if (slot.Holder is not null && Seats.Count < request.Min)
@@ -141,7 +144,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         Wait = DeviceWait.ForQuota(request, quota);
         if (HasLease)
         {
-            Pause(quota.DescribeLimit());
+            Preempt(quota.DescribeLimit());
         }
     }
 
@@ -170,6 +173,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
             Place = Place,
             Wait = Wait,
             PauseReason = PauseReason,
+            IsPreempted = _isPreempted,
         };
         if (Held.Count == 0 && Seats.Count == 0)
         {
@@ -188,6 +192,12 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
 
     /// <summary>Returns the slots that no other trial may use while this one has a seat.</summary>
     public IEnumerable<Slot> ListBlocked(Seat seat) => request.MustRunAlone ? seat.Server.Slots : seat.Slots;
+
+    private void Preempt(string reason)
+    {
+        _isPreempted |= PauseReason is null;
+        Pause(reason);
+    }
 
     private void Occupy(Seat seat)
     {

@@ -17,6 +17,9 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>The group of the device's server.</summary>
     public string Group { get; init; } = ServerSettings.DefaultGroup;
 
+    /// <summary>The machine of the device's server.</summary>
+    public string Node { get; init; } = "";
+
     /// <summary>Model of the GPU or of the processor.</summary>
     public string Model { get; init; } = "";
 

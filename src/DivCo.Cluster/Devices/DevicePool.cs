@@ -14,6 +14,7 @@ internal sealed class DevicePool
     private readonly TimeProvider _time;
     private readonly Dictionary<string, Entry> _trials = [];
     private readonly Dictionary<string, (Quota[] Quotas, long LastSeen)> _quotasByServer = [];
+    private List<Assignment> _published = [];
     private DateTimeOffset _lastArrival;
     private bool _hasUnstoredChanges;
 
@@ -126,6 +127,10 @@ internal sealed class DevicePool
     /// <summary>Returns the time since a trial last began to wait in this pool.</summary>
     public TimeSpan MeasureWait(string trialId) => _time.GetElapsedTime(_trials[trialId].WaitsSince);
 
+    /// <summary>Returns the waiting trials of the last published turn, without those that have left since.</summary>
+    public WaitingList ListQueue(int most) =>
+        WaitingList.Create(_published.Where(trial => _trials.ContainsKey(trial.Request.TrialId)), MeasureWait, most);
+
     /// <summary>Decides a turn. Trials only learn of it from <see cref="Publish"/>, after its leases are stored.</summary>
     public PoolTurn Plan(IReadOnlyCollection<Device> devices)
     {
@@ -148,6 +153,7 @@ internal sealed class DevicePool
     {
         State = turn.State.Copy();
         _hasUnstoredChanges = false;
+        _published = turn.Assignments;
         List<string> affected = [];
         foreach (var assignment in turn.Assignments)
         {

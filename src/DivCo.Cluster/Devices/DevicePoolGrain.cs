@@ -22,7 +22,7 @@ internal sealed class DevicePoolGrain(
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
 
     private readonly AnnouncedDevices _announced = new(time);
-    private readonly PoolGauges _gauges = new(options.Settings.GroupSizes);
+    private readonly PoolGauges _gauges = new(ClusterTelemetry.Live, options.Settings.GroupSizes);
 
     private DevicePool _pool = null!;
     private IGrainTimer _timer = null!;
@@ -41,7 +41,7 @@ internal sealed class DevicePoolGrain(
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        _gauges.Set(new DevicePoolState(), [], []); // from now on, another silo reports the numbers
+        _gauges.Clear();
         return Task.CompletedTask;
     }
 
@@ -103,6 +103,8 @@ internal sealed class DevicePoolGrain(
 
     public Task<IReadOnlyList<DeviceUse>> List() => Task.FromResult(DeviceUse.List(_pool.State, ListDevices()));
 
+    public Task<WaitingList> ListQueue(int most) => Task.FromResult(_pool.ListQueue(most));
+
     public Task<IReadOnlyList<ServerUse>> Servers() =>
         Task.FromResult(ServerUse.List(_pool.State, ListDevices(), silos.Builds));
 
@@ -136,7 +138,7 @@ internal sealed class DevicePoolGrain(
             _pool.Publish(turn).ForEach(trial => GrainFactory.GetGrain<ILeaseHolder>(trial).Notify().Ignore());
         }
 
-        _gauges.Set(_pool.State, devices, turn.Assignments);
+        _gauges.Set(_pool.State, devices, turn.Assignments, _pool.ListQueue(PoolGauges.NamedWaiting).First);
     }
 
     private void CheckRenewals()

@@ -38,6 +38,9 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <summary>Returns all devices, including those that are quarantined.</summary>
     Task<IReadOnlyList<DeviceUse>> List();
 
+    /// <summary>Returns at most so many of the trials that wait for devices.</summary>
+    Task<WaitingList> ListQueue(int most);
+
     /// <summary>Returns the silos with their builds and devices.</summary>
     Task<IReadOnlyList<ServerUse>> Servers();
 
@@ -45,20 +48,18 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     Task<string> Version();
 }
 
-/// <summary>A device and the trial that leases it. The trial is null if the device is free.</summary>
+/// <summary>A device, the trial that leases it, and that trial's owner. Both are null if the device is free.</summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record DeviceUse(Device Device, string? TrialId)
+public sealed record DeviceUse(Device Device, string? TrialId, string? Owner)
 {
     internal static IReadOnlyList<DeviceUse> List(DevicePoolState state, IEnumerable<Device> devices)
     {
-        var users = state
-            .Leases.Values.SelectMany(lease => lease.ListHeld().Select(id => (id, lease.TrialId)))
-            .ToDictionary();
+        var leases = state.Leases.Values.SelectMany(lease => lease.ListHeld().Select(id => (id, lease))).ToDictionary();
         return
         [
-            .. devices
-                .OrderBy(device => device.Id, StringComparer.Ordinal)
-                .Select(device => new DeviceUse(device, users.GetValueOrDefault(device.Id))),
+            .. from device in devices.OrderBy(device => device.Id, StringComparer.Ordinal)
+            let lease = leases.GetValueOrDefault(device.Id)
+            select new DeviceUse(device, lease?.TrialId, lease?.Request.Owner),
         ];
     }
 }

@@ -21,6 +21,9 @@ public sealed record PoolAnswer(Lease? Lease, DeviceWait? Wait = null)
     /// <inheritdoc cref="Assignment.PauseReason"/>
     public string? PauseReason { get; init; }
 
+    /// <inheritdoc cref="Assignment.IsPreempted"/>
+    public bool IsPreempted { get; init; }
+
     internal static PoolAnswer Create(Assignment assignment, Lease? lease)
     {
         if (lease is null)
@@ -36,6 +39,7 @@ public sealed record PoolAnswer(Lease? Lease, DeviceWait? Wait = null)
             Surplus = assignment.Surplus,
             SurplusTaker = assignment.SurplusTaker,
             PauseReason = assignment.PauseReason,
+            IsPreempted = assignment.IsPreempted,
         };
     }
 

@@ -56,6 +56,15 @@ internal sealed class ServerSettings
 
     [
         Description(
+            "Machine of this server in lists and metrics, for a container with another host name (default: the host name)"
+        ),
+        RegularExpression("[A-Za-z0-9._-]{1,253}", ErrorMessage = "must be a host name")
+    ]
+    [Browsable(false)]
+    public string? Node { get; init; }
+
+    [
+        Description(
             "Most devices that an autoscaler can give each group, such as a100=16,l4=8; for the servers that coordinate (default: the present devices)"
         ),
         RegularExpression(

@@ -175,9 +175,15 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private async Task<ListSweepsResponse> List(ListSweepsRequest request)
     {
         var sweeps = await Task.WhenAll(Ids(folder).Order(StringComparer.Ordinal).Select(ShowOrExplain));
+        var listed = sweeps.Select(one => one.Sweep).OfType<Sweep>().Where(request.Matches).ToList();
+        if (request.WithSizes)
+        {
+            await FolderSizes.Shared.AddTo(listed, _layout);
+        }
+
         return new()
         {
-            Sweeps = { sweeps.Select(one => one.Sweep).OfType<Sweep>().Where(request.Matches) },
+            Sweeps = { listed },
             Warnings = { _layout.DescribeMisnamedSweeps(), sweeps.Select(one => one.Warning).OfType<string>() },
         };
     }

@@ -11,13 +11,15 @@ internal sealed class ServerMetrics(
     ServerOptions options,
     CertificatesInUse certificates,
     TimeProvider time,
-    RedisHealth? redis = null
+    RedisHealth? redis = null,
+    RedisConnection? redisConnection = null
 ) : BackgroundService
 {
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(10);
 
     private readonly Meter _meter = new(ClusterTelemetry.Name);
     private volatile IReadOnlyList<DiskSpace> _disks = [];
+    private volatile RedisMemory? _redisMemory;
 
     public override void Dispose()
     {
@@ -25,9 +27,6 @@ internal sealed class ServerMetrics(
         base.Dispose();
     }
 
-    /// <summary>
-    /// Reads the free disk space in the background. Otherwise, a network file system that hangs would block the collection of all metrics.
-    /// </summary>
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         CreateGauges();
@@ -37,11 +36,32 @@ internal sealed class ServerMetrics(
             ClusterTelemetry.InitializeCounters();
         }
 
+        // Each has its own loop. Otherwise, a network file system that hangs would block the others, or the collection of all metrics.
+        await Task.WhenAll(
+            Repeat(RenewLiveGauges, stoppingToken),
+            Repeat(ReadRedis, stoppingToken),
+            Repeat(ReadDisks, stoppingToken)
+        );
+    }
+
+    private static Task RenewLiveGauges()
+    {
+        ClusterTelemetry.Live.Renew();
+        return Task.CompletedTask;
+    }
+
+    private async Task ReadRedis() =>
+        _redisMemory = redisConnection is null ? null : await RedisMemory.Read(redisConnection);
+
+    private async Task ReadDisks() => _disks = await Task.Run(() => DiskSpace.Read(options.Results, options.Records));
+
+    private async Task Repeat(Func<Task> work, CancellationToken stopping)
+    {
         using var timer = new PeriodicTimer(_period, time);
         do
         {
-            _disks = DiskSpace.Read(options.Results, options.Records);
-        } while (await timer.WaitForNextTickAsync(stoppingToken));
+            await work().WaitAsync(stopping);
+        } while (await timer.WaitForNextTickAsync(stopping));
     }
 
     private void CreateGauges()
@@ -84,8 +104,23 @@ internal sealed class ServerMetrics(
                 null,
                 "1 if this server can write to its Redis, 0 if not"
             );
+            _meter.CreateObservableGauge(
+                "divco.redis.memory.used",
+                () => MeasureRedis(memory => memory.UsedBytes),
+                "By",
+                "Memory that Redis uses"
+            );
+            _meter.CreateObservableGauge(
+                "divco.redis.memory.limit",
+                () => MeasureRedis(memory => memory.LimitBytes),
+                "By",
+                "The setting maxmemory of Redis, or else the memory of its machine"
+            );
         }
     }
+
+    private IEnumerable<Measurement<long>> MeasureRedis(Func<RedisMemory, long> value) =>
+        _redisMemory is { } memory ? [new(value(memory))] : [];
 
     private IEnumerable<Measurement<long>> Certificates(Func<CertificateExpiry, long> value) =>
         certificates

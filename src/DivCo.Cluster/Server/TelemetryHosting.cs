@@ -42,9 +42,16 @@ internal static class TelemetryHosting
             .WithMetrics(metrics =>
             {
                 metrics
-                    .AddMeter(TrainingTelemetry.Name, ExchangeTelemetry.Name, ClusterTelemetry.Name)
+                    .AddMeter(
+                        TrainingTelemetry.Name,
+                        ExchangeTelemetry.Name,
+                        ClusterTelemetry.Name,
+                        ClusterTelemetry.LiveName
+                    )
                     .AddMeter("System.Runtime", "Microsoft.AspNetCore.Hosting", "Microsoft.Orleans")
-                    .AddView(OrleansMetrics.View);
+                    .AddView(OrleansMetrics.View)
+                    .AddView(ViewLiveGauge)
+                    .AddView("dotnet.exceptions", MetricStreamConfiguration.Drop); // a series for each type, also of handled ones
                 if (options.Settings.Metrics)
                 {
                     metrics.AddPrometheusExporter(prometheus => prometheus.ScrapeResponseCacheDurationMilliseconds = 0);
@@ -59,7 +66,7 @@ internal static class TelemetryHosting
                         .AddSource(TrainingTelemetry.Name, ExchangeTelemetry.Name, ClusterTelemetry.Name)
                         .AddAspNetCoreInstrumentation(web => web.Filter = call => ShouldTrace(call, options))
                 )
-                .WithLogging()
+                .WithLogging(configureBuilder: null, logs => logs.IncludeFormattedMessage = true)
                 .UseOtlpExporter();
         }
     }
@@ -71,6 +78,9 @@ internal static class TelemetryHosting
             admin.MapPrometheusScrapingEndpoint();
         }
     }
+
+    private static MetricStreamConfiguration? ViewLiveGauge(Instrument instrument) =>
+        instrument.Meter.Name == ClusterTelemetry.LiveName ? new() { CardinalityLimit = LiveGauges.MaxSeries } : null;
 
     /// <summary>
     /// Returns whether a call gets a span. API calls get a span if they change something, or if the client traces them. Polling creates no spans.

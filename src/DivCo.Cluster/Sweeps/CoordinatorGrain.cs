@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
@@ -669,10 +670,8 @@ internal sealed class CoordinatorGrain(
         }
 
         var before = State;
-        using var span = Traces
-            .Begin($"sweep {ClusterTelemetry.ToSnakeCase(next.Phase)}", next.Trace)
-            ?.SetTag("divco.sweep.id", Id)
-            .SetTag("divco.reason", next.Reason);
+        var hasNewPhase = next.Spec is not null && (before.Spec is null || before.Phase != next.Phase);
+        using var span = hasNewPhase || next.Trace != before.Trace ? BeginSpan(next) : null;
         try
         {
             await _record.Write(next.Trace == before.Trace || span is null ? next : next with { Trace = span.Id });
@@ -686,14 +685,27 @@ internal sealed class CoordinatorGrain(
         }
 
         CountState();
-        if (next.Spec is not null && (before.Spec is null || before.Phase != next.Phase))
+        if (hasNewPhase)
         {
-            log.LogInformation("{Sweep}: {Phase}, {Reason}", Id, ClusterTelemetry.ToSnakeCase(next.Phase), next.Reason);
+            var level = next.Phase == SweepPhase.Failed ? LogLevel.Error : LogLevel.Information;
+            log.Log(level, "{Sweep}: {Phase}, {Reason}", Id, ClusterTelemetry.ToSnakeCase(next.Phase), next.Reason);
         }
     }
 
+    private Activity? BeginSpan(CoordinatorState state) =>
+        Traces
+            .Begin($"sweep {ClusterTelemetry.ToSnakeCase(state.Phase)}", state.Trace)
+            ?.SetTag("divco.sweep.id", Id)
+            .SetTag("divco.owner", state.SubmittedBy)
+            .SetTag(ClusterTelemetry.Reason, state.Reason)
+            .SetStatus(
+                state.Phase == SweepPhase.Failed ? ActivityStatusCode.Error : ActivityStatusCode.Unset,
+                state.Reason
+            );
+
     private void CountState() =>
         _count.SetState(
-            State.Spec is null || State.Phase.HasEnded() ? null : ClusterTelemetry.ToSnakeCase(State.Phase)
+            State.Spec is null || State.Phase.HasEnded() ? null : ClusterTelemetry.ToSnakeCase(State.Phase),
+            State.SubmittedBy
         );
 }

@@ -166,6 +166,8 @@ internal static class SweepPlan
             },
             Owner = state.SubmittedBy,
             Team = state.Team,
+            Parameters = DescribeParameters(trial),
+            Goals = [.. SweepGoal.MetricsOf(state.Spec).Select(metric => metric.Name)],
             Times = trial.Report.Times,
         };
     }
@@ -425,6 +427,15 @@ internal static class SweepPlan
         return isExhausted
             ? ": the searched values have no more combinations; to train the same settings again, add seed to the searched parameters"
             : "";
+    }
+
+    private static string DescribeParameters(TrialRecord trial)
+    {
+        var settings =
+            from setting in trial.Parameters.Fields.OrderBy(setting => setting.Key, StringComparer.Ordinal)
+            let value = setting.Value
+            select $"{setting.Key}={(value.HasNumberValue ? $"{value.NumberValue:g4}" : ArgumentValue.Show(value))}";
+        return LiveGauge.Shorten(string.Join(' ', settings));
     }
 
     private static string DescribeProgress(CoordinatorState state, int total)

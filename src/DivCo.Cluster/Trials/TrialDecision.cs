@@ -32,6 +32,9 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// <inheritdoc cref="Assignment.PauseReason"/>
     public string? PauseReason { get; init; }
 
+    /// <inheritdoc cref="Assignment.IsPreempted"/>
+    public bool IsPreempted { get; init; }
+
     /// <inheritdoc cref="Assignment.Surplus"/>
     public IReadOnlyList<string> Surplus { get; init; } = [];
 
@@ -45,6 +48,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
             HasNoFitServers = answer.Wait?.Cause == WaitCause.UnfitServers,
             ArrivedAt = answer.ArrivedAt,
             PauseReason = answer.PauseReason,
+            IsPreempted = answer.IsPreempted,
             Surplus = answer.Surplus,
             SurplusTaker = answer.SurplusTaker,
         };

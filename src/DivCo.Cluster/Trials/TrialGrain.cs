@@ -32,10 +32,9 @@ internal sealed class TrialGrain(
     private static readonly TimeSpan _period = TimeSpan.FromMilliseconds(500),
         _singleDevicePeriod = TimeSpan.FromSeconds(1);
 
-    private readonly TrialMeter _meter = new(time);
-    private readonly ProgressClock _waitLog = new(time, startsDue: true);
-
     private TrialId _id;
+    private TrialMeter _meter = null!;
+    private TrialTrace _trace = null!;
     private TrialMetrics _metrics = null!;
     private TrialEnvironment _environment = null!;
     private IGrainTimer? _timer;
@@ -51,6 +50,8 @@ internal sealed class TrialGrain(
     public override async Task OnActivateAsync(CancellationToken cancellationToken)
     {
         _id = TrialId.Parse(this.GetPrimaryKeyString());
+        _meter = new TrialMeter(_id, time);
+        _trace = new TrialTrace(_id, time, log);
         await Open(State.Order?.Identity);
         log.LogInformation("{Trial} is led by this server", _id);
         if (State.Order is not null && !State.Phase.HasEnded())
@@ -106,7 +107,13 @@ internal sealed class TrialGrain(
         }
 
         var firstStep = State.Order is { } order ? StartFields.GetFirstStep(order.Trial) : 0;
-        return await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
+        var obstacle = await Obstacle.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
+        if (losses is [.., var last])
+        {
+            _meter.RecordReport(State, _metrics, last.Metrics);
+        }
+
+        return obstacle;
     }
 
     public async Task<Obstacle?> ReportSkips(uint epoch, TrialSkip[] skips) =>
@@ -187,7 +194,7 @@ internal sealed class TrialGrain(
         _lastDecision = null;
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes(_metrics.ReportedAt);
-        _meter.Record(null, State);
+        _meter.Record(null, State, _metrics);
     }
 
     /// <summary>
@@ -339,7 +346,7 @@ internal sealed class TrialGrain(
         await Save(before, next);
         _writeObstacle = null;
         _metrics.BumpRevision();
-        _meter.Record(before, next);
+        _meter.Record(before, next, _metrics);
     }
 
     /// <summary>Starts the times with the first instructions.</summary>
@@ -356,17 +363,12 @@ internal sealed class TrialGrain(
 
     private async Task Save(TrialState before, TrialState next)
     {
-        using var span = Traces
-            .Begin($"trial {next.StateName}", next.Trace)
-            ?.SetTag("divco.trial.id", _id.ToString())
-            .SetTag("divco.epoch", next.Quorum.Epoch)
-            .SetTag("divco.reason", next.Reason);
+        var transition = TrialTransitions.Find(before, next);
+        using var span = transition is null ? null : _trace.Begin(transition.Value, before, next);
+        var beginsRun = transition == TrialTransition.Requested && span is not null;
         try
         {
-            await record.Write(
-                next.Trace == before.Trace || span is null ? next : next with { Trace = span.Id },
-                DeactivateOnIdle
-            );
+            await record.Write(beginsRun ? next with { Trace = span!.Id } : next, DeactivateOnIdle);
         }
         catch (Exception e) when (Obstacle.FromException(e) is { } obstacle)
         {
@@ -374,20 +376,9 @@ internal sealed class TrialGrain(
             throw;
         }
 
-        LogChange(before, next);
-    }
-
-    private void LogChange(TrialState before, TrialState next)
-    {
-        if (before.Phase != next.Phase || before.Reason != next.Reason)
+        if (transition is not null)
         {
-            log.LogInformation(
-                "{Trial} start {Epoch}: {Phase}, {Reason}",
-                _id,
-                next.Quorum.Epoch,
-                next.StateName,
-                next.Reason + _environment.CheckpointWarning
-            );
+            _trace.Record(transition.Value, before, next, span, _environment.CheckpointWarning);
         }
     }
 
@@ -421,9 +412,9 @@ internal sealed class TrialGrain(
         _lastDecision = last;
         _writeObstacle = writeObstacle;
         _meter.RecordObstacle(State.Phase.HasEnded() ? null : TrialStatus.FindObstacle(last, writeObstacle));
-        if (last is { IsWaiting: true } && _waitLog.TryTake(last.Reason))
+        if (last is { IsWaiting: true })
         {
-            log.LogInformation("{Trial}: {Reason}", _id, last.Reason);
+            _trace.RecordWait(State, last.Reason);
         }
 
         if (CurrentStatus != before)

@@ -196,7 +196,7 @@ internal static class TrialLifecycle
         var pause = isEnding ? null : state.PauseReason ?? view.PauseReason;
         if (pause != state.PauseReason)
         {
-            return new(state with { PauseReason = pause, PausedAt = view.Now }, "");
+            return new(state with { PauseReason = pause, PausedAt = view.Now, IsPreempted = view.IsPreempted }, "");
         }
 
         // The pool may not know yet that the trial is losing the devices that it should keep.

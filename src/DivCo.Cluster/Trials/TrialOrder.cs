@@ -47,6 +47,12 @@ public sealed record TrialOrder(
     /// <summary>Team of the user who submitted the sweep. Null if the user's token has none.</summary>
     public string? Team { get; init; }
 
+    /// <summary>The trial's values of the searched settings, as a short text for dashboards.</summary>
+    public string Parameters { get; init; } = "";
+
+    /// <summary>Names of the metrics that the sweep optimizes.</summary>
+    public IReadOnlyList<string> Goals { get; init; } = [];
+
     /// <summary>
     /// How the trial had spent its time until its last report. The sweep sends
     /// this in case the trial's record was lost. Null if the sweep doesn't know.

@@ -13,6 +13,9 @@ public sealed record TrialState
 
     public TrialPhase Phase { get; init; } = TrialPhase.Queued;
 
+    /// <summary>When the trial entered its phase. Null until the record is first written.</summary>
+    public DateTimeOffset? PhaseSince { get; init; }
+
     /// <summary>Why the trial is in this phase, as shown to users.</summary>
     public string Reason { get; init; } = "";
 
@@ -56,6 +59,9 @@ public sealed record TrialState
 
     /// <inheritdoc cref="DeviceRequest.PauseReason"/>
     public string? PauseReason { get; init; }
+
+    /// <summary>True if the last pause was for another trial or for a limit. False if it was a move.</summary>
+    public bool IsPreempted { get; init; }
 
     public ServerCrashes Crashes { get; init; } = new();
 

@@ -113,7 +113,6 @@ internal sealed class CheckpointRecorder : IDisposable
             );
             TrainingTelemetry.CheckpointWrites.Record(Stopwatch.GetElapsedTime(start).TotalSeconds, _device);
             TrainingTelemetry.CheckpointSizes.Record(written.Manifest.Files.Values.Sum(file => file.Bytes), _device);
-            TrainingTelemetry.CheckpointTime.Record(written.Manifest.WrittenAt.ToUnixTimeMilliseconds() / 1e3, _device);
             return written;
         }
         finally

@@ -1,7 +1,7 @@
 namespace DivCo.Training.Loop;
 
 /// <summary>The part of a run that reports its losses. Every rank keeps the reports, and rank 0 delivers them.</summary>
-internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics, StepTelemetry telemetry)
+internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics)
 {
     public void Write(DueWork due, Divergence? divergence)
     {
@@ -19,7 +19,6 @@ internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics, StepT
         if (run.IsFirstRank)
         {
             run.Report(report);
-            telemetry.Report(report);
         }
     }
 }

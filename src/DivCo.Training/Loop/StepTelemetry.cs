@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Diagnostics.Metrics;
-using DivCo.Protocol;
 
 namespace DivCo.Training.Loop;
 
@@ -22,10 +20,8 @@ internal sealed class StepTelemetry : IDisposable
     private readonly Func<TimeSpan> _hiddenExchange;
     private readonly Func<TimeSpan> _checkpointWait;
     private readonly KeyValuePair<string, object?> _device;
-    private readonly KeyValuePair<string, object?> _role;
     private readonly int _first;
     private long _began;
-    private long _skips;
     private StepTimes _before;
     private Activity? _span;
 
@@ -41,25 +37,20 @@ internal sealed class StepTelemetry : IDisposable
         _hiddenExchange = hiddenExchange;
         _checkpointWait = checkpointWait;
         _first = run.Replica.Step;
-        _skips = run.Replica.ReadHistory().Skips.Total;
         var communicator = run.Communicator;
         _device = new(TrainingTelemetry.Device, communicator.Quorum.Members[communicator.Rank]);
-        _role = new("divco.role", communicator.Rank == 0 ? "lead" : "member");
-        TrainingTelemetry.Running.Add(+1, _device, _role);
-        if (communicator.Rank == 0)
-        {
-            TrainingTelemetry.CheckpointTime.Record(
-                TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() / 1e3,
-                _device
-            );
-        }
     }
 
     public void BeginStep(int step)
     {
         if ((step == _first || step % TracedSteps == 0) && Activity.Current is { Recorded: true })
         {
-            _span = TrainingTelemetry.Source.StartActivity("step")?.SetTag("divco.step", step);
+            // The parent only arrives when the training ends, so the span must name its trial itself.
+            _span = TrainingTelemetry
+                .Source.StartActivity("step")
+                ?.SetTag("divco.step", step)
+                .SetTag("divco.trial.id", _run.Communicator.Quorum.TrialId)
+                .SetTag(_device.Key, _device.Value);
             _run.Communicator.IsTraced = _span is not null;
         }
 
@@ -101,42 +92,10 @@ internal sealed class StepTelemetry : IDisposable
         }
     }
 
-    /// <summary>Records the losses, gradient norms, learning rates and skips that rank 0 reports.</summary>
-    public void Report(StepReport report)
-    {
-        Record(TrainingTelemetry.GradientNorm, MetricNames.MaxPrefix + MetricNames.NormPrefix);
-        Record(TrainingTelemetry.LearningRate, MetricNames.RatePrefix);
-        foreach (var (name, value) in report.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)))
-        {
-            TrainingTelemetry.Loss.Record(value, _device, new KeyValuePair<string, object?>("divco.loss", name));
-        }
-
-        // Adding 0 creates the series, so that the first skip shows as an increase.
-        var skips = (long)report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
-        TrainingTelemetry.Skips.Add(Math.Max(0, skips - _skips), _device);
-        _skips = skips;
-
-        void Record(Gauge<double> gauge, string prefix)
-        {
-            foreach (var (name, value) in report.Metrics)
-            {
-                if (name.StartsWith(prefix, StringComparison.Ordinal))
-                {
-                    gauge.Record(
-                        value,
-                        _device,
-                        new KeyValuePair<string, object?>("divco.network", name[prefix.Length..])
-                    );
-                }
-            }
-        }
-    }
-
     public void Dispose()
     {
         // The span is open only if the step was interrupted: a peer was lost, or the run was cancelled.
         _span?.SetStatus(ActivityStatusCode.Error, "the step was interrupted").Dispose();
-        TrainingTelemetry.Running.Add(-1, _device, _role);
     }
 
     private StepTimes Now

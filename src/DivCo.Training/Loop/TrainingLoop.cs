@@ -106,7 +106,7 @@ public static class TrainingLoop
             () => checkpoints.Waited
         );
         var steps = new RunSteps(run, runner, metrics, new RecoveryClock(run, exchange), abort);
-        var reports = new RunReports(run, metrics, telemetry);
+        var reports = new RunReports(run, metrics);
         var checks = new RunChecks(run, checkpoints, exchange, abort);
         var start = new StartMeasurement(run, results, checkpoints.Samples, exchange, abort);
 

@@ -5,7 +5,7 @@ namespace DivCo.Training.Loop;
 
 /// <summary>
 /// The metrics of training, with the device as attribute. That keeps the number of series small, since each device trains one trial at a time.
-/// Recording allocates nothing and doesn't affect the weights.
+/// The device pool reports which trial that is. Recording allocates nothing and doesn't affect the weights.
 /// </summary>
 public static class TrainingTelemetry
 {
@@ -62,36 +62,6 @@ public static class TrainingTelemetry
         "Samples that all ranks have trained on, counted by rank 0"
     );
 
-    internal static readonly Gauge<double> Loss = _meter.CreateGauge<double>(
-        "divco.training.loss",
-        "1",
-        "The latest losses reported by rank 0"
-    );
-
-    internal static readonly Gauge<double> GradientNorm = _meter.CreateGauge<double>(
-        "divco.training.gradient.norm",
-        "1",
-        "The largest gradient norm of each network between the last two reports of rank 0, before clipping"
-    );
-
-    internal static readonly Gauge<double> LearningRate = _meter.CreateGauge<double>(
-        "divco.training.learning_rate",
-        "1",
-        "The latest learning rate of each network, reported by rank 0"
-    );
-
-    internal static readonly Counter<long> Skips = _meter.CreateCounter<long>(
-        "divco.training.skips",
-        "{update}",
-        "Updates that were skipped because of a NaN or an infinity, counted by rank 0"
-    );
-
-    internal static readonly UpDownCounter<long> Running = _meter.CreateUpDownCounter<long>(
-        "divco.training.running",
-        "{run}",
-        "Trials in training on the device, as rank 0 (lead) or another rank (member)"
-    );
-
     internal static readonly Histogram<double> CheckpointWaits = _meter.CreateHistogram(
         "divco.checkpoint.wait",
         "s",
@@ -114,11 +84,5 @@ public static class TrainingTelemetry
         "Total size of a checkpoint's files",
         null,
         _sizes
-    );
-
-    internal static readonly Gauge<double> CheckpointTime = _meter.CreateGauge<double>(
-        "divco.checkpoint.time",
-        "s",
-        "Unix time at which rank 0 on this device last saved a checkpoint, or started to train"
     );
 }

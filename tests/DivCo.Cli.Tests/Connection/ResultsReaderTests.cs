@@ -131,7 +131,9 @@ public sealed class ResultsReaderTests : IDisposable
     public async Task Sweeps_trials_checkpoints_and_histories_are_read_from_the_folder()
     {
         var list = await Call("list");
-        Assert.Matches("photos-1 +interrupted", list.Out);
+        Assert.Matches("photos-1 +interrupted .* 1 MB", list.Out);
+        Assert.Contains("photos-1", (await Call("list", "--state", "interrupted")).Out, StringComparison.Ordinal);
+        Assert.DoesNotContain("photos-1", (await Call("list", "--state", "running")).Out, StringComparison.Ordinal);
         Assert.DoesNotContain("photos-1", (await Call("list", "--tag", "dogs")).Out, StringComparison.Ordinal);
         Assert.Contains("photos-1", (await Call("list", "--tag", "cats")).Out, StringComparison.Ordinal);
 

@@ -33,17 +33,19 @@ public sealed class PoolGaugesTests
 
         Device[] devices = [Of("cpu0"), Of("cpu1")];
         var state = new DevicePoolState { Leases = { ["t/0"] = new Lease("t/0", 1, [devices[0]]) } };
-        var gauges = new PoolGauges();
+        using var live = new LiveGauges("unused", TimeProvider.System);
+        var gauges = new PoolGauges(live);
         gauges.Set(
             state,
             devices,
-            Scheduler.Assign(devices, [new("t/0", 1), new("t/1", 2)], state.Leases, [], default)
+            Scheduler.Assign(devices, [new("t/0", 1), new("t/1", 2)], state.Leases, [], default),
+            firstWaiting: []
         );
         Assert.Equal(
             ["divco.device.count 2", "divco.device.wanted 3", "divco.queue.length 1"],
             sums.Select(sum => $"{sum.Key} {sum.Value}").Order()
         );
-        gauges.Set(new DevicePoolState(), [], []);
+        gauges.Clear();
         Assert.All(sums.Values, sum => Assert.Equal(0, sum));
     }
 

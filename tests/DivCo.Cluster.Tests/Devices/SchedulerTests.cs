@@ -18,9 +18,30 @@ public sealed class SchedulerTests
         _pool.Submit("ops", priority: 1);
         _pool.Wait(1);
         Assert.Mentions(Assert.Single(_pool.Pauses), "bob/3", "ops/0", "priority");
+        Assert.Equal(["bob/3"], _pool.Preempted);
         Assert.Equal([2, 3, 4, 5, 6, 1], _pool.Assignments.Select(trial => trial.Place));
         _pool.End("ops/0");
         Assert.Equal("bob/0 bob/1 bob/2 bob/3", _pool.Running);
+    }
+
+    [Fact]
+    public void The_queue_lists_waiting_trials_in_the_order_in_which_they_start()
+    {
+        _pool.Submit("huge", workers: 9);
+        _pool.Submit("bob", trials: 6);
+        _pool.Wait(3);
+        _pool.Submit("ann");
+        var queue = _pool.ListQueue(most: 9).First;
+        Assert.Equal(["ann/0", "bob/4", "bob/5", "huge/0"], queue.Select(trial => trial.Request.TrialId));
+        Assert.Equal([1, 2, 3, 0], queue.Select(trial => trial.Place));
+        Assert.Equal([0, 3, 3, 3], queue.Select(trial => trial.Waited.TotalSeconds));
+        Assert.All(queue, trial => Assert.Equal(_pool.Explain(trial.Request.TrialId), trial.Reason));
+        Assert.Equal((1, 4), (_pool.ListQueue(most: 1).First.Count, _pool.ListQueue(most: 1).Length));
+        foreach (var (index, next) in queue.Take(3).Index())
+        {
+            _pool.End($"bob/{index}");
+            Assert.Contains(next.Request.TrialId, _pool.State.Leases.Keys);
+        }
     }
 
     [Fact]
@@ -121,6 +142,7 @@ public sealed class SchedulerTests
         Assert.Equal("ab", _pool.Locate("ann/0"));
         _pool.Wait(Payoff);
         Assert.Equal("bb", _pool.Locate("ann/0"));
+        Assert.Empty(_pool.Preempted);
     }
 
     [Fact]

@@ -25,6 +25,9 @@ internal sealed class TestPool
     /// <summary>The trial and the reason of each pause so far.</summary>
     public List<string> Pauses { get; } = [];
 
+    /// <summary>The trials of those pauses that were preemptions.</summary>
+    public List<string> Preempted { get; } = [];
+
     public DevicePoolState State => _pool.State;
 
     /// <summary>The ids of the trials that have devices, separated by spaces.</summary>
@@ -92,6 +95,8 @@ internal sealed class TestPool
         );
 
     public string Explain(string trial) => _answers[trial].Wait!.Reason;
+
+    public WaitingList ListQueue(int most) => _pool.ListQueue(most);
 
     public PoolAnswer Ask(DeviceRequest request)
     {
@@ -167,6 +172,7 @@ internal sealed class TestPool
         if (answer.PauseReason is { } reason)
         {
             Pauses.Add($"{trial}: {reason}");
+            Preempted.AddRange(answer.IsPreempted ? [trial] : []);
             request = request with { PausedAt = _time.GetUtcNow().AddMilliseconds(1) };
             _pool.Release(trial, lease!.Token, keepsPlace: true);
             _pool.Request(request, token: 0);

@@ -38,6 +38,16 @@ public sealed class TrialEventsTests
     }
 
     [Fact]
+    public void A_phase_keeps_its_start_when_its_decision_is_written_a_second_time()
+    {
+        var queued = Follow(new TrialState(), new TrialState { Order = Order(run: 1, "a") }, 0);
+        var running = Follow(queued, Runs(queued, epoch: 1, workers: 1), 1);
+        var decided = TrialLifecycle.Requeue(running, "preempted");
+        var done = Follow(Follow(running, decided, 2), decided, 3);
+        Assert.Equal(_begin.AddSeconds(2), done.PhaseSince);
+    }
+
+    [Fact]
     public void The_oldest_events_are_dropped()
     {
         var state = new TrialState { Order = Order(run: 1, "a") };

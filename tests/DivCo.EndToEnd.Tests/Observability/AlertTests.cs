@@ -41,6 +41,13 @@ public sealed partial class AlertTests
         await redis.StartAgain();
         await Fires();
 
+        // Redis still has room for every write.
+        await redis.Execute("SETRANGE ballast 40000000 x");
+        await redis.Execute("CONFIG SET maxmemory 55000000");
+        await Fires("DivcoRedisAlmostFull");
+        await redis.Execute("CONFIG SET maxmemory 0");
+        await Fires();
+
         disk.MakeReadOnly();
         await Fires("DivcoCheckpointsFail");
         disk.MakeWritable();

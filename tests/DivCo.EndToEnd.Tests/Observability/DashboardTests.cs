@@ -1,5 +1,6 @@
-using System.Text.Json;
 using System.Text.RegularExpressions;
+using DivCo.EndToEnd.Tests.Processes;
+using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Observability;
 
@@ -8,43 +9,86 @@ public sealed partial class DashboardTests
 {
     private static readonly string _folder = Path.Combine(Installation.Repository, "deploy", "observability");
 
+    /// <summary>A choice for each variable. Alice has a failed, a running and a waiting trial.</summary>
+    private static readonly Dictionary<string, string> _choices = new()
+    {
+        ["namespace"] = "lab",
+        ["group"] = "default",
+        ["owner"] = "alice",
+        ["sweep"] = "broken|watched",
+        ["trial"] = "broken/0|watched/0|watched/1",
+    };
+
+    private static readonly Dashboard[] _dashboards =
+    [
+        .. Directory.GetFiles(Path.Combine(_folder, "grafana", "dashboards")).Select(file => new Dashboard(file)),
+    ];
+
     [Fact]
     [Trait("speed", "long")]
-    public async Task Every_panel_and_every_recording_rule_has_data_from_a_run_of_two_processes()
+    public async Task Every_query_has_data_with_each_variable_set_and_unset_after_a_preemption_and_a_kill()
     {
-        SkipWhere(Prometheus.FindSkipReason());
-        await using var scenario = new Scenario();
+        SkipWhere(Prometheus.FindSkipReason() ?? Redis.FindSkipReason());
+        await using var scenario = TwoUsers.CreateScenario();
         scenario.Environment["DIVCO_SERVER_METRICS"] = "true";
-        string[] tls = ["--tls", await scenario.Secure("submitter"), "--tokens", scenario.TokenFile()];
-        var north = await scenario.Server("north", options: tls);
-        var south = await scenario.Server("south", options: tls);
+        var redis = await Redis.Start(scenario);
+        string[] common =
+        [
+            "--tls",
+            await scenario.Secure("submitter"),
+            "--redis",
+            redis.Endpoints,
+            .. TwoUsers.WithoutPython,
+        ];
+        var north = await scenario.Server("north", options: [.. scenario.AdmitUsers(), .. common]);
+        var south = await scenario.Server("south", options: ["--role", "silo", .. common]);
         using var prometheus = await Prometheus.Start(
             scenario,
             Path.Combine(_folder, "prometheus"),
             [north.Admin, south.Admin]
         );
-        await scenario.Submit(Spec, "--id", "watched");
+        await WaitFor("divco_server_ready", count: 2);
 
-        var missing = Expressions();
-        var panels = missing.Count;
-        await Deadline.Until(
-            "all panels and rules to have data",
-            async () =>
-            {
-                foreach (var (name, expression) in missing.ToList())
-                {
-                    if (await prometheus.Answers(expression) > 0)
-                    {
-                        missing.Remove(name);
-                    }
-                }
+        var broken = await scenario.SubmitAs("alice", "broken", setting: TwoUsers.BrokenMetric);
+        await broken.WaitForEnd(State.Failed);
+        await WaitFor("""divco_trial_end_seconds{divco_trial_id="broken/0"}""", count: 1);
+        var watched = await scenario.SubmitAs("alice", "watched", trials: 2, workers: 2);
+        await watched.WaitUntil("train", sweep => sweep.Status.Trials.Any(trial => trial.Step > 0));
+        var urgent = await scenario.SubmitAs("bob", "urgent", priority: 1, steps: 5);
+        var goal = (await urgent.WaitForSuccess()).Status.BestValue;
+        await WaitFor("""divco_trial_end_seconds{divco_trial_id="urgent/0"}""", count: 1);
+        await watched.WaitUntil("go on", sweep => sweep.Status.Trials.Any(trial => trial.Devices.Count == 2));
+        await south.Kill();
+        south.Begin(isAtSameAddress: true);
+        await south.IsReady();
+        var before = (await watched.WaitUntil("answer", _ => true)).Status.Trials.Max(trial => trial.Step);
+        await watched.WaitUntil("recover", sweep => sweep.Status.Trials.Any(trial => trial.Step > before));
+        await WaitFor("divco_device_lease_start_seconds", count: 2);
 
-                return missing.Count == 0 ? "all" : null;
-            },
-            instead: () => $"{missing.Count} of {panels} had none:\n{string.Join('\n', missing)}",
-            period: TimeSpan.FromSeconds(1)
-        );
-        Assert.InRange(panels, 40, 200);
+        var queries = await WaitForData(prometheus);
+        TestContext.Current.TestOutputHelper!.WriteLine($"{queries} queries have data");
+        foreach (var dashboard in _dashboards)
+        {
+            await CheckVariables(prometheus, dashboard);
+            await CheckPanels(prometheus, dashboard);
+        }
+
+        Assert.Equal([1], await Read("cluster: Preemptions", owner: "alice"));
+        Assert.Equal([0], await Read("cluster: Preemptions", owner: "bob"));
+        Assert.Equal([2], await Read("cluster: Share of each owner", owner: "alice"));
+        Assert.Equal([1], await Read("cluster: Waiting trials", owner: "alice"));
+        Assert.Equal([goal], await Read("sweeps: Trials", owner: "bob", query: 2));
+
+        Task WaitFor(string expression, int count) =>
+            Deadline.Until(expression, async () => await prometheus.Answers(expression) == count ? "" : null);
+
+        async Task<IEnumerable<double>> Read(string title, string owner, int query = 0)
+        {
+            var dashboard = _dashboards.Single(one => title.StartsWith(one.Name, StringComparison.Ordinal));
+            var expression = dashboard.Panels.First(panel => panel.Title == title).Queries[query];
+            var chosen = new Dictionary<string, string> { ["owner"] = owner };
+            return (await prometheus.Query(dashboard.Fill(expression, chosen))).Select(series => series.Value);
+        }
     }
 
     [Theory]
@@ -87,73 +131,94 @@ public sealed partial class DashboardTests
         Assert.True(await check.WaitForExit() == 0, $"{check}");
     }
 
-    private const string Spec = """
-        apiVersion: divco/v1
-        kind: Sweep
-        metadata: {name: watched}
-        spec:
-          seed: 42
-          method: random
-          parameters:
-            lambda_contra: {distribution: log_uniform, min: 0.1, max: 10}
-          limits: {max_trials: 40, max_concurrent: 2}
-          resources: {workers: 2}
-          trial:
-            dataset: {name: modes}
-            model: {width: 4, latent_dim: 16, feature_dim: 16, norm: instance}
-            batch_size: 8
-            negatives: 4
-            steps: 40
-            shards: {data: 2, negatives: 2}
-            checkpoint: {every: 10}
-            report_every: 2
-        """;
-
-    /// <summary>
-    /// Returns the queries of all dashboard panels and the series of all recording rules, by name. Replaces Grafana's
-    /// variables with values. Leaves out queries about GPUs, because they have no data here.
-    /// </summary>
-    private static Dictionary<string, string> Expressions()
+    /// <summary>Returns all sets of variables that a viewer of a dashboard could choose.</summary>
+    private static List<Dictionary<string, string>> ListChoices(Dashboard dashboard)
     {
-        Dictionary<string, string> all = [];
-        foreach (var file in Directory.EnumerateFiles(Path.Combine(_folder, "grafana", "dashboards"), "*.json"))
+        List<Dictionary<string, string>> sets =
+        [
+            [],
+        ];
+        foreach (var (name, _, _) in dashboard.Variables)
         {
-            using var dashboard = JsonDocument.Parse(File.ReadAllText(file));
-            Assert.Equal(
-                $"divco-{Path.GetFileNameWithoutExtension(file)}",
-                dashboard.RootElement.GetProperty("uid").GetString()
-            );
-            foreach (
-                var panel in dashboard
-                    .RootElement.GetProperty("panels")
-                    .EnumerateArray()
-                    .Where(panel =>
-                        !panel.GetProperty("title").GetString()!.StartsWith("GPUs", StringComparison.Ordinal)
-                    )
-            )
+            sets = [.. sets, .. sets.Select(set => new Dictionary<string, string>(set) { [name] = _choices[name] })];
+        }
+
+        return sets;
+    }
+
+    /// <summary>Waits until each query of each panel, and each recording rule, has had data. Returns their number.</summary>
+    private static async Task<int> WaitForData(Prometheus prometheus)
+    {
+        var rules = Record().Matches(File.ReadAllText(Path.Combine(_folder, "prometheus", "recording.yaml")));
+        var ofPanels =
+            from dashboard in _dashboards
+            from panel in dashboard.Panels
+            from query in panel.Queries
+            from chosen in ListChoices(dashboard)
+            select dashboard.Fill(query, chosen);
+        var missing = ofPanels.Concat(rules.Select(rule => rule.Groups[1].Value)).ToHashSet();
+        var count = missing.Count;
+        await Deadline.Until(
+            "all panels and rules to have data",
+            async () =>
             {
-                foreach (var target in panel.GetProperty("targets").EnumerateArray())
+                foreach (var expression in missing.ToList())
                 {
-                    all.Add(
-                        $"{Path.GetFileName(file)}: {panel.GetProperty("title")} {target.GetProperty("refId")}",
-                        target
-                            .GetProperty("expr")
-                            .GetString()!
-                            .Replace("$__rate_interval", "15s", StringComparison.Ordinal)
-                            .Replace("$namespace", ".*", StringComparison.Ordinal)
-                    );
+                    if (await prometheus.Answers(expression) > 0)
+                    {
+                        missing.Remove(expression);
+                    }
                 }
+
+                return missing.Count == 0 ? "all" : null;
+            },
+            Deadline.Training,
+            instead: () => $"{missing.Count} of {count} had none:\n{string.Join('\n', missing)}",
+            period: TimeSpan.FromSeconds(1)
+        );
+        return count;
+    }
+
+    private static async Task CheckVariables(Prometheus prometheus, Dashboard dashboard)
+    {
+        foreach (var (name, label, series) in dashboard.Variables)
+        {
+            foreach (var chosen in ListChoices(dashboard))
+            {
+                var offered = await prometheus.ListValues(label, dashboard.Fill(series, chosen));
+                Assert.Empty(_choices[name].Split('|').Except(offered));
+            }
+
+            // A choice that nothing has must leave nothing.
+            var stranger = new Dictionary<string, string> { [name] = "stranger" };
+            var users = dashboard.Panels.SelectMany(panel => panel.Queries).ToList();
+            users = users.FindAll(query => query.Contains($"${name}", StringComparison.Ordinal));
+            Assert.NotEmpty(users);
+            foreach (var query in users)
+            {
+                Assert.Empty(await prometheus.Query(dashboard.Fill(query, stranger)));
             }
         }
+    }
 
-        foreach (
-            Match rule in Record().Matches(File.ReadAllText(Path.Combine(_folder, "prometheus", "recording.yaml")))
-        )
+    /// <summary>Checks that no query has failed at any time, that legends and columns have their labels, and that tables have no others.</summary>
+    private static async Task CheckPanels(Prometheus prometheus, Dashboard dashboard)
+    {
+        foreach (var panel in dashboard.Panels)
         {
-            all.Add(rule.Groups[1].Value, rule.Groups[1].Value);
-        }
+            HashSet<string> labels = [];
+            foreach (
+                var query in panel.Queries.Select(query => dashboard.Fill(query, new Dictionary<string, string>()))
+            )
+            {
+                await prometheus.EvaluateHistory(query);
+                labels.UnionWith((await prometheus.Query(query)).SelectMany(series => series.Labels.Keys));
+            }
 
-        return all;
+            labels.Remove("namespace");
+            var fits = panel.IsTable ? labels.SetEquals(panel.ShownLabels) : labels.IsSupersetOf(panel.ShownLabels);
+            Assert.True(fits, $"{panel.Title} has the labels {string.Join(", ", labels)}");
+        }
     }
 
     /// <summary>Skips the test if there is an impediment, unless CI=true.</summary>

@@ -11,9 +11,23 @@ internal sealed record ReceivedSpan(
     string ParentId,
     string Name,
     IReadOnlyDictionary<string, string> Attributes
-);
+)
+{
+    public DateTimeOffset Start { get; init; }
 
-internal sealed record ReceivedLog(string Process, string TraceId, string Body);
+    public DateTimeOffset End { get; init; }
+
+    /// <summary>The message of the span's status. Null unless the status is an error.</summary>
+    public string? Error { get; init; }
+}
+
+internal sealed record ReceivedLog(
+    string TraceId,
+    string SpanId,
+    string Level,
+    string Body,
+    IReadOnlyDictionary<string, string> Attributes
+);
 
 /// <summary>OTLP/HTTP server that keeps spans and logs, and ignores everything else.</summary>
 internal sealed class OtlpReceiver : IDisposable
@@ -98,34 +112,52 @@ internal sealed class OtlpReceiver : IDisposable
                 {
                     if (path == "/v1/traces")
                     {
-                        _spans.Add(
-                            new ReceivedSpan(
-                                process,
-                                Hex(record, 1),
-                                Hex(record, 2),
-                                Hex(record, 4),
-                                Wire.Text(record, 5),
-                                Attributes(Wire.Fields(record, 9))
-                            )
-                        );
+                        _spans.Add(ReadSpan(process, record));
                     }
                     else if (path == "/v1/logs")
                     {
-                        _logs.Add(
-                            new ReceivedLog(
-                                process,
-                                Hex(record, 9),
-                                Wire.Text(Wire.Fields(record, 5).FirstOrDefault([]), 1)
-                            )
-                        );
+                        _logs.Add(ReadLog(record));
                     }
                 }
             }
         }
     }
 
+    private static ReceivedSpan ReadSpan(string process, byte[] span)
+    {
+        const int ErrorCode = 2;
+        var status = Wire.Fields(span, 15).FirstOrDefault([]);
+        return new(
+            process,
+            Hex(span, 1),
+            Hex(span, 2),
+            Hex(span, 4),
+            Wire.Text(span, 5),
+            Attributes(Wire.Fields(span, 9))
+        )
+        {
+            Start = ReadTime(span, 7),
+            End = ReadTime(span, 8),
+            Error = Wire.Number(status, 3) == ErrorCode ? Wire.Text(status, 2) : null,
+        };
+    }
+
+    private static ReceivedLog ReadLog(byte[] log) =>
+        new(
+            Hex(log, 9),
+            Hex(log, 10),
+            Wire.Text(log, 3),
+            Wire.Text(Wire.Fields(log, 5).FirstOrDefault([]), 1),
+            Attributes(Wire.Fields(log, 6))
+        );
+
+    private static DateTimeOffset ReadTime(byte[] message, int field) =>
+        DateTimeOffset.UnixEpoch.AddTicks(Wire.Number(message, field) / TimeSpan.NanosecondsPerTick);
+
     private static Dictionary<string, string> Attributes(IEnumerable<byte[]> pairs) =>
-        pairs.ToDictionary(pair => Wire.Text(pair, 1), pair => Wire.Text(Wire.Fields(pair, 2).FirstOrDefault([]), 1));
+        pairs
+            .DistinctBy(pair => Wire.Text(pair, 1))
+            .ToDictionary(pair => Wire.Text(pair, 1), pair => Wire.Text(Wire.Fields(pair, 2).FirstOrDefault([]), 1));
 
     private static string Hex(byte[] message, int field) =>
         Convert.ToHexStringLower(Wire.Fields(message, field).FirstOrDefault([]));
@@ -150,6 +182,24 @@ internal sealed class OtlpReceiver : IDisposable
                     input.SkipLastField();
                 }
             }
+        }
+
+        /// <summary>Returns a field of the type fixed64, or an enum. 0 if it's absent.</summary>
+        public static long Number(byte[] message, int field)
+        {
+            var input = new CodedInputStream(message);
+            while (input.ReadTag() is var tag && tag != 0)
+            {
+                if (WireFormat.GetTagFieldNumber(tag) == field)
+                {
+                    var isFixed = WireFormat.GetTagWireType(tag) == WireFormat.WireType.Fixed64;
+                    return isFixed ? input.ReadSFixed64() : input.ReadInt64();
+                }
+
+                input.SkipLastField();
+            }
+
+            return 0;
         }
 
         public static string Text(byte[] message, int field) =>

@@ -1,9 +1,10 @@
 using System.Globalization;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 
 namespace DivCo.EndToEnd.Tests.Observability;
 
-/// <summary>Debian's Prometheus with the rules of this repository. It scrapes the scenario's servers every second.</summary>
+/// <summary>Debian's Prometheus with the rules of this repository. It scrapes the scenario's servers every second, as those of the namespace lab.</summary>
 internal sealed class Prometheus : IDisposable
 {
     private const string Executable = "/usr/bin/prometheus";
@@ -27,7 +28,7 @@ internal sealed class Prometheus : IDisposable
               - {job_name: divco, static_configs: [{targets: [{{string.Join(
                 ", ",
                 targets.Select(target => $"\"{target.Authority}\"")
-            )}}]}]}
+            )}}], labels: {namespace: lab} }]}
             """
         );
         var address = $"127.0.0.1:{FreePorts.Take()}";
@@ -46,30 +47,30 @@ internal sealed class Prometheus : IDisposable
     }
 
     /// <summary>Evaluates an expression and returns how many of its series have a value now. NaN doesn't count.</summary>
-    public async Task<int> Answers(string expression)
+    public async Task<int> Answers(string expression) => (await Query(expression)).Count;
+
+    /// <summary>Returns the series of an expression that have a finite value now.</summary>
+    public async Task<List<(Dictionary<string, string> Labels, double Value)>> Query(string expression)
     {
-        var answer = await _http.GetStringAsync(
-            $"/api/v1/query?query={Uri.EscapeDataString(expression)}",
-            TestContext.Current.CancellationToken
-        );
-        using var json = JsonDocument.Parse(answer);
-        var data = json.RootElement.GetProperty("data");
-        return data.GetProperty("resultType").GetString() == "scalar"
-            ? 1
-            : data.GetProperty("result")
-                .EnumerateArray()
-                .Count(series =>
-                    double.IsFinite(
-                        double.Parse(
-                            series
-                                .GetProperty("value")[1]
-                                .GetString()!
-                                .Replace("Inf", "Infinity", StringComparison.Ordinal),
-                            CultureInfo.InvariantCulture
-                        )
-                    )
-                );
+        var data = await Get($"query?query={Uri.EscapeDataString(expression)}");
+        var all =
+            from series in data["result"]!.AsArray()
+            let text = ((string)series["value"]![1]!).Replace("Inf", "Infinity", StringComparison.Ordinal)
+            let labels = series["metric"].Deserialize<Dictionary<string, string>>()!
+            select (Labels: labels, Value: double.Parse(text, CultureInfo.InvariantCulture));
+        return [.. all.Where(series => double.IsFinite(series.Value))];
     }
+
+    /// <summary>Evaluates an expression at every second of the last minutes. Fails if Prometheus can't, for example because a join is ambiguous.</summary>
+    public Task EvaluateHistory(string expression)
+    {
+        var now = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds();
+        return Get($"query_range?query={Uri.EscapeDataString(expression)}&start={now - 300}&end={now}&step=1");
+    }
+
+    /// <summary>Returns the values of a label in some series, as Grafana's label_values does.</summary>
+    public async Task<string[]> ListValues(string label, string series) =>
+        (await Get($"label/{label}/values?match[]={Uri.EscapeDataString(series)}")).Deserialize<string[]>()!;
 
     public async Task<IReadOnlyList<string>> FiringAlerts()
     {
@@ -90,6 +91,14 @@ internal sealed class Prometheus : IDisposable
     }
 
     public void Dispose() => _http.Dispose();
+
+    private async Task<JsonNode> Get(string path)
+    {
+        using var answer = await _http.GetAsync($"/api/v1/{path}", TestContext.Current.CancellationToken);
+        var text = await answer.Content.ReadAsStringAsync(TestContext.Current.CancellationToken);
+        Assert.True(answer.IsSuccessStatusCode, $"{Uri.UnescapeDataString(path)}: {text}");
+        return JsonNode.Parse(text)!["data"]!;
+    }
 
     private async Task<bool> IsReady()
     {

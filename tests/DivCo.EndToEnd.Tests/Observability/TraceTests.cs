@@ -33,7 +33,7 @@ public sealed class TraceTests
         var calls = spans.Where(span => span.ParentId == submit.SpanId && span.Process == "divco");
         Assert.Contains(gateway.ParentId, calls.Select(call => Child(spans, call, "divco", "POST").SpanId));
         var coordinator = spans.First(span => span.ParentId == gateway.SpanId && span.Name == "sweep running");
-        var trial = spans.First(span => span.ParentId == coordinator.SpanId && span.Name == "trial queued");
+        var trial = spans.First(span => span.ParentId == coordinator.SpanId && span.Name == "trial requested");
         Assert.Equal("", submit.ParentId);
         Assert.Equal("traced/0", trial.Attributes["divco.trial.id"]);
         foreach (var silo in (string[])["north", "south"])
@@ -57,7 +57,7 @@ public sealed class TraceTests
         // The logs contain the trace's ID: over OTLP, on the console, and in the output of divco.
         await Deadline.Until("the logs to come", () =>
             receiver.Logs.Any(log =>
-                log.TraceId == submit.TraceId && log.Body.Contains("{Trial} start {Epoch}", StringComparison.Ordinal)
+                log.TraceId == submit.TraceId && log.Body.Contains("traced/0 start 1", StringComparison.Ordinal)
             )
         );
         Assert.Contains(scenario.ErrorLines("north"), line =>

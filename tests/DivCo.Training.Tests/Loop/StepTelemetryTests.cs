@@ -36,58 +36,10 @@ public sealed class StepTelemetryTests
 
         Assert.Equal((3, 24), first.Of("divco.training.samples"));
         Assert.Equal(
-            (3, folder.Reports.Sum(report => report.Metrics["loss_d"])),
-            first.Of("divco.training.loss loss_d")
-        );
-        Assert.Equal(
             (1, folder.Written.Single().Manifest.Files.Values.Sum(file => file.Bytes)),
             first.Of("divco.checkpoint.size")
         );
-        Assert.Equal((2, 0), first.Of("divco.training.running lead"));
-        Assert.Equal((2, 0), second.Of("divco.training.running member"));
-        Assert.DoesNotContain(second.Series, series =>
-            series.StartsWith("divco.training.loss", StringComparison.Ordinal)
-            || series.StartsWith("divco.checkpoint", StringComparison.Ordinal)
-        );
-    }
-
-    [Fact]
-    public void Reports_give_the_largest_norms_the_rates_and_each_skip_once()
-    {
-        using var measured = new Measurements("norms/cpu0");
-        using var folder = new TrainingFolder();
-        Ranks.Run(
-            ["norms/cpu0"],
-            1,
-            _ => TestContext.Current.CancellationToken,
-            communicator =>
-            {
-                using var replica = folder.Replica(TestTrials.Config());
-                using var telemetry = new StepTelemetry(
-                    folder.Rank(replica, communicator),
-                    () => TimeSpan.Zero,
-                    () => TimeSpan.Zero,
-                    () => TimeSpan.Zero
-                );
-                foreach (var skips in (int[])[2, 2, 5])
-                {
-                    var metrics = new Dictionary<string, double>
-                    {
-                        ["grad_norm/G"] = 1,
-                        ["max/grad_norm/G"] = 7,
-                        ["lr/G"] = 0.5,
-                        ["skipped_updates"] = skips,
-                    };
-                    telemetry.Report(new(10, metrics));
-                }
-
-                return 0;
-            }
-        );
-
-        Assert.Equal((3, 21), measured.Of("divco.training.gradient.norm G"));
-        Assert.Equal((3, 1.5), measured.Of("divco.training.learning_rate G"));
-        Assert.Equal((3, 5), measured.Of("divco.training.skips"));
+        Assert.DoesNotContain(second.Series, series => series.StartsWith("divco.checkpoint", StringComparison.Ordinal));
     }
 
     [Fact]

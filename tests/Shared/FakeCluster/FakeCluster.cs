@@ -28,6 +28,8 @@ internal sealed class FakeCluster : IAsyncDisposable
 
     public List<Device> Devices { get; } = [];
 
+    public List<QueuedTrial> Queue { get; } = [];
+
     public List<string> Warnings { get; } = [];
 
     public List<Server> Servers { get; } = [];

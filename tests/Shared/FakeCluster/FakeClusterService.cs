@@ -18,6 +18,7 @@ internal sealed class FakeClusterService(FakeCluster cluster) : ClusterService.C
             new ListDevicesResponse
             {
                 Devices = { cluster.Devices },
+                Queue = { cluster.Queue },
                 Servers = { cluster.Servers },
                 Warnings = { cluster.Warnings },
             }

@@ -119,6 +119,7 @@ securityContext:
         - {name: DIVCO_SERVER_ALLOW_CODE, value: "true"}
         {{- end }}
         {{- if $group }}
+        - {name: DIVCO_SERVER_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
         - {name: DIVCO_SERVER_GROUP, value: {{ quote $group.name }}}
         - {name: DIVCO_SERVER_SCRATCH_GIGABYTES, value: {{ quote $group.scratchGigabytes }}}
         - {name: TMPDIR, value: /scratch}

@@ -48,8 +48,8 @@ spec:
       args: [
         # Write every decision to disk before the servers act on it. There are few decisions, so this hardly takes time.
         --dir, /data, --appendonly, "yes", --appendfsync, always, --save, "",
-        # Never evict records to free memory.
-        --maxmemory-policy, noeviction,
+        # Never evict records to free memory. The servers compare the use with the limit, for an alert.
+        --maxmemory, $(MEMORY_LIMIT), --maxmemory-policy, noeviction,
         # Accept only TLS.
         --bind, $(POD_IP), --port, "0", --tls-port, "6379", --tls-auth-clients, "no",
         --tls-cert-file, /etc/redis/tls/api.crt, --tls-key-file, /etc/redis/tls/api.key, --tls-ca-cert-file, /etc/redis/tls/ca.crt,
@@ -57,6 +57,7 @@ spec:
         --aclfile, /etc/redis/access/users.acl, --protected-mode, "no"]
       env:
         - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+        - {name: MEMORY_LIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory}}}
       ports:
         - {name: redis, containerPort: 6379}
       {{- include "divco.restricted" . | nindent 6 }}

@@ -638,6 +638,10 @@ spec:
           value: /results/.cache
         - name: DIVCO_DATA
           value: /usr/share/datasets
+        - name: DIVCO_SERVER_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         - name: DIVCO_SERVER_GROUP
           value: default
         - name: DIVCO_SERVER_SCRATCH_GIGABYTES
@@ -803,6 +807,8 @@ spec:
         - always
         - --save
         - ""
+        - --maxmemory
+        - $(MEMORY_LIMIT)
         - --maxmemory-policy
         - noeviction
         - --bind
@@ -830,6 +836,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
+        - name: MEMORY_LIMIT
+          valueFrom:
+            resourceFieldRef:
+              resource: limits.memory
         image: docker.io/library/redis:7.2.17-bookworm
         livenessProbe:
           exec:

@@ -212,11 +212,45 @@ tests:
           - exp_labels: {severity: warning, divco_folder: records}
             exp_annotations:
               summary: "only 4% of the records folder's disk is free"
-              runbook: "Trials pause when it's full. Delete sweeps that you no longer need (divco delete), lower trial.checkpoint.keep_last, or enlarge the disk."
+              runbook: "Trials pause when it's full. Delete sweeps that you no longer need (divco list shows their sizes), lower trial.checkpoint.keep_last, or enlarge the disk."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
         eval_time: 20m
         exp_samples: [{labels: '{alertname="DivcoDiskAlmostFull"}', value: 1}]
+
+  - name: a results folder that fills quickly, beside a records folder that is as full but doesn't grow
+    interval: 1m
+    input_series:
+      - {series: 'up{job="divco", instance="a:7402"}', values: "1x60"}
+      - {series: 'divco_disk_free_bytes{divco_folder="results", instance="a:7402"}', values: "320-2x60"}
+      - {series: 'divco_disk_size_bytes{divco_folder="results", instance="a:7402"}', values: "1000x60"}
+      - {series: 'divco_disk_free_bytes{divco_folder="records", instance="a:7402"}', values: "200x60"}
+      - {series: 'divco_disk_size_bytes{divco_folder="records", instance="a:7402"}', values: "1000x60"}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: DivcoDiskAlmostFull}
+      - eval_time: 60m
+        alertname: DivcoDiskAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning, divco_folder: results}
+            exp_annotations:
+              summary: "only 20% of the results folder's disk is free"
+              runbook: "Trials pause when it's full. Delete sweeps that you no longer need (divco list shows their sizes), lower trial.checkpoint.keep_last, or enlarge the disk."
+
+  - name: a Redis that fills up
+    interval: 1m
+    input_series:
+      - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
+      - {series: 'divco_redis_memory_used_bytes{instance="a:7402"}', values: "600+10x20"}
+      - {series: 'divco_redis_memory_limit_bytes{instance="a:7402"}', values: "1000x20"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: DivcoRedisAlmostFull}
+      - eval_time: 20m
+        alertname: DivcoRedisAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Redis uses 80% of its memory"
+              runbook: "No trial starts when it's full. Give Redis more memory: raise its maxmemory, or the limit of its pod."
 
   - name: a results folder that became read-only
     interval: 1m
@@ -320,7 +354,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "15 more trials wait for devices than 15 minutes ago, although devices are free"
-              runbook: "Run divco why SWEEP: the trials probably wait for another group, for their owner's limit, or for more devices than are free."
+              runbook: "Run divco devices to see the queue: the trials probably wait for another group, for their owner's limit, or for more devices than are free."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[60m]))'
         eval_time: 60m
@@ -368,7 +402,7 @@ tests:
           - exp_labels: {severity: warning, divco_device_id: a/cpu0, divco_phase: wait}
             exp_annotations:
               summary: "a/cpu0 spends 75% of its steps waiting"
-              runbook: "In the dashboard exchange, look at 'Waiting by server': the server that waits least is the slow one. If all wait alike, check the network."
+              runbook: "In the dashboard cluster, look at the table 'Devices in use': the trial's device that waits least is the slow one. If all wait alike, check the network."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[30m]))'
         eval_time: 30m

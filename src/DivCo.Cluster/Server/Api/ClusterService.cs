@@ -13,12 +13,17 @@ namespace DivCo.Cluster.Server;
 internal sealed class ClusterService(IGrainFactory grains, ServerOptions options, CertificatesInUse certificates)
     : Protocol.V1.ClusterService.ClusterServiceBase
 {
+    private const int MaxQueued = 1000;
+
     public override async Task<ListDevicesResponse> ListDevices(ListDevicesRequest request, ServerCallContext context)
     {
         var pool = grains.GetGrain<IDevicePoolGrain>(0);
         var uses = await pool.List();
+        var queue = await pool.ListQueue(MaxQueued);
         var response = new ListDevicesResponse
         {
+            Queue = { queue.First.Select(Describe) },
+            MoreQueued = queue.Length - queue.First.Count,
             Warnings = { certificates.FindExpiring().Select(expiring => expiring.Reason) },
         };
         response.Devices.AddRange(
@@ -27,6 +32,8 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
                 Id = use.Device.Id,
                 Silo = use.Device.Silo,
                 Group = use.Device.Group,
+                Node = use.Device.Node,
+                Owner = use.Owner ?? "",
                 HardwareClass = use.Device.GetClass(
                     use.Device.WithoutLibtorch is null ? TrialRuntime.Libtorch : TrialRuntime.Python
                 ),
@@ -70,4 +77,15 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         return Task.FromResult(new Access { Name = caller.Name, Role = caller.Role.ToString().ToLowerInvariant() });
     }
+
+    private static QueuedTrial Describe(WaitingTrial trial) =>
+        new()
+        {
+            TrialId = trial.Request.TrialId,
+            Place = trial.Place,
+            Owner = trial.Request.Owner,
+            Priority = trial.Request.Priority,
+            Reason = trial.Reason,
+            WaitedSeconds = trial.Waited.TotalSeconds,
+        };
 }

@@ -121,6 +121,11 @@ internal sealed class SweepService(
             examined += sweeps.Length;
         }
 
+        if (request.WithSizes)
+        {
+            await FolderSizes.Shared.AddTo(response.Sweeps, options.Layout);
+        }
+
         response.NextPageToken = examined < ids.Count ? ids[examined - 1] : "";
         if (request.PageToken == "")
         {

@@ -49,8 +49,11 @@ internal static class RedisHosting
 internal sealed class RedisConnection(RedisSettings settings) : IAsyncDisposable
 {
     private readonly Lazy<Task<ConnectionMultiplexer>> _redis = new(() =>
-        ConnectionMultiplexer.ConnectAsync(settings.ToConfiguration())
-    );
+    {
+        var options = settings.ToConfiguration();
+        options.AllowAdmin = true; // for INFO
+        return ConnectionMultiplexer.ConnectAsync(options);
+    });
 
     public async Task<IDatabase> GetDatabase() => (await _redis.Value).GetDatabase();
 

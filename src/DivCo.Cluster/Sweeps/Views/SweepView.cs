@@ -18,6 +18,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         {
             State = ToApiState(state.Phase),
             Reason = options.Simulation is null ? state.Reason : $"{Simulation.Name}: {state.Reason}",
+            Waiting = FindWait(state),
             Revision = (ulong)live.Revision,
             SubmittedAt = state.SubmittedAt.ToTimestamp(),
             Best = best is null ? "" : new TrialId(id, best.Index).ToString(),
@@ -230,6 +231,15 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         {
             yield return $"has skipped {CountText.Format(skips, "optimizer step")} because of a NaN or an infinity; 'divco why {new TrialId(id, trial.Index)}' names the rows";
         }
+    }
+
+    /// <summary>Returns what the first queued trial waits for, if none of the sweep's trials has devices. Otherwise, returns an empty text.</summary>
+    private string FindWait(CoordinatorState state)
+    {
+        var reports = state.Live().Select(trial => live.Reports.GetValueOrDefault(trial.Index, trial.Report));
+        return state.Phase == SweepPhase.Running && reports.All(report => report.Phase == TrialPhase.Queued)
+            ? reports.Select(report => report.Waiting).FirstOrDefault(reason => reason != "", "")
+            : "";
     }
 
     private TrialFolders GetFolders(int trial) => options.GetTrialFolders(new TrialId(id, trial));

@@ -61,6 +61,7 @@ internal static class TrialEvents
         return after with
         {
             Events = events.Count == 0 ? before.Events : [.. before.Events.Concat(events).TakeLast(Kept)],
+            PhaseSince = after.Phase == before.Phase ? before.PhaseSince ?? now : now,
             StartedAt = before.StartedAt ?? (runs ? now : null),
             EndedAt = !after.Phase.HasEnded() ? null : before.EndedAt ?? now,
         };

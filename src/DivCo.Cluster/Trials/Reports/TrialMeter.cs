@@ -1,25 +1,59 @@
 using DivCo.Cluster.Storage;
+using DivCo.Protocol;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
-/// Metrics about one trial while its grain is active on this silo: its phase, its changes, and how long its quorums take to form.
+/// Metrics about one trial while its grain is active on this silo: its phase, its changes, its latest values, and how long its quorums take to form.
 /// </summary>
-internal sealed class TrialMeter(TimeProvider time)
+internal sealed class TrialMeter(TrialId id, TimeProvider time)
 {
     private readonly StateCount _count = new(ClusterTelemetry.Trials);
     private readonly GrainGauge _stalled = new(ClusterTelemetry.Stalled);
     private readonly GrainGauge _blocked = new(ClusterTelemetry.Blocked);
+    private Dictionary<string, double> _lastReport = [];
     private long? _formingSince;
 
     /// <param name="before">The state before the change. Null if nothing changed and the state was just loaded.</param>
-    public void Record(TrialState? before, TrialState now)
+    public void Record(TrialState? before, TrialState now, TrialMetrics metrics)
     {
-        _count.SetState(now.Order is null || now.Phase.HasEnded() ? null : now.StateName);
-        if (before is not null && (before.Order is null || before.Phase != now.Phase))
+        if (now.Order is not { Owner: var owner })
         {
-            ClusterTelemetry.CountTrialTransition(now.StateName);
+            StopCounting();
+            return;
         }
+
+        if (before?.Order is null)
+        {
+            ClusterTelemetry.InitializeCounters(owner);
+        }
+
+        _count.SetState(now.Phase.HasEnded() ? null : now.StateName, owner);
+        SetValues(now, metrics);
+        if (before is null || (before.Order is not null && before.Phase == now.Phase))
+        {
+            return;
+        }
+
+        ClusterTelemetry.CountTrialTransition(now.StateName, owner);
+        switch (TrialTransitions.Find(before, now))
+        {
+            case TrialTransition.Preempted:
+                ClusterTelemetry.CountPreemption(owner);
+                break;
+            case TrialTransition.Moved:
+                ClusterTelemetry.CountMove(owner);
+                break;
+            case TrialTransition.Ended or TrialTransition.Failed:
+                ClusterTelemetry.Live.End($"{id}", ReadValues(now, metrics).ListAtEnd());
+                break;
+        }
+    }
+
+    public void RecordReport(TrialState state, TrialMetrics metrics, Dictionary<string, double> report)
+    {
+        _lastReport = report;
+        SetValues(state, metrics);
     }
 
     /// <param name="cause">Why the trial forms a new quorum (set of workers). Null if it doesn't form one.</param>
@@ -49,6 +83,23 @@ internal sealed class TrialMeter(TimeProvider time)
     public void StopCounting()
     {
         _count.SetState(null);
+        ClusterTelemetry.Live.Remove($"{id}");
         RecordObstacle(null);
     }
+
+    /// <summary>Only a trial with devices has its own series, so that the devices bound their number.</summary>
+    private void SetValues(TrialState state, TrialMetrics metrics)
+    {
+        if (state is { Phase: TrialPhase.Running, Lease: not null })
+        {
+            ClusterTelemetry.Live.Set($"{id}", ReadValues(state, metrics).ListWhileRunning());
+        }
+        else
+        {
+            ClusterTelemetry.Live.Remove($"{id}");
+        }
+    }
+
+    private TrialValues ReadValues(TrialState state, TrialMetrics metrics) =>
+        new(id, state, metrics.Step, metrics.Latest, _lastReport);
 }

@@ -39,6 +39,7 @@ internal sealed class LocalDevice(
         new($"{options.Name}/{slot.Name}", options.Name, "", options.ExchangeAddress, incarnation)
         {
             Group = options.Settings.Group,
+            Node = options.Settings.Node ?? Environment.MachineName,
             Model = options.Simulation is null ? ModelOf(slot) : Simulation.Name,
             MemoryBytes = slot.Gpu?.MemoryBytes ?? HostMemory.Bytes,
             SiloCores = slot.Gpu is null ? options.Devices.Count : 0,

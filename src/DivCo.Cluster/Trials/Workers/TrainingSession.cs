@@ -475,12 +475,15 @@ internal sealed class TrainingSession : IDisposable
             .SetTag("divco.rank", assignment.Rank);
         var left = trial.Execute(action, assignment, () => _stopRequested, abort);
         span?.SetTag("divco.exit", ClusterTelemetry.ToSnakeCase(left.Exit));
-        if (left.Exit is not (QuorumExit.Completed or QuorumExit.Stopped or QuorumExit.Received or QuorumExit.Halted))
+        var isRoutine =
+            left.Exit is QuorumExit.Completed or QuorumExit.Stopped or QuorumExit.Received or QuorumExit.Halted;
+        if (!isRoutine)
         {
             span?.SetStatus(ActivityStatusCode.Error, left.Reason);
         }
 
-        _log.LogInformation(
+        _log.Log(
+            isRoutine ? LogLevel.Information : LogLevel.Warning,
             "{Trial} start {Epoch} on {Device}: {Exit}, {Reason}",
             trial.Ticket.TrialId,
             assignment.Epoch,

@@ -1,0 +1,21 @@
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+
+namespace DivCo.Board.Pages;
+
+/// <summary>The choices in the address of the list of sweeps.</summary>
+/// <param name="Owner">Null for all owners.</param>
+/// <param name="State">The name of a state. Null for all states.</param>
+public sealed record SweepFilter(string? Owner, string? State)
+{
+    public bool Matches(Sweep sweep) =>
+        (Owner is null || Owner == sweep.Status.SubmittedBy)
+        && (State is null || State == sweep.Status.GetShownState().Describe());
+
+    /// <summary>Returns the end of the address, such as ?owner=alice. Empty without choices.</summary>
+    public string ToQuery()
+    {
+        KeyValuePair<string, string?>[] choices = [new("owner", Owner), new("state", State)];
+        return QueryString.Create(choices.Where(choice => choice.Value is not null)).ToUriComponent();
+    }
+}
