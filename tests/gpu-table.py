@@ -23,6 +23,11 @@ def describe_sides(file):
             facts += [f"{ratio:.2f} times {peer}" for peer, ratio in side["ratios"].items()]
             facts += [run.get("state_sha256", "")[:16], run.get("remark")]
             yield name, "; ".join(filter(None, facts))
+        yield from ((name, f"failed: {error}") for name, error in result["failures"].items())
+
+
+def find_unit(name):
+    return " samples/s" if name.startswith(("divco-", "pytorch-")) else ""
 
 
 def describe_part(folder, part):
@@ -31,7 +36,7 @@ def describe_part(folder, part):
         return [("outcome", "not run")]
     result = json.loads(file.read_text())
     rows = [("outcome", f"{result['outcome']} after {result['seconds']} s"), *read_rows(folder / f"{part}.rows")]
-    rows += [(name, f"{number:g}") for name, number in result["numbers"].items()]
+    rows += [(name, f"{number:g}{find_unit(name)}") for name, number in result["numbers"].items()]
     return [*rows, *describe_sides(folder / f"{part}.sides")]
 
 

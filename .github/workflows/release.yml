@@ -45,7 +45,7 @@ jobs:
           init-shell: none
       - run: deploy/release/pack
       - name: Run the example notebook with the wheel
-        run: WHEEL=$(echo artifacts/release/*.whl) tests/wheel/run 2.10 2.12 newest
+        run: WHEEL=$(echo artifacts/release/*.whl) tests/wheel/run 2.10 newest
       - uses: actions/upload-artifact@v4
         with:
           name: wheel-and-archive

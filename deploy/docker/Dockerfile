@@ -66,6 +66,6 @@ USER 1654:1654
 # Load libtorch once, so that a missing library fails the build and not the pod. This needs no driver.
 RUN report=$(divco devices --here -o json); echo "${report}" \
     && echo "${report}" | grep -q '"is_complete":true' \
-    && if [ ${TORCH_BACKEND} != cpu ]; then echo "${report}" | grep -q '"cuda":"'; fi
+    && if [ ${TORCH_BACKEND} != cpu ]; then echo "${report}" | grep -q '"cuda":"[0-9.]*","is_complete"'; fi
 EXPOSE 7400 7401 7402 7403 7404
 ENTRYPOINT ["/app/divco", "serve", "--no-restart"]

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import platform
 import subprocess
 import time
 
@@ -15,6 +16,11 @@ class ProgramHook(BuildHookInterface):
     def initialize(self, version, build_data):
         if version == "editable":  # the package then uses the program that `dotnet build` writes
             return
+        if (platform.system(), platform.machine()) != ("Linux", "x86_64"):
+            raise SystemExit(
+                f"divco needs Linux on x86-64, but this is {platform.system()} on {platform.machine()}. "
+                "It can't work on Arm, such as a GH200, a DGX Spark or a Mac; on Windows, use WSL 2"
+            )
         repository = pathlib.Path(self.root).resolve().parents[1]
         program = repository / "artifacts" / "wheel-program"
         _compile([repository / "deploy" / "release" / "pack", "--folder", program])

@@ -26,12 +26,14 @@ from torch.utils import data
 
 CHANNELS = 16
 PATIENCE_SECONDS = 1200
+INEXACT = "exact: false"
 
 # Rows are those of one worker. The size for GPUs is that of DiT-B/2.
 SIZES = {
     "small": {"width": 64, "depth": 1, "tokens": 4, "rows": 2, "warm_up": 2, "steps": 6},
     "cpu": {"width": 256, "depth": 4, "tokens": 32, "rows": 8, "warm_up": 20, "steps": 80},
     "second": {"width": 384, "depth": 4, "tokens": 64, "rows": 16, "warm_up": 17, "steps": 51},
+    "short": {"width": 512, "depth": 6, "tokens": 256, "rows": 16, "warm_up": 20, "steps": 120},
     "gpu": {"width": 768, "depth": 12, "tokens": 256, "rows": 16, "warm_up": 20, "steps": 300},
 }
 
@@ -130,10 +132,11 @@ def describe_step(options):
     return {"step": f"{file}:Update", "arguments": arguments, "precision": options.precision}
 
 
-def measure_divco(options, folder, route, processes):
+def measure_divco(options, folder, route, processes, is_exact=True):
     size = SIZES[options.size]
     trial = describe_step(options) | {
         "dataset": {"name": "python"},
+        "exact": is_exact,
         "batch_size": options.workers * size["rows"],
         "shards": {"data": options.workers},
         "steps": size["steps"],
@@ -152,7 +155,7 @@ def measure_divco(options, folder, route, processes):
         variables["CUDA_VISIBLE_DEVICES"] = select_gpus(options.gpus)
     run = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     if run.returncode != 0:
-        sys.exit(run.stderr)
+        raise RuntimeError(run.stderr)
 
     (result,) = json.loads(run.stdout.splitlines()[-1])["status"]["trials"]
     times = read_report_times(folder)
@@ -185,6 +188,8 @@ def list_sides(options):
     if options.workers > 1:
         sides["grpc, two servers"] = (measure_divco, "grpc", 2)
         sides["direct"] = (measure_divco, "direct", 1)
+    if options.gpus:
+        sides[INEXACT] = (measure_divco, "direct" if options.workers > 1 else "grpc", 1, False)
     return sides
 
 
@@ -194,11 +199,14 @@ def parse_options():
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--iteration", action="store_true", help="instead of an update; on CPUs, with a larger step")
     parser.add_argument("--small", action="store_true", help="only test this script; its times mean nothing")
+    parser.add_argument("--short", action="store_true", help="on GPUs, a step that suits a T4")
     parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
     options = parser.parse_args()
     options.workers = len(options.gpus) or 2
     size_on_cpus = "second" if options.iteration else "cpu"
     options.size = "gpu" if options.gpus else size_on_cpus
+    if options.short and options.gpus:
+        options.size = "short"
     if options.small:
         options.size = "small"
     has_bf16 = options.gpus and torch.cuda.get_device_capability(int(options.gpus[0])) >= (8, 0)
@@ -206,25 +214,40 @@ def parse_options():
     return options
 
 
+def run_sides(options):
+    """Returns the runs of each side that has worked, and the last line of the error of each other one."""
+    sides = list_sides(options)
+    runs = {}
+    failures = {}
+    for _, (side, (measure, *arguments)) in itertools.product(range(options.runs), sides.items()):
+        try:
+            with tempfile.TemporaryDirectory() as folder:
+                run = measure(options, pathlib.Path(folder), *arguments)
+        except Exception as error:  # one side mustn't cost the results of the others
+            print(f"{side}: {error}", file=sys.stderr)
+            failures[side] = str(error).strip().rpartition("\n")[2]
+        else:
+            print(f"{side}: {run}", file=sys.stderr)
+            runs.setdefault(side, []).append(run)
+    return runs, failures
+
+
 def main():
     options = parse_options()
-    sides = list_sides(options)
-    runs = {side: [] for side in sides}
-    for _, (side, (measure, *arguments)) in itertools.product(range(options.runs), sides.items()):
-        with tempfile.TemporaryDirectory() as folder:
-            runs[side].append(measure(options, pathlib.Path(folder), *arguments))
-        print(f"{side}: {runs[side][-1]}", file=sys.stderr)
-
-    medians = {side: statistics.median(run["seconds"] for run in runs[side]) for side in sides}
-    peers = [side for side in sides if side.endswith("DDP")]
+    runs, failures = run_sides(options)
+    medians = {side: statistics.median(run["seconds"] for run in runs[side]) for side in runs}
+    peers = [side for side in runs if side.endswith("DDP")]
     results = {}
     for side, seconds in medians.items():
         ratios = {peer: seconds / medians[peer] for peer in peers if side not in peers}
         results[side] = {"step_seconds": seconds, "ratios": ratios, "runs": runs[side]}
     form = "iteration" if options.iteration else "update"
-    print(json.dumps({"form": form, "workers": options.workers, "precision": options.precision, "sides": results}))
-    if len({run["state_sha256"] for side in sides if side not in peers for run in runs[side]}) > 1:
+    settings = {"form": form, "workers": options.workers, "precision": options.precision}
+    print(json.dumps(settings | {"sides": results, "failures": failures}))
+    if len({run["state_sha256"] for side in runs if side not in (*peers, INEXACT) for run in runs[side]}) > 1:
         sys.exit("the runs of divco have different hashes")
+    if failures:
+        sys.exit(f"failed: {', '.join(failures)}")
 
 
 if __name__ == "__main__":

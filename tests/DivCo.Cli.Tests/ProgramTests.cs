@@ -57,7 +57,7 @@ public sealed class ProgramTests : IDisposable
         );
         Assert.Equal(1, report.Code);
         Assert.Mentions(report.Error, _folder.Path, "libtorch_cpu.so");
-        Assert.DoesNotContain("--devices all", report.Out, StringComparison.Ordinal);
+        Assert.DoesNotContain("ready to train", report.Out, StringComparison.Ordinal);
     }
 
     [Fact]

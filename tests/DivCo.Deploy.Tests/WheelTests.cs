@@ -16,9 +16,6 @@ public sealed class WheelTests
     public Task A_user_without_dotnet_trains_with_PyTorch_2_10_with_the_newest_and_with_the_libraries_of_RHEL_9() =>
         Run("2.10", "newest", "rhel");
 
-    [Fact]
-    public Task The_newest_PyTorch_that_divco_loads_trains_with_its_own_libtorch() => Run("2.12");
-
     private static async Task Run(params string[] parts)
     {
         // Unlike a kill from here, timeout also ends the script's children.

@@ -7,6 +7,7 @@ import sys
 import textwrap
 
 import pytest
+import quirks
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 
@@ -62,6 +63,14 @@ class TestFaults:
     def test_a_check_keeps_the_sizes_and_the_line_of_a_shortage(self):
         code = "with device.checking(): torch.empty(1 << 30, device='cuda')"
         assert re.search(r"^shortage: .*4\.00 GiB.*, in <module>", run(code, NULLGPU_MIB="1024"))
+
+    @pytest.mark.parametrize("quirk", [quirks.MIG, quirks.NO_NVML], ids=["mig", "no_nvml"])
+    def test_a_shortage_that_pytorch_cannot_describe_is_still_one(self, quirk):
+        found = run("torch.empty(1 << 30, device='cuda')", NULLGPU_MIB="1024", **quirks.install(quirk))
+        assert re.search("^shortage: out of GPU memory.*NVML", found)
+
+    def test_a_gpu_that_another_process_holds_names_the_compute_mode(self):
+        assert re.search("^device: .*exclusive mode.*--steps-only", run(NULLGPU_FAIL="malloc:46"))
 
     def test_a_full_gpu_is_a_shortage(self):
         assert re.search("^shortage: ", run(NULLGPU_FULL="0"))

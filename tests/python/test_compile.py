@@ -305,6 +305,16 @@ def test_uncompiled_flex_attention_gets_a_remark_whose_line_helps():
     assert compiled.train(3).hash() == eager.train(3).hash()
 
 
+class Limited(Base):
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Linear(2, 2)
+
+    @divco.update("G")
+    def fit(self, batch):
+        return {"error": self.G.weight.square().sum(), "is_limited": float(torch._inductor.config.deterministic)}
+
+
 class Gan(Base):
     """Each shard has another length, and each process its own cache, as on different machines."""
 
@@ -348,6 +358,11 @@ class TestProgram:
     def test_the_user_sees_what_varies(self, capfd):
         divco.run(step=Varying(), steps=12, batch_size=8, devices="cpu:1")
         assert_mentions("".join(capfd.readouterr()), "axis 1 of tokens", "dynamic=True")
+
+    @pytest.mark.parametrize("exact", [True, False])
+    def test_only_an_exact_trial_limits_inductor(self, exact):
+        trial = divco.run(step=Limited, steps=2, batch_size=8, exact=exact, devices="cpu:1").best
+        assert trial.metrics["loss_is_limited"] == exact
 
     @pytest.mark.skipif(not shutil.which(os.environ.get("CXX", "g++")), reason="needs g++, which .ci/run installs")
     def test_inductor_gives_one_hash_on_one_and_two_workers(self):

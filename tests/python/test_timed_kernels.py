@@ -5,11 +5,13 @@ import os
 import pathlib
 import sys
 import time
+import types
 
 import divco
 import pytest
 import torch
 from assertions import assert_mentions
+from divco._child.process import remarks
 from divco._core.errors import StepError
 from stand_in import Trial
 from torch import nn
@@ -65,6 +67,19 @@ def test_logs_and_own_timers_cost_no_second_process(install):
     install("logging.getLogger('kernels').warning('chosen')")
     assert Trial(Step).probed["clock_readers"] == []
     assert Trial(lambda: Step(lambda: time.time() > 0)).probed["clock_readers"] == []
+
+
+def test_a_triton_with_other_internals_costs_only_the_check(monkeypatch):
+    class Autotuner:
+        pass
+
+    monkeypatch.setitem(sys.modules, "triton.runtime.autotuner", types.SimpleNamespace(Autotuner=Autotuner))
+    added = []
+    monkeypatch.setattr(remarks, "add", added.append)
+    tuner = Autotuner()
+    tuner.cache = {"shape": "configuration"}
+    Trial(lambda: Step(lambda: 1)).train(1)
+    assert_mentions("".join(added), "can't check", "triton.autotune", "base_fn")
 
 
 @pytest.mark.long

@@ -11,6 +11,11 @@ namespace DivCo.Cli.Commands;
 internal static class InstallTorchCommand
 {
     private const string Pip = "pip";
+    private const string SupportedGpus =
+        "its builds for CUDA support NVIDIA's GPUs from Turing (T4, RTX 20) to Blackwell (B200, RTX 50), with driver 525 or newer";
+
+    // divco only loads the wheel's C++ libraries. So it may be one for another Python than the user's, for which 2.10 may have none.
+    private static readonly string[] _wheel = ["--python-version", "3.13", "--only-binary=:all:", "torch==2.10.0"];
     private static readonly string[] _channel = ["--override-channels", "--channel", "conda-forge"];
     private static readonly string[] _condas = ["micromamba", "mamba", "conda"];
 
@@ -41,8 +46,9 @@ internal static class InstallTorchCommand
             var build = installer == Pip ? null : ChooseCondaBuild(arguments.GetValue(ForGpus), terminal);
             string[] command =
                 installer == Pip
-                    ? ["python3", "-m", Pip, "install", "--upgrade", "--target", folder, "torch==2.10.0"]
+                    ? ["python3", "-m", Pip, "install", "--upgrade", "--target", folder, .. _wheel]
                     : [installer, "create", "-y", "-p", folder, .. _channel, $"libtorch=2.10={build}_mkl_*"];
+            terminal.WriteInfo($"installing PyTorch 2.10; {SupportedGpus}");
             terminal.WriteInfo(string.Join(' ', command));
             if (await ForegroundProcess.RunAsync(command[0], command[1..], cancel) != ExitCode.Ok)
             {

@@ -143,7 +143,7 @@ internal static class Arguments
     public static readonly Option<bool> Here = new("--here")
     {
         Description =
-            "Show this machine instead of a cluster: its GPUs, driver and libtorch, and anything that prevents training on its GPUs",
+            "Show this machine instead of a cluster: its driver, and a test of each GPU for the built-in tasks and for your own steps",
     };
 
     public static readonly Option<int?> Port = Number(

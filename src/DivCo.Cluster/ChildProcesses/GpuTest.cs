@@ -61,7 +61,7 @@ internal static class GpuTest
         }
 
         TorchRuntime.Initialise();
-        _ = (gpu with { Number = number }).Open();
+        _ = (gpu with { Number = number }).Open().HardwareClass; // runs the kernels of a training, as a server does
     }
 
     private static GpuTestFailure DescribeHang(Gpu gpu, TimeSpan limit) =>

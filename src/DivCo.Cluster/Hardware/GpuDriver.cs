@@ -13,8 +13,11 @@ internal sealed record GpuDriver(IReadOnlyList<Gpu> Gpus, Version? Cuda, string?
     private const string VisibleDevices = "CUDA_VISIBLE_DEVICES";
     private const int NameBytes = 256;
 
-    private const int NoDevice = 100,
-        MismatchWithModule = 803;
+    private const int StubLibrary = 34,
+        NoDevice = 100,
+        NoFabricManager = 802,
+        MismatchWithModule = 803,
+        NoForwardCompatibility = 804;
     private const int Major = 75,
         Minor = 76,
         MultiprocessorCount = 16;
@@ -147,6 +150,12 @@ internal sealed record GpuDriver(IReadOnlyList<Gpu> Gpus, Version? Cuda, string?
             NoDevice => "the NVIDIA driver finds no GPU; run nvidia-smi for details",
             MismatchWithModule =>
                 "the NVIDIA driver was updated, but its old kernel module is still loaded: restart the machine",
+            StubLibrary =>
+                $"{Library} is only the stub of a CUDA toolkit: remove the folder stubs from LD_LIBRARY_PATH",
+            NoFabricManager =>
+                "the GPUs' NVSwitch isn't ready: start the service nvidia-fabricmanager, in the driver's version",
+            NoForwardCompatibility =>
+                $"{Library} is newer than the kernel module, which this GPU doesn't support: remove the package cuda-compat from the image, or restart the machine if its driver was updated",
             _ => $"the NVIDIA driver does not start: {ErrorText(driver, code)}; run nvidia-smi for details",
         };
 

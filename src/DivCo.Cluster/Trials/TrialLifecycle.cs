@@ -22,6 +22,11 @@ internal static class TrialLifecycle
             return choice;
         }
 
+        if (SpeedUpFallback.Check(state, view) is { } fallback)
+        {
+            return fallback;
+        }
+
         if (FaultBlame.Check(state, view) is { } verdict)
         {
             return verdict;

@@ -68,6 +68,9 @@ public sealed record TrialState
     /// <summary>True if the direct route has had a fault in this run.</summary>
     public bool HasRouteFailed { get; init; }
 
+    /// <summary>True if this run has failed once with CUDA graphs.</summary>
+    public bool HaveGraphsFailed { get; init; }
+
     public ServerFindings Servers { get; init; } = new();
 
     public GrowthState Growth { get; init; } = new();

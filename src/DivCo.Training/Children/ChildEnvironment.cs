@@ -92,7 +92,6 @@ public static class ChildEnvironment
         }
 
         variables["PYTHONHASHSEED"] = "0"; // the order of a set
-        variables["TORCHINDUCTOR_DETERMINISTIC"] = "1"; // otherwise, torch.compile chooses kernels by their speed
         variables["TORCH_CUDA_EXPANDABLE_SEGMENTS_IPC"] = "0"; // otherwise, NCCL's Unix socket could hand out tensors
         return start;
     }

@@ -58,7 +58,7 @@ public sealed class BuiltInReplica : Replica
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
         TorchRuntime.EnterThread();
-        var steps = new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory);
+        var steps = new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory, run.CopiesDirectly);
         if (run.UsesGraphs)
         {
             steps.UseGraphs(Config.Steps, run.GraphTested);

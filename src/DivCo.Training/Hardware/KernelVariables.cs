@@ -84,7 +84,7 @@ public static class KernelVariables
             .GetEnvironmentVariables()
             .Cast<DictionaryEntry>()
             .Select(entry => (Name: $"{entry.Key}", Value: $"{entry.Value}"))
-            .Where(variable => ChoosesKernels(variable.Name))
+            .Where(variable => ChoosesKernels(variable.Name) || HidesShortages(variable.Name, variable.Value))
             .ToList();
         foreach (var (name, _) in variables)
         {
@@ -111,6 +111,11 @@ public static class KernelVariables
     internal static bool ChoosesKernels(string name) =>
         _prefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal))
         && !_harmlessWords.Any(word => name.Contains(word, StringComparison.Ordinal));
+
+    /// <summary>Returns true for the allocator that doesn't count its failures. After each of them, cuDNN may silently choose another kernel.</summary>
+    internal static bool HidesShortages(string name, string value) =>
+        name is "PYTORCH_ALLOC_CONF" or "PYTORCH_CUDA_ALLOC_CONF"
+        && value.Contains("cudaMallocAsync", StringComparison.Ordinal);
 
     /// <summary>Returns the warning about removed variables. Null if their values are those that divco sets itself.</summary>
     internal static string? Describe(IEnumerable<(string Name, string Value)> removed)

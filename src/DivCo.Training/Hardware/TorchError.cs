@@ -29,7 +29,8 @@ public static partial class TorchError
     /// Returns true if libtorch refused an operator's arguments, or lacks the operator. Unlike errors of memory and hardware, this happens again in
     /// every attempt.
     /// </summary>
-    public static bool MustRepeat(Exception error) => IsFromLibtorch(error) && !OfDevice().IsMatch(Describe(error));
+    public static bool MustRepeat(Exception error) =>
+        IsFromLibtorch(error) && !OfDevice().IsMatch(Describe(error)) && FindShortage(error) is null;
 
     /// <summary>Returns true if a message has an error of CUDA or of NVIDIA's libraries, other than a lack of memory.</summary>
     public static bool IsGpuFault(string message) =>
@@ -44,6 +45,11 @@ public static partial class TorchError
         if (gpu.Groups["free"].Success)
         {
             return $"out of GPU memory: needed {gpu.Groups["asked"].Value}, but only {gpu.Groups["free"].Value} of {gpu.Groups["total"].Value} is free";
+        }
+
+        if (FailedMemoryReport().IsMatch(message))
+        {
+            return "out of GPU memory; libtorch can't say how much is missing, because NVML doesn't answer here";
         }
 
         if (CpuMemory().Match(message) is { Success: true } cpu)
@@ -76,6 +82,11 @@ public static partial class TorchError
         RegexOptions.Singleline
     )]
     private static partial Regex GpuMemory();
+
+    // Before libtorch reports a lack of memory, it asks NVML for the GPU's processes, and asserts that this works. It doesn't in a container with a
+    // MIG instance, after an update of the driver, or if an old driver lacks a function.
+    [GeneratedRegex("NVML_SUCCESS == .*CUDACachingAllocator|INTERNAL ASSERT FAILED.*Can't find nvml")]
+    private static partial Regex FailedMemoryReport();
 
     [GeneratedRegex("can't allocate memory: you tried to allocate (?<asked>[0-9]+) bytes")]
     private static partial Regex CpuMemory();

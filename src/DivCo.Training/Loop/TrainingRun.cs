@@ -25,7 +25,10 @@ public sealed record TrainingRun
     public required ActivationMemory ActivationMemory { get; init; }
 
     /// <summary>True if a GPU replays its steps as CUDA graphs. The choice doesn't affect the results, so it can differ between ranks.</summary>
-    public bool UsesGraphs { get; init; } = true;
+    public bool UsesGraphs { get; init; }
+
+    /// <summary>False if a GPU of a built-in task fetches from the others of its process through the host. This too can differ between ranks.</summary>
+    public bool CopiesDirectly { get; init; } = true;
 
     /// <summary>
     /// Called on the training thread after a CUDA graph was captured and tested. The argument is null if the graph is used. Otherwise it's the

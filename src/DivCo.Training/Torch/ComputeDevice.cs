@@ -40,7 +40,7 @@ public sealed class ComputeDevice(Device device, string description)
         {
             throw new TorchUnusableException(
                 failure.Contains("no kernel image", StringComparison.Ordinal)
-                    ? $"cuda:{number} ({hardware}): {libtorch} has no kernels for GPUs of this architecture; install PyTorch 2.10 for another CUDA version, or exclude this GPU"
+                    ? $"cuda:{number} ({hardware}): {libtorch} has no kernels for GPUs of this architecture; set {TorchInstallation.Variable} to a PyTorch 2.10 that has them (for CUDA 12.6 up to Pascal, for 12.8 from Volta on), or exclude this GPU"
                     : $"{libtorch} can't use cuda:{number} ({hardware}): {failure}"
             );
         }
@@ -53,8 +53,9 @@ public sealed class ComputeDevice(Device device, string description)
             Name = $"cuda:{number}",
             Access = access,
         };
-        gpu.CheckShortages();
-        return gpu;
+        return gpu.HasRunShort
+            ? throw new TorchUnusableException($"{gpu} ran out of memory in its test; free it, or exclude this GPU")
+            : gpu;
     }
 
     /// <summary>
@@ -93,10 +94,16 @@ public sealed class ComputeDevice(Device device, string description)
         }
     }
 
-    /// <summary>A warning for each GPU from which this one copies through the host, because direct copies were wrong.</summary>
+    /// <summary>A warning for each GPU from which this one copies through the host, because direct copies have failed their test.</summary>
     public IEnumerable<string> CopyWarnings =>
         Gpu?.Routes.Values.Select(route => route.Warning).OfType<string>().Order(StringComparer.Ordinal)
         ?? Enumerable.Empty<string>();
+
+    /// <summary>Null unless this GPU has to do without pinned memory.</summary>
+    public string? PinWarning =>
+        Gpu?.PinFailure is { } failure
+            ? $"copies to and from {this} without pinned memory, which is slower, because the driver refused it ({failure})"
+            : null;
 
     /// <summary>The name by which the user knows the device, such as cuda:2.</summary>
     private string Name { get; init; } = "the CPU";
@@ -157,21 +164,11 @@ public sealed class ComputeDevice(Device device, string description)
             return kernels();
         });
 
-    /// <summary>
-    /// Returns unused memory to the system or to the GPU. Otherwise libtorch would keep it, and other processes couldn't use it. To make libtorch
-    /// free GPU memory, this method requests more than any GPU has: before libtorch refuses, it frees all of its unused memory.
-    /// </summary>
-    /// <remarks>
-    /// If the user has enabled libtorch's setting <c>expandable_segments</c>, this method doesn't release GPU memory. With this setting, libtorch
-    /// would first take all of the GPU's free memory, and trials of other processes would find none. So DivCo doesn't enable it.
-    /// </remarks>
+    /// <summary>Returns unused memory to the system or to the GPU. Otherwise libtorch would keep it, and other processes couldn't use it.</summary>
     internal void ReleaseMemory()
     {
         TorchRuntime.ReleaseMemory();
-        if (Gpu is not null && !TorchRuntime.HasExpandableSegments)
-        {
-            _ = RequestTooMuch();
-        }
+        Gpu?.ReleaseMemory();
     }
 
     /// <summary>Throws if the device <see cref="HasRunShort"/>. Call it after the kernels of a result are launched, and before anybody uses it.</summary>
@@ -269,8 +266,28 @@ public sealed class ComputeDevice(Device device, string description)
     /// <param name="host">A tensor in host memory. For the CPU, it is returned unchanged.</param>
     internal Tensor Upload(Tensor host) => IsCpu ? host : Pin(host).to(device, non_blocking: true);
 
-    /// <summary>Moves a host tensor to pinned memory, from which a GPU can copy while the thread continues. Returns it unchanged for the CPU.</summary>
-    internal Tensor Pin(Tensor host) => IsCpu ? host : host.pin_memory();
+    /// <summary>
+    /// Moves a host tensor to pinned memory, from which a GPU can copy while the thread continues. Returns it unchanged for the CPU, and after the
+    /// driver has refused such memory. WSL 2 has little of it.
+    /// </summary>
+    internal Tensor Pin(Tensor host)
+    {
+        if (IsCpu || Gpu?.PinFailure is not null)
+        {
+            return host;
+        }
+
+        try
+        {
+            return host.pin_memory();
+        }
+        catch (ExternalException e) when (Gpu is not null)
+        {
+            // If the GPU is lost, the copy reports that.
+            Gpu.PinFailure = TorchError.Describe(e);
+            return host;
+        }
+    }
 
     /// <summary>Returns the direct way on which this GPU fetches tensors from another one of this process.</summary>
     internal PeerRoute RouteFrom(ComputeDevice peer) => Gpu!.Routes.GetOrAdd(peer.Gpu!, _ => new PeerRoute(peer, this));
@@ -303,34 +320,5 @@ public sealed class ComputeDevice(Device device, string description)
         using var scope = NewDisposeScope();
         var host = tensor.detach().to(DeviceType.CPU).contiguous();
         LibTorch.Elements<T>(host).CopyTo(destination);
-    }
-
-    /// <summary>Tests that a shortage of memory would be noticed, and that the GPU's tests haven't met one.</summary>
-    private void CheckShortages()
-    {
-        if (!TorchRuntime.HasExpandableSegments && !RequestTooMuch())
-        {
-            throw new TorchUnusableException(
-                $"{TorchInstallation.Current} doesn't count the failed allocations of {this}, so running out of memory could silently change results; "
-                    + "use PyTorch 2.10, and remove backend:cudaMallocAsync from PYTORCH_ALLOC_CONF and PYTORCH_CUDA_ALLOC_CONF"
-            );
-        }
-
-        if (HasRunShort)
-        {
-            throw new TorchUnusableException($"{this} ran out of memory in its test; free it, or exclude this GPU");
-        }
-    }
-
-    /// <summary>Requests more memory than any GPU has. Returns true if libtorch has counted the failure.</summary>
-    private bool RequestTooMuch()
-    {
-        // The sum over no rows allocates one row. If TorchSharp's own factories fail, they try again, which would count twice.
-        const long pebibyte = 1L << 50;
-        return Gpu!.Allocator.Provoke(() =>
-        {
-            using var noRows = Empty([0, pebibyte / sizeof(float)]);
-            noRows.sum(dim: 0).Dispose();
-        });
     }
 }

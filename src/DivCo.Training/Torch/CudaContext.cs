@@ -49,6 +49,9 @@ internal sealed unsafe class CudaContext
     /// <summary>The routes over which this GPU has fetched tensors, by the GPU at their other end.</summary>
     public ConcurrentDictionary<CudaContext, PeerRoute> Routes { get; } = [];
 
+    /// <summary>The reason why this GPU copies from and to the host without pinned memory. Null while pinning works.</summary>
+    public string? PinFailure { get; set; }
+
     /// <summary>The size of the GPU's memory.</summary>
     public long MemoryBytes => ReadMemory().Total;
 
@@ -122,9 +125,25 @@ internal sealed unsafe class CudaContext
         }
         finally
         {
-            nint popped;
-            _ = Invoke("cuCtxPopCurrent_v2", (nint)(&popped));
+            PopContext();
         }
+    }
+
+    /// <summary>Returns the memory that libtorch doesn't use to the driver. Does nothing if this GPU is lost.</summary>
+    public void ReleaseMemory()
+    {
+        // Without a context, libtorch would open the first GPU to free memory, even if that is full or broken.
+        if (TryCall("cuStreamSynchronize", DefaultStream) == 0 && Invoke("cuCtxPushCurrent_v2", _handle) == 0)
+        {
+            GpuAllocator.EmptyCache();
+            PopContext();
+        }
+    }
+
+    private static void PopContext()
+    {
+        nint popped;
+        _ = Invoke("cuCtxPopCurrent_v2", (nint)(&popped));
     }
 
     private (long Free, long Total) ReadMemory()

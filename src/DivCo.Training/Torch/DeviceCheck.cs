@@ -12,6 +12,9 @@ namespace DivCo.Training.Torch;
 /// </summary>
 internal static class DeviceCheck
 {
+    /// <summary>cuDNN may convolve with a Fourier or a Winograd transform, which rounds even these sums.</summary>
+    private const float Tolerance = 0.05f;
+
     private static readonly float[] _gradient = [1, 2, 1, 2, 4, 2, 1, 2, 1];
     private static readonly float[] _pixels = [1, 2, 3, 4, 5, 6, 7, 8, 9];
     private static readonly float[] _mirrored = [3, 2, 1, 6, 5, 4, 9, 8, 7];
@@ -36,8 +39,8 @@ internal static class DeviceCheck
                 output.dtype == ScalarType.Float32
                 && output.shape.SequenceEqual([1, 1, 2, 2])
                 && output.stride().SequenceEqual([4, 4, 2, 1])
-                && Numbers(output.detach()).SequenceEqual([4, 4, 4, 4])
-                && Numbers(image.grad!).SequenceEqual(_gradient)
+                && IsNear(output.detach(), [4, 4, 4, 4])
+                && IsNear(image.grad!, _gradient)
                 ? null
                 : "a convolution of ones gave wrong numbers";
         }
@@ -61,6 +64,9 @@ internal static class DeviceCheck
             sum => sum == channels
         );
     }
+
+    private static bool IsNear(Tensor tensor, float[] expected) =>
+        Numbers(tensor).Zip(expected).All(pair => Math.Abs(pair.First - pair.Second) <= Tolerance);
 
     private static float[] Numbers(Tensor tensor) => ComputeDevice.Read<float>(tensor);
 }

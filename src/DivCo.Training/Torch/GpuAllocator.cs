@@ -11,7 +11,8 @@ namespace DivCo.Training.Torch;
 /// <param name="gpu">The GPU's number in libtorch. libtorch must have used the GPU already.</param>
 internal sealed unsafe class GpuAllocator(int gpu)
 {
-    // The position of getDeviceStats among the virtual methods of c10::DeviceAllocator. The headers of 2.10 and 2.12 agree on all numbers here.
+    // The positions of emptyCache and getDeviceStats among the virtual methods of c10::DeviceAllocator.
+    private const int EmptyCacheMethod = 7;
     private const int StatisticsMethod = 9;
 
     // In c10's DeviceStats, num_ooms follows nine arrays of twelve numbers, and num_alloc_retries. The whole structure has about 125 numbers.
@@ -31,8 +32,8 @@ internal sealed unsafe class GpuAllocator(int gpu)
 
     private readonly Lock _gate = new();
 
-    /// <summary>Number of failures that <see cref="Provoke"/> has caused.</summary>
-    private long _provoked;
+    /// <summary>Number of failures before the last <see cref="Forget"/>.</summary>
+    private long _forgotten;
 
     /// <summary>The first error that has reported a shortage. Null if none was visible.</summary>
     public string? Reported { get; private set; }
@@ -44,7 +45,7 @@ internal sealed unsafe class GpuAllocator(int gpu)
         {
             lock (_gate)
             {
-                return Reported is not null || ReadFailures() > _provoked;
+                return Reported is not null || ReadFailures() > _forgotten;
             }
         }
     }
@@ -52,28 +53,14 @@ internal sealed unsafe class GpuAllocator(int gpu)
     /// <summary>The memory that libtorch holds on the GPU, in use or for reuse.</summary>
     public long ReservedBytes => ReadStatistic(ReservedIndex);
 
-    /// <summary>Makes an allocation that must fail, without counting it as a shortage.</summary>
-    /// <returns>True if libtorch has counted the failure.</returns>
-    public bool Provoke(Action allocate)
-    {
-        lock (_gate)
-        {
-            var before = ReadFailures();
-            try
-            {
-                allocate();
-            }
-            catch (ExternalException)
-            {
-                // Expected.
-            }
+    private static nint* Methods => *(nint**)_allocator.Value;
 
-            // Excuse only one failure: another thread may have run short meanwhile.
-            var isCounted = ReadFailures() > before;
-            _provoked += isCounted ? 1 : 0;
-            return isCounted;
-        }
-    }
+    /// <summary>
+    /// Frees the memory that libtorch keeps for reuse on all GPUs, like <c>torch.cuda.empty_cache</c>. The thread must have the context of a GPU
+    /// that works, because an exception of C++ would end the process.
+    /// </summary>
+    public static void EmptyCache() =>
+        ((delegate* unmanaged<nint, ulong, ulong, void>)Methods[EmptyCacheMethod])(_allocator.Value, 0, 0);
 
     /// <summary>Records an error that reports a shortage. libtorch doesn't count those of the driver, cuBLAS and cuDNN.</summary>
     public void Report(string shortage)
@@ -89,7 +76,7 @@ internal sealed unsafe class GpuAllocator(int gpu)
     {
         lock (_gate)
         {
-            _provoked = ReadFailures();
+            _forgotten = ReadFailures();
             Reported = null;
         }
     }
@@ -100,8 +87,7 @@ internal sealed unsafe class GpuAllocator(int gpu)
     private long ReadStatistic(int index)
     {
         var statistics = stackalloc long[StatisticsCapacity];
-        var methods = *(nint**)_allocator.Value;
-        ((delegate* unmanaged<long*, nint, sbyte, void>)methods[StatisticsMethod])(
+        ((delegate* unmanaged<long*, nint, sbyte, void>)Methods[StatisticsMethod])(
             statistics,
             _allocator.Value,
             (sbyte)gpu

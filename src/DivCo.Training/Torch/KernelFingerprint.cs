@@ -98,16 +98,19 @@ internal sealed record KernelFingerprint(string Float32, string? Tf32, string Bf
         {
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
             hash.AppendData(MemoryMarshal.AsBytes<double>(host));
+            var refused = 0;
             foreach (var sample in samples)
             {
-                Append(hash, sample, device.WithPrecision(precision), inputs);
+                refused += TryAppend(hash, sample, device.WithPrecision(precision), inputs) ? 0 : 1;
             }
 
-            return Convert.ToHexStringLower(hash.GetHashAndReset())[..Digits];
+            var digits = Convert.ToHexStringLower(hash.GetHashAndReset())[..Digits];
+            return refused == 0 ? digits : $"{digits}, {refused} refused";
         }
     }
 
-    private static void Append(IncrementalHash hash, KernelSample sample, ComputeDevice device, Tensor inputs)
+    /// <summary>Returns false if the device refuses the sample. Old GPUs lack kernels for bfloat16, but can train in the other precisions.</summary>
+    private static bool TryAppend(IncrementalHash hash, KernelSample sample, ComputeDevice device, Tensor inputs)
     {
         using var scope = NewDisposeScope();
         try
@@ -116,11 +119,15 @@ internal sealed record KernelFingerprint(string Float32, string? Tf32, string Bf
             {
                 hash.AppendData(ReadBytes(result));
             }
+
+            return true;
         }
-        catch (ExternalException e) when (device.Precision == Precision.Bf16 && TorchError.MustRepeat(e))
+        catch (ExternalException e) when (TorchError.FindShortage(e) is null)
         {
-            // Older GPUs lack some kernels for bfloat16. They can still train in the other precisions.
+            // cuBLAS and cuDNN report a lost GPU like a missing kernel.
+            device.ThrowIfLost();
             hash.AppendData("refused"u8);
+            return false;
         }
     }
 

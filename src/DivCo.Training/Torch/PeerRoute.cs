@@ -1,10 +1,12 @@
+using System.Runtime.InteropServices;
+using DivCo.Training.Hardware;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Torch;
 
 /// <summary>
 /// The direct way from one GPU of this process to another. On some machines, the driver reports success, but delivers wrong bytes from a certain
-/// size on. So each size is tested with a pattern before its first use. After one wrong copy, the route is never used again.
+/// size on. So each size is tested with a pattern before its first use. After one wrong or refused copy, the route is never used again.
 /// </summary>
 internal sealed class PeerRoute(ComputeDevice from, ComputeDevice to)
 {
@@ -20,7 +22,7 @@ internal sealed class PeerRoute(ComputeDevice from, ComputeDevice to)
     private long _testedBytes;
     private volatile string? _warning;
 
-    /// <summary>Names the two GPUs, the wrong copy and the likely cause. Null unless a test has failed.</summary>
+    /// <summary>Names the two GPUs and the failed copy. Null unless a test has failed.</summary>
     public string? Warning => _warning;
 
     /// <summary>Returns true if the route copies this many bytes correctly. The first call for a size waits for both GPUs.</summary>
@@ -54,19 +56,19 @@ internal sealed class PeerRoute(ComputeDevice from, ComputeDevice to)
         lock (_testing)
         {
             var bytes = Math.Clamp(_testedBytes * Growth, sizeof(float), LargestCopy);
-            if (CopiesPattern((int)(bytes / sizeof(float))))
+            if (FindFailure((int)(bytes / sizeof(float))) is { } failure)
             {
-                Volatile.Write(ref _testedBytes, bytes);
+                _warning =
+                    $"copies from {from} to {to} through the host, which is slower, because a direct copy of {bytes} bytes {failure}";
                 return;
             }
 
-            _warning =
-                $"copies from {from} to {to} through the host, which is slower, because a direct copy of {bytes} bytes arrived with wrong values; "
-                + "the likely cause is the machine's IOMMU, or ACS on a PCIe switch";
+            Volatile.Write(ref _testedBytes, bytes);
         }
     }
 
-    private bool CopiesPattern(int length)
+    /// <summary>Copies a pattern, and returns what has happened to it. Null if it has arrived.</summary>
+    private string? FindFailure(int length)
     {
         using var scope = NewDisposeScope();
         float[] pattern = [.. Enumerable.Range(1, length).Select(number => (float)number)];
@@ -75,8 +77,19 @@ internal sealed class PeerRoute(ComputeDevice from, ComputeDevice to)
         from.Gpu!.Call("cuStreamSynchronize", CudaContext.DefaultStream);
         to.Gpu!.Call("cuStreamSynchronize", CudaContext.DefaultStream);
 
-        Copy(source, target);
-        to.Gpu.Call("cuStreamSynchronize", to.Gpu.StreamFrom(from.Gpu));
-        return ComputeDevice.Read<float>(target).AsSpan().SequenceEqual(pattern);
+        try
+        {
+            Copy(source, target);
+            to.Gpu.Call("cuStreamSynchronize", to.Gpu.StreamFrom(from.Gpu));
+        }
+        catch (ExternalException e)
+        {
+            // If the GPU is lost, the copy through the host reports that.
+            return $"failed ({TorchError.Describe(e)})";
+        }
+
+        return ComputeDevice.Read<float>(target).AsSpan().SequenceEqual(pattern)
+            ? null
+            : "arrived with wrong values; the likely cause is the machine's IOMMU, or ACS on a PCIe switch";
     }
 }

@@ -23,13 +23,10 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     private const string Advice = "run 'divco install-torch', which installs PyTorch 2.10 only for divco";
     private const string FindTorchCode =
         "import importlib.util as u; s = u.find_spec('torch'); print(s.submodule_search_locations[0] if s else '')";
-    private const int BindLater = 1,
-        BindNow = 2;
+    private const int BindNow = 2;
 
-    // TorchSharp's native library was compiled with the headers of 2.10.
-    // Earlier versions lack functions that those headers call, and so do versions from 2.13 on.
-    private static readonly Version _builtFor = new(2, 10),
-        _newest = new(2, 12);
+    // TorchSharp's native library was compiled with the headers of this version, and this folder's classes rely on its internals.
+    private static readonly Version _builtFor = new(2, 10);
     private static readonly TimeSpan _pythonTimeout = TimeSpan.FromSeconds(20);
 
     // The libraries of libtorch, in the order in which to load them. Each depends on earlier ones, which the linker finds by name once they are
@@ -67,10 +64,6 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             ),
             "divco/torch-2.10/installed"
         );
-
-    /// <summary>True if this version differs from the one that the build was made for, so it must be tested before use.</summary>
-    public bool IsUnverified =>
-        Number(Version) is var number && (number.Major, number.Minor) != (_builtFor.Major, _builtFor.Minor);
 
     /// <summary>
     /// The C++ library that conda installs with libtorch. Null for other installations. It must be preloaded, because .NET would load the system's
@@ -196,18 +189,13 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     /// <exception cref="TorchUnusableException">This libtorch can't be used.</exception>
     internal void Load()
     {
-        var main = nint.Zero;
         var compilers = Compilers().Select(compiler => compiler.Path).OfType<string>();
         var libraries = _libraries.Select(name => Path.Combine(Folder, name)).Where(File.Exists);
         foreach (var library in compilers.Concat(libraries))
         {
             try
             {
-                var loaded = NativeLibrary.Load(library);
-                if (Path.GetFileName(library) == Main)
-                {
-                    main = loaded;
-                }
+                _ = NativeLibrary.Load(library);
             }
             catch (DllNotFoundException e)
             {
@@ -215,50 +203,21 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             }
         }
 
-        CheckFunctions(main);
+        CheckFunctions();
     }
 
     /// <summary>
     /// Checks that libtorch has the functions that TorchSharp's library calls. Without this check, the first call of a missing function would end the
     /// process in the middle of a training.
     /// </summary>
-    /// <param name="main">The handle of libtorch_cpu.so.</param>
-    private void CheckFunctions(nint main)
+    private void CheckFunctions()
     {
         var binding = Path.Combine(AppContext.BaseDirectory, "libLibTorchSharp.so");
-        if (IsOwn || !File.Exists(binding) || Open(binding, BindNow) != 0)
+        if (!IsOwn && File.Exists(binding) && Open(binding, BindNow) == 0)
         {
-            return;
+            var failure = Marshal.PtrToStringUTF8(LastError());
+            throw new TorchUnusableException($"{this} doesn't work with this build: {failure}; {Advice}");
         }
-
-        // Another version of libtorch can still be used if it has all functions that trainings call.
-        var failure = Marshal.PtrToStringUTF8(LastError());
-        var missing = RequiredFunctions()
-            .Where(function => !NativeLibrary.TryGetExport(main, function, out _))
-            .ToArray();
-        if (missing.Length > 0)
-        {
-            failure = $"it lacks {string.Join(", ", missing)}";
-        }
-        else if (IsUnverified && Open(binding, BindLater) != 0)
-        {
-            return;
-        }
-
-        throw new TorchUnusableException($"{this} doesn't work with this build: {failure}; {Advice}");
-    }
-
-    /// <summary>
-    /// Returns the functions of libtorch that TorchSharp's library calls for trainings, evaluations and exports. We recorded them with
-    /// <c>LD_DEBUG=bindings</c> while trainings, evaluations and exports ran on a CPU.
-    /// Those that only GPUs need, such as <c>pin_memory</c>, were added by hand.
-    /// </summary>
-    internal static IEnumerable<string> RequiredFunctions()
-    {
-        using var reader = new StreamReader(
-            typeof(TorchInstallation).Assembly.GetManifestResourceStream("libtorch.calls")!
-        );
-        return reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries);
     }
 
     /// <summary>
@@ -311,11 +270,9 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             isOwn
         );
         var number = Number(version);
-        return
-            version == "unknown"
-            || (number >= _builtFor && (number.Major, number.Minor).CompareTo((_newest.Major, _newest.Minor)) <= 0)
+        return (number.Major, number.Minor) == (_builtFor.Major, _builtFor.Minor)
             ? found
-            : throw new TorchUnusableException($"can't use {found}: this build needs 2.10, 2.11 or 2.12; {Advice}");
+            : throw new TorchUnusableException($"can't use {found}: this build needs {_builtFor}; {Advice}");
     }
 
     /// <summary>
@@ -343,6 +300,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
             found.Success ? new($"{found.Groups["major"]}.{found.Groups["minor"]}") : null;
     }
 
+    /// <summary>An unknown version counts as the right one. If it isn't, <see cref="CheckFunctions"/> refuses it.</summary>
     private static Version Number(string version) =>
         NumberPattern().Match(version) is { Success: true } number ? System.Version.Parse(number.Value) : _builtFor;
 

@@ -74,14 +74,6 @@ public static partial class TorchRuntime
     internal static string Host =>
         $"{(Avx2.IsSupported && Fma.IsSupported ? "avx2" : "baseline")}; libc {Marshal.PtrToStringAnsi(LibcVersion())}";
 
-    /// <summary>True if the user has enabled libtorch's expandable segments for GPU memory.</summary>
-    internal static bool HasExpandableSegments { get; } =
-        ((string[])["PYTORCH_ALLOC_CONF", "PYTORCH_CUDA_ALLOC_CONF"]).Any(name =>
-            System
-                .Environment.GetEnvironmentVariable(name)
-                ?.Contains("expandable_segments:True", StringComparison.OrdinalIgnoreCase) == true
-        );
-
     /// <summary>Returns unused host memory to the system.</summary>
     internal static void ReleaseMemory() => _ = Trim(0);
 
@@ -128,11 +120,9 @@ public static partial class TorchRuntime
 
         UseDeterministicAlgorithms();
 
-        // Only change oneDNN's cache sizes in the version of libtorch that this build was made for. Other versions could store the sizes elsewhere.
-        // With them, the real sizes belong to the hardware class: a fingerprint has too few shapes to show every effect of the sizes.
+        // If oneDNN keeps the real sizes of the caches, they belong to the hardware class: a fingerprint has too few shapes to show all their effects.
         var instructions = usesAvx512 ? "avx512" : "avx2";
-        var hasEqualCaches = !libtorch.IsUnverified && OneDnnCaches.Unify();
-        var caches = hasEqualCaches ? "equal caches" : $"caches {ProcessorCaches.Describe()}";
+        var caches = OneDnnCaches.Unify() ? "equal caches" : $"caches {ProcessorCaches.Describe()}";
         var oneDnn = $"{instructions}, {caches}";
         if (!DeviceCheck.PadsChannels())
         {

@@ -72,7 +72,10 @@ public sealed class GpuDriverTests : IDisposable
 
     [Theory]
     [InlineData(100, "finds no GPU")]
+    [InlineData(34, "LD_LIBRARY_PATH")]
+    [InlineData(802, "nvidia-fabricmanager")]
     [InlineData(803, "restart")]
+    [InlineData(804, "cuda-compat")]
     [InlineData(999, "999")]
     public void A_driver_that_does_not_start_is_explained(int code, string words)
     {

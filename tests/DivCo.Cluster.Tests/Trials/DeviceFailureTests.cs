@@ -54,7 +54,7 @@ public sealed class DeviceFailureTests
     public void An_error_of_a_socket_is_retried() =>
         Assert.Equal(QuorumExit.Failed, DeviceFailure.Classify(new SocketException(111)).Exit);
 
-    /// <summary>These are the first lines of messages from later versions of libtorch, from its CPU allocator, and from cuBLAS.</summary>
+    /// <summary>These are the first lines of messages from later versions of libtorch, from its CPU allocator, from cuBLAS, and from a MIG instance.</summary>
     [Theory]
     [InlineData(
         "Out of memory. Tried to allocate 512.00 MiB. GPU 1 has a total capacity of 79.10 GiB of which 3.00 MiB is free. Of the allocated memory 70.00 GiB is allocated by PyTorch",
@@ -69,6 +69,11 @@ public sealed class DeviceFailureTests
         "1024 MiB"
     )]
     [InlineData("CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`", "device", "memory")]
+    [InlineData(
+        "NVML_SUCCESS == r INTERNAL ASSERT FAILED at \"/pytorch/c10/cuda/CUDACachingAllocator.cpp\":1154, please report a bug to PyTorch.",
+        "GPU memory",
+        "NVML"
+    )]
     public void Out_of_memory_says_what_was_asked_and_what_is_free(string message, params string[] values)
     {
         var (exit, reason) = DeviceFailure.Classify(new TorchException(message));

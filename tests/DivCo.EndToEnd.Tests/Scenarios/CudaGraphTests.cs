@@ -7,31 +7,36 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class CudaGraphTests
 {
     private const string Warning = "without CUDA graphs";
+    private const string WithGraphs = "{workers: 1, cuda_graphs: true}";
 
     [Fact]
     [Trait("speed", "long")]
     public async Task A_trial_whose_capture_fails_succeeds_and_shows_the_reason()
     {
-        var (result, _) = await Run("{workers: 1}", fault: "instantiate:2");
+        var (result, _) = await Run(WithGraphs, fault: "instantiate:2");
         result.MustSucceed();
         Assert.Mentions(result.Output, Warning, "out of memory");
     }
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task The_hash_is_the_same_with_graphs_without_them_and_if_they_run_out_of_memory_later()
+    public async Task The_hash_is_the_same_with_graphs_without_them_and_if_they_run_out_of_memory_or_break_the_GPU()
     {
-        var (with, replays) = await Run("{workers: 1}", null, "--output", "json");
+        var (with, replays) = await Run(WithGraphs, null, "--output", "json");
         Assert.NotEqual(0, replays);
         Assert.DoesNotContain(Warning, with.Output, StringComparison.Ordinal);
 
-        (var without, replays) = await Run("{workers: 1, cuda_graphs: false}", null, "--output", "json");
+        (var without, replays) = await Run("{workers: 1}", null, "--output", "json");
         Assert.Equal(0, replays);
 
         // The first two launches are the graph's test and its first step.
-        var (late, _) = await Run("{workers: 1}", "graph_launch:2:3", "--output", "json");
+        var (late, _) = await Run(WithGraphs, "graph_launch:2:3", "--output", "json");
         Assert.Mentions(late.Output, Warning, "memory");
-        Assert.Single(new[] { with, without, late }.Select(StateHash).Distinct());
+
+        // Every replay meets an illegal address, which ends the server.
+        var (broken, _) = await Run(WithGraphs, "graph_launch:700", "--output", "json");
+        Assert.Mentions(broken.Output, Warning, "cuda_graphs: false");
+        Assert.Single(new[] { with, without, late, broken }.Select(StateHash).Distinct());
 
         static string StateHash(CommandResult run)
         {

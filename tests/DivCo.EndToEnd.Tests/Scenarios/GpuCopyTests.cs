@@ -1,6 +1,3 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Tests of <c>divco run</c> on two null GPUs whose direct copies deliver zeros.</summary>
@@ -22,29 +19,21 @@ public sealed class GpuCopyTests(ITestOutputHelper output)
         Assert.Empty(scenario.GpuLog.Problems);
     }
 
-    /// <summary>The copies pass their test, and break between the first checkpoint and the last one.</summary>
+    /// <summary>
+    /// The copies pass their test, and break between the first checkpoint and the last one. With small copies broken too, the second GPU divides by a
+    /// count of zero, and skips updates.
+    /// </summary>
     [Fact]
-    public async Task Copies_that_break_later_fail_the_trial_and_leave_only_the_checkpoints_before()
+    public async Task After_copies_that_break_later_the_trial_goes_through_the_host_to_the_usual_hash()
     {
         await using var scenario = CreateScenario();
-        var result = await Run(scenario, brokenPeers: "1024:60");
-        result.MustEndWith(1);
-
-        var trial = ResultsJson.Read<Sweep>(result.Json.GetRawText()).Status.Trials[0];
-        Assert.Mentions(trial.Reason, "3 times", "differ", "no checkpoint has them");
-        var saved = Directory.GetDirectories(Path.GetDirectoryName(trial.Checkpoint.Path)!);
-        Assert.StartsWith("step-000004", Path.GetFileName(Assert.Single(saved)), StringComparison.Ordinal);
-    }
-
-    /// <summary>Without the sums of the other GPU, the second one divides by a count of zero. It skips those updates, so the states differ.</summary>
-    [Fact]
-    public async Task A_NaN_on_the_second_GPU_alone_fails_the_trial()
-    {
-        await using var scenario = CreateScenario();
-        var result = await Run(scenario, brokenPeers: "1:60");
-        result.MustEndWith(1);
-        Assert.Mentions(result.Errors, "3 times", "differ", "gpu-a1a1a1a1", "no checkpoint has them");
-        Assert.Empty(Directory.GetFiles(scenario.Folder, "weights.safetensors", SearchOption.AllDirectories));
+        var expected = Hashes.From(await Run(scenario, brokenPeers: "0"));
+        foreach (var broken in (string[])["1024:60", "1:60"])
+        {
+            var result = await Run(scenario, broken);
+            Assert.Equal(expected, Hashes.From(result));
+            Assert.Mentions(result.Errors, "differ", "gpu-a1a1a1a1", "through the host", "resources.route: grpc");
+        }
     }
 
     private static Scenario CreateScenario()

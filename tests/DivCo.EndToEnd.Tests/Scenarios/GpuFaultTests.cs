@@ -12,7 +12,8 @@ public sealed class GpuFaultTests
         await using var scenario = CreateScenario();
         scenario.Environment["CUDA_VISIBLE_DEVICES"] = "0,3,1";
         scenario.Environment["NULLGPU_FAIL"] = "captured_malloc:2";
-        scenario.Write("sweep.yaml", Specs.Tiny(steps: 6, every: 6).Replace("{data: 4}", "{data: 2}"));
+        var spec = Specs.Tiny(steps: 6, every: 6).Replace("{workers: 2}", "{workers: 2, cuda_graphs: true}");
+        scenario.Write("sweep.yaml", spec.Replace("{data: 4}", "{data: 2}"));
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:1,2", "--output", "json");
         result.MustSucceed();
         Assert.Mentions(

@@ -200,12 +200,9 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         return scenario;
     }
 
-    /// <summary>Returns a trial with a shard for each worker, which saves only its last step and uses no graphs.</summary>
+    /// <summary>Returns a trial with a shard for each worker, which saves only its last step.</summary>
     private static string WithoutCheckpoints(int steps, int workers = 1) =>
-        Specs
-            .Tiny(steps, workers, every: steps)
-            .Replace($"{{workers: {workers}}}", $"{{workers: {workers}, cuda_graphs: false}}")
-            .Replace("{data: 4}", $"{{data: {workers}}}");
+        Specs.Tiny(steps, workers, every: steps).Replace("{data: 4}", $"{{data: {workers}}}");
 
     private static string Wide(int workers, int batchSize) =>
         $$"""

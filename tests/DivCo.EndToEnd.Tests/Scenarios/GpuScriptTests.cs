@@ -24,7 +24,7 @@ public sealed class GpuScriptTests
     [InlineData("route", "2-killed: [0-9a-f]{16}")]
     [InlineData("shards", "2: [0-9a-f]{16}")]
     [InlineData("memory", "(?s)host memory . [0-9.]+ bytes.*GPU memory . [0-9.]+ bytes")]
-    [InlineData("ddp", "times DDP; [0-9.]+ times deterministic DDP; [0-9a-f]{16}")]
+    [InlineData("ddp", "times DDP; [0-9.]+ times deterministic DDP; [0-9a-f]{16}(?s:.*)exact: false . [0-9.]+ ms")]
     public async Task A_part_for_a_step_in_Python_passes_and_fills_the_table(string part, string result)
     {
         Assert.SkipWhen(NullGpus.Python is null, "needs PyTorch for CUDA; see tests/null-gpu/README.md");
@@ -47,8 +47,8 @@ public sealed class GpuScriptTests
         scenario.Environment["TORCHDYNAMO_DISABLE"] = "1"; // a null GPU can't run compiled kernels
         var numbers = (await Run(scenario, part)).GetProperty("numbers");
         string[] names = NullGpus.Python is null
-            ? ["divco"]
-            : ["divco", "pytorch-eager", "pytorch-graph", "pytorch-compiled"];
+            ? ["divco", "divco-graph"]
+            : ["divco", "divco-graph", "pytorch-eager", "pytorch-graph", "pytorch-compiled"];
         Assert.All(names, name => Assert.True(numbers.GetProperty($"{name}-{trial}").GetDouble() > 0));
     }
 

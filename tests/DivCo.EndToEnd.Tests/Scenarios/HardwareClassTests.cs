@@ -55,27 +55,6 @@ public sealed class HardwareClassTests
         Assert.Mentions(result.Errors, "warning", "TORCH_CUDNN_V8_API_DISABLED=1");
     }
 
-    /// <summary>The same files under another version's name aren't told equal cache sizes.</summary>
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task With_another_version_of_libtorch_the_class_has_the_sizes_of_the_caches()
-    {
-        await using var scenario = new Scenario();
-        var own = Path.Combine(Path.GetDirectoryName(Installation.Divco)!, "libtorch");
-        var relabelled = Directory.CreateDirectory(Path.Combine(scenario.Folder, "libtorch")).FullName;
-        foreach (var library in Directory.GetFiles(own, "*.so*"))
-        {
-            File.CreateSymbolicLink(Path.Combine(relabelled, Path.GetFileName(library)), library);
-        }
-
-        scenario.Write("libtorch/build-version", "2.11.0");
-        scenario.Write("sweep.yaml", Specs.Tiny(steps: 1, workers: 1));
-        scenario.Environment["DIVCO_LIBTORCH"] = relabelled;
-        (await scenario.Run(_run)).MustSucceed();
-        var hardwareClass = ReadLastManifest(scenario).GetProperty("hardware_class").GetString();
-        Assert.Matches(@"caches ([0-9]+K/|hidden)|onednn off", hardwareClass);
-    }
-
     private static JsonElement ReadLastManifest(Scenario scenario)
     {
         var last = CheckpointFiles.Names(scenario, "s").Last();

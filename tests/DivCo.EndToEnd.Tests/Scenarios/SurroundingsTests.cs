@@ -136,6 +136,7 @@ public sealed class SurroundingsTests
         scenario.UseNullGpus(1);
         var spec = Specs
             .Tiny(steps: 12, workers: 1)
+            .Replace("{workers: 1}", "{workers: 1, cuda_graphs: true}")
             .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 2, max_concurrent: 2");
         scenario.Write("sweep.yaml", spec.Replace("{data: 4}", "{data: 1}"));
         Assert.Equal(await Train("cuda:0", "alone"), await Train("cuda:0,0", "shared"));

@@ -19,6 +19,28 @@ public sealed class GpuAllocatorTests : NullGpuTest
         Assert.False(Gpu(1).HasRunShort);
     }
 
+    [Fact]
+    public void Releasing_memory_frees_what_no_tensor_uses()
+    {
+        using var kept = Gpu(1).Empty([1 << 30], ScalarType.Byte);
+        Gpu(1).Empty([2L << 30], ScalarType.Byte).Dispose();
+        Assert.InRange(Gpu(1).ReservedBytes, 3L << 30, long.MaxValue);
+
+        Gpu(1).ReleaseMemory();
+        Assert.InRange(Gpu(1).ReservedBytes, 1L << 30, (2L << 30) - 1);
+    }
+
+    /// <summary>libtorch would throw an exception of C++, which ends the process.</summary>
+    [Fact]
+    public void A_lost_GPU_releases_nothing()
+    {
+        Gpu(1).Empty([1 << 30], ScalarType.Byte).Dispose();
+        Set("fail", "launch:700");
+        Assert.ThrowsAny<ExternalException>(Gpu(1).ThrowIfLost);
+        Gpu(1).ReleaseMemory();
+        Assert.InRange(Gpu(1).ReservedBytes, 1L << 30, long.MaxValue);
+    }
+
     /// <summary>libtorch reports nothing here, and keeps the other kernel when there is room again.</summary>
     [Fact]
     public void A_convolution_whose_workspace_does_not_fit_gives_other_bits_and_is_noticed()

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
@@ -92,7 +90,7 @@ public sealed class TorchInstallationTests : IDisposable
 
     [Theory]
     [InlineData("2.14.1+debian", "libtorch 2.14.1+debian in ")]
-    [InlineData("2.13.0", "divco install-torch")]
+    [InlineData("2.11.0", "divco install-torch")]
     [InlineData("2.9.1", "needs 2.10")]
     public void A_version_that_cannot_work_is_refused_by_name(string version, string words)
     {
@@ -102,23 +100,6 @@ public sealed class TorchInstallationTests : IDisposable
             Assert.Throws<TorchUnusableException>(() => TorchInstallation.Find(_folder, "")).Message,
             StringComparison.Ordinal
         );
-    }
-
-    [Fact]
-    public void A_neighbouring_version_is_accepted_as_untried()
-    {
-        Lay(_folder, "2.11.0", cuda: false);
-        Assert.True(TorchInstallation.Find(_folder, "").IsUnverified);
-    }
-
-    [Theory]
-    [InlineData("2.10.0+cu128", true)]
-    [InlineData("2.11.0+cu128", false)]
-    [InlineData("2.12.1+cu130", false)]
-    public void Only_the_tested_version_gets_CUDA_graphs(string version, bool getsGraphs)
-    {
-        var libtorch = new TorchInstallation(_folder, version, new Version(12, 8), IsOwn: false);
-        Assert.Equal(getsGraphs, StepGraphs.FindRisk(libtorch, usedMemory: 0) is null);
     }
 
     [Fact]
@@ -237,56 +218,11 @@ public sealed class TorchInstallationTests : IDisposable
         Assert.Contains(File.ReadLines("/proc/self/maps"), line => line.EndsWith(compiler, StringComparison.Ordinal));
     }
 
-    /// <summary>A user's own libtorch is accepted only if it has these functions.</summary>
-    [Fact]
-    public void This_libtorch_has_the_functions_that_trainings_call()
-    {
-        TorchRuntime.Initialise();
-        var calls = TorchInstallation.RequiredFunctions().ToList();
-        Assert.True(calls.Count > 100);
-        Assert.All(calls, call => Assert.NotEqual(0, LibTorch.Symbol(call)));
-        Assert.Contains(calls, call => call.Contains("pin_memory", StringComparison.Ordinal)); // a function that only GPUs need
-    }
-
-    /// <summary>Trains each task in another process, whose linker reports the functions that TorchSharp's library calls.</summary>
-    [Fact]
-    [Trait("speed", "long")]
-    public void The_list_has_every_operator_that_trainings_call()
-    {
-        var start = new ProcessStartInfo(
-            Environment.ProcessPath!,
-            [
-                "-noColor",
-                "-method",
-                $"*.{nameof(ComputeDeviceTests.Inputs_that_are_prepared_as_for_a_GPU_give_the_same_hash)}",
-            ]
-        )
-        {
-            Environment = { ["LD_DEBUG"] = "bindings", ["LD_DEBUG_OUTPUT"] = Path.Combine(_folder, "calls") },
-            RedirectStandardOutput = true,
-        };
-        using var process = Process.Start(start)!;
-        var output = process.StandardOutput.ReadToEnd();
-        process.WaitForExit();
-        Assert.True(process.ExitCode == 0, output);
-
-        var called = Directory
-            .EnumerateFiles(_folder, "calls.*")
-            .SelectMany(File.ReadLines)
-            .Where(line => line.Contains("libLibTorchSharp.so [0] to ", StringComparison.Ordinal))
-            .Select(line => line.Split('`', '\'')[1])
-            .Where(name => name.StartsWith("_ZN2at4_ops", StringComparison.Ordinal))
-            .ToHashSet();
-        Assert.True(called.Count > 50);
-        Assert.Empty(called.Except(TorchInstallation.RequiredFunctions()));
-    }
-
     /// <summary>The tests use the included libtorch, which is in their own folder.</summary>
     [Fact]
     public void The_included_libtorch_passes_the_check_for_devices()
     {
         Assert.True(TorchInstallation.Current.IsOwn);
-        Assert.False(TorchInstallation.Current.IsUnverified);
         Assert.Null(DeviceCheck.FindFailure(TorchSharp.torch.CPU));
     }
 

@@ -4,89 +4,44 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
+using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco devices --here</c>: shows which devices of this machine can run trials, and why a GPU can't be used.</summary>
+/// <summary><c>divco devices --here</c>: tests this machine's GPUs for both ways to train, and fails if an installed way can't use one.</summary>
 internal static class MachineReport
 {
     private const double Gibi = 1L << 30;
 
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan _importTimeout = TimeSpan.FromMinutes(5);
 
     public static async Task<ExitCode> WriteAsync(Terminal terminal, CancellationToken cancel)
     {
         var (driver, usedBytes) = await ReadDriverAsync(cancel);
-        var (libtorch, missing) = await Computation.RunAsync(Find, cancel);
-        var obstacles = FindProblems(driver, libtorch, missing).ToList();
-        var unusable = obstacles.FirstOrDefault();
-        var code = libtorch is null && TorchInstallation.IsNamed ? ExitCode.Failed : ExitCode.Ok;
-        if (obstacles.Count == 0)
-        {
-            // This machine can train on GPUs. Still report problems that affect only some of them.
-            var failures = await Task.WhenAll(driver.Gpus.Select(gpu => GpuTest.RunAsync(gpu, _timeout, cancel)));
-            obstacles.AddRange(failures.OfType<GpuTestFailure>().Select(failure => failure.Message));
-            code = obstacles.Count > 0 ? ExitCode.Failed : code;
-        }
+        var (libtorch, builtIn) = await TestLibtorchAsync(driver, cancel);
 
-        obstacles.AddRange(libtorch?.MissingLibraries() ?? []);
+        // The two ways take turns, because a GPU in exclusive mode admits only one process.
+        var (python, steps) = await TestPythonAsync(driver, cancel);
         if (terminal.Json)
         {
-            terminal.WriteJson(ToJson(driver, usedBytes, libtorch, unusable, obstacles));
-            return code;
+            terminal.WriteJson(ToJson(driver, usedBytes, libtorch, python, builtIn, steps));
         }
-
-        foreach (var gpu in driver.Gpus)
+        else
         {
-            var used = usedBytes[gpu.Number] is { } bytes ? $"{bytes / Gibi:0.0} of " : "";
-            terminal.Out.WriteLine(
-                $"cuda:{gpu.Number}  {gpu.Model}, {used}{gpu.MemoryBytes / Gibi:0.0} GiB, compute capability {gpu.ComputeCapability}, GPU-{gpu.Id}"
-            );
-        }
-
-        terminal.Out.WriteLine($"cpu     {Environment.ProcessorCount} threads, {Processor.Model}");
-        terminal.Out.WriteLine($"driver  {(driver.Cuda is { } cuda ? $"runs CUDA up to {cuda}" : "none")}");
-        if (libtorch is null && TorchInstallation.IsNamed)
-        {
-            throw new TorchUnusableException(string.Join('\n', obstacles));
-        }
-
-        if (libtorch is null)
-        {
-            terminal.Out.WriteLine($"torch   none for the built-in tasks: {missing}");
-            terminal.Out.WriteLine(
-                $"steps in Python need only their own PyTorch; for them, --devices all uses {(driver.Missing is null ? "the GPUs" : "CPU threads")}"
-            );
-            if (driver.Missing is not null)
+            WriteDevices(driver, usedBytes, terminal.Out);
+            terminal.Out.WriteLine();
+            builtIn.Write("built-in tasks", terminal.Out);
+            steps.Write("your own steps", terminal.Out);
+            if (builtIn.Working.Count + steps.Working.Count == 0 && CpuInstructions.Advice is { } advice)
             {
-                terminal.Out.WriteLine($"to train on GPUs, fix this first:\n  {driver.Missing}");
+                terminal.Out.WriteLine(advice);
             }
-
-            return code;
         }
 
-        terminal.Out.WriteLine($"torch   {libtorch}, for {(libtorch.Cuda is { } built ? $"CUDA {built}" : "CPUs")}");
-        terminal.Out.WriteLine($"--devices all uses {(unusable is null ? "the GPUs" : "CPU threads")}");
-        if (unusable is not null && CpuInstructions.Advice is { } advice)
-        {
-            terminal.Out.WriteLine(advice);
-        }
-
-        if (unusable is not null && driver.Missing is null)
-        {
-            terminal.Out.WriteLine("steps in Python use the GPUs anyway, with their own PyTorch");
-        }
-
-        if (obstacles.Count > 0)
-        {
-            var ready = unusable is null ? "" : "ready to train on CPUs; ";
-            terminal.Out.WriteLine($"{ready}to train on GPUs, fix this first:");
-            obstacles.ForEach(obstacle => terminal.Out.WriteLine($"  {obstacle}"));
-        }
-
-        return code;
+        return builtIn.FailsOn(driver.Gpus) || steps.FailsOn(driver.Gpus) ? ExitCode.Failed : ExitCode.Ok;
     }
 
     public static Command CreateTestCommand(Invocation invoke)
@@ -108,12 +63,74 @@ internal static class MachineReport
         });
     }
 
-    /// <summary>Returns all problems that prevent training on this machine's GPUs, each with its solution.</summary>
-    /// <param name="missing">The reason why libtorch can't be loaded. Null if it can.</param>
-    private static IEnumerable<string> FindProblems(GpuDriver driver, TorchInstallation? libtorch, string? missing) =>
-        libtorch is null
-            ? ((string?[])[driver.Missing, missing]).OfType<string>()
-            : DeviceSlot.FindProblems(driver, libtorch.Cuda, $"{libtorch}");
+    /// <exception cref="TorchUnusableException">The user has named a libtorch that can't be loaded.</exception>
+    private static async Task<(TorchInstallation? Libtorch, WayReport Report)> TestLibtorchAsync(
+        GpuDriver driver,
+        CancellationToken cancel
+    )
+    {
+        try
+        {
+            await TorchRuntime.InitialiseAsync().WaitAsync(cancel);
+        }
+        catch (TorchUnusableException e) when (!TorchInstallation.IsNamed)
+        {
+            return (null, WayReport.ForMissing(e.Message));
+        }
+
+        var libtorch = TorchInstallation.Current;
+        var report = WayReport.ForInstalled(libtorch, libtorch.Cuda);
+        if (driver.Gpus.Count > 0)
+        {
+            List<string> problems = [.. DeviceSlot.FindProblems(driver, libtorch.Cuda, $"{libtorch}")];
+            report =
+                problems.Count == 0
+                    ? await report.TestAsync(driver.Gpus, gpu => GpuTest.RunAsync(gpu, _timeout, cancel))
+                    : report with
+                    {
+                        Obstacles = problems,
+                    };
+        }
+
+        return (libtorch, report with { Obstacles = [.. report.Obstacles, .. libtorch.MissingLibraries()] });
+    }
+
+    private static async Task<(StepPython? Python, WayReport Report)> TestPythonAsync(
+        GpuDriver driver,
+        CancellationToken cancel
+    )
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(_importTimeout);
+        StepPython python;
+        try
+        {
+            python = await Task.Run(() => ChildGpuTest.DescribePython(deadline.Token), cancel);
+        }
+        catch (Exception e) when (e is ChildException or OperationCanceledException && !cancel.IsCancellationRequested)
+        {
+            var late = $"{ChildEnvironment.Python} didn't import PyTorch within {_importTimeout.TotalMinutes} minutes";
+            return (null, WayReport.ForMissing(deadline.IsCancellationRequested ? late : e.Message.Split('\n')[0]));
+        }
+
+        var report = WayReport.ForInstalled(python, python.Cuda);
+        var runtime = new LocalPython();
+        return (python, await report.TestAsync(driver.Gpus, gpu => runtime.TestAsync(gpu, _timeout, cancel)));
+    }
+
+    private static void WriteDevices(GpuDriver driver, long?[] usedBytes, TextWriter output)
+    {
+        foreach (var gpu in driver.Gpus)
+        {
+            var used = usedBytes[gpu.Number] is { } bytes ? $"{bytes / Gibi:0.0} of " : "";
+            output.WriteLine(
+                $"cuda:{gpu.Number}  {gpu.Model}, {used}{gpu.MemoryBytes / Gibi:0.0} GiB, compute capability {gpu.ComputeCapability}, {GpuNames.Of(gpu.Id)}"
+            );
+        }
+
+        output.WriteLine($"cpu     {Environment.ProcessorCount} threads, {Processor.Model}");
+        output.WriteLine($"driver  {driver.Missing ?? $"runs CUDA up to {driver.Cuda}"}");
+    }
 
     /// <summary>Returns the driver's GPUs, and the memory in use on each.</summary>
     /// <exception cref="CommandException">The driver doesn't answer.</exception>
@@ -138,25 +155,13 @@ internal static class MachineReport
         }
     }
 
-    private static (TorchInstallation? Found, string? Missing) Find()
-    {
-        try
-        {
-            TorchRuntime.Initialise();
-            return (TorchInstallation.Current, null);
-        }
-        catch (TorchUnusableException e)
-        {
-            return (null, e.Message);
-        }
-    }
-
     private static object ToJson(
         GpuDriver driver,
         long?[] usedBytes,
         TorchInstallation? libtorch,
-        string? unusable,
-        List<string> obstacles
+        StepPython? python,
+        WayReport builtIn,
+        WayReport steps
     ) =>
         new
         {
@@ -168,6 +173,8 @@ internal static class MachineReport
                 gpu.MemoryBytes,
                 memory_used_bytes = usedBytes[gpu.Number],
                 compute_capability = $"{gpu.ComputeCapability}",
+                trains_built_in_tasks = builtIn.Working.Contains(gpu),
+                trains_steps = steps.Working.Contains(gpu),
             }),
             cpu = new { threads = Environment.ProcessorCount, Processor.Model },
             driver = driver.Cuda?.ToString(),
@@ -180,7 +187,9 @@ internal static class MachineReport
                     cuda = libtorch.Cuda?.ToString(),
                     is_complete = !libtorch.MissingLibraries().Any(),
                 },
-            gpus_unusable = unusable,
-            obstacles,
+            python,
+            obstacles = new[] { driver.Missing }
+                .OfType<string>()
+                .Concat(new[] { builtIn, steps }.SelectMany(way => way.IsInstalled ? way.Obstacles : [way.Software])),
         };
 }

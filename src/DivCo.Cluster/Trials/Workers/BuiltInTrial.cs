@@ -87,7 +87,8 @@ internal sealed class BuiltInTrial(
     protected override TrainingRun CreateRun(Communicator communicator) =>
         base.CreateRun(communicator) with
         {
-            UsesGraphs = _graphFailure is null && Resources is not { HasCudaGraphs: true, CudaGraphs: false },
+            UsesGraphs = _graphFailure is null && Resources.CudaGraphs,
+            CopiesDirectly = SweepSpecRules.WantsDirectRoute(Resources, isOnGpus: true),
             GraphTested = OnGraphTested,
         };
 
@@ -121,6 +122,11 @@ internal sealed class BuiltInTrial(
             {
                 yield return warning;
             }
+        }
+
+        if (device.PinWarning is { } unpinned)
+        {
+            yield return unpinned;
         }
 
         if (Owner.Gpu is { HasBf16: false } gpu && Replica?.Config.Precision == Precision.Bf16)
@@ -181,8 +187,7 @@ internal sealed class BuiltInTrial(
         ReportFault(
             new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
             {
-                WasFrugal =
-                    Activations == ActivationMemory.OneShard && Resources is { HasCudaGraphs: true, CudaGraphs: false },
+                WasFrugal = Activations == ActivationMemory.OneShard && !Resources.CudaGraphs,
             }
         );
     }

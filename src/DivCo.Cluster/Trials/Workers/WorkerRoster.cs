@@ -79,7 +79,7 @@ internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, A
             trialId,
             state.Order!.TrialHash,
             state.Order.Trial,
-            RouteFallback.Apply(state, ShortageLimit.ChooseResources(state)),
+            RouteFallback.Apply(state, SpeedUpFallback.ChooseResources(state)),
             state.Lease!.Token
         )
         {

@@ -105,7 +105,10 @@ internal static class SetupRole
     /// <param name="IsCode">True if the file is a bundle. Otherwise, nothing in it is ever run.</param>
     public sealed record OpenMetric(SafeFileHandle? File, bool IsCode, string Name) : ChildRequest;
 
-    /// <summary>Fails unless the GPU computes. Such a child gets no other message.</summary>
+    /// <summary>Returns the child's Python and its PyTorch.</summary>
+    public sealed record DescribePython : ChildRequest<StepPython>;
+
+    /// <summary>Fails unless the GPU trains a tiny network. Such a child gets no other message.</summary>
     public sealed record TestGpu : ChildRequest;
 }
 

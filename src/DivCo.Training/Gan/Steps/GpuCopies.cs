@@ -11,7 +11,8 @@ namespace DivCo.Training.Gan;
 /// time. The threads wait for each other, but never for a GPU. libtorch's own copies would run one after another, because each one blocks the
 /// default streams of both GPUs. If the <see cref="PeerRoute"/> between two GPUs fails its test, their copies go through the host instead.
 /// </summary>
-internal sealed class GpuCopies(Communicator communicator, ComputeDevice device) : IDisposable
+/// <param name="isDirect">False to copy through the host in any case.</param>
+internal sealed class GpuCopies(Communicator communicator, ComputeDevice device, bool isDirect) : IDisposable
 {
     /// <summary>Number of collectives that <see cref="Swap"/> makes.</summary>
     public const int Collectives = 2;
@@ -102,7 +103,7 @@ internal sealed class GpuCopies(Communicator communicator, ComputeDevice device)
         }
 
         var route = device.RouteFrom(offer.Device);
-        if (!route.CanCopy(copies.Max(copy => copy.To.NumberOfElements * copy.To.ElementSize)))
+        if (!isDirect || !route.CanCopy(copies.Max(copy => copy.To.NumberOfElements * copy.To.ElementSize)))
         {
             copies.ForEach(copy => ComputeDevice.CopyThroughHost(copy.From, copy.To));
             return null;

@@ -34,7 +34,7 @@ internal sealed class RankExchange : IDisposable
     private readonly GpuCopies? _copies;
     private readonly Dictionary<Type, Tensor> _pinned = [];
 
-    public RankExchange(Communicator communicator, ShardGrid grid, ComputeDevice device)
+    public RankExchange(Communicator communicator, ShardGrid grid, ComputeDevice device, bool copiesDirectly = true)
     {
         _communicator = communicator;
         _grid = grid;
@@ -56,7 +56,7 @@ internal sealed class RankExchange : IDisposable
 
         _groups = [.. groups.Select(group => group.ToArray())];
         _group = _groups.Single(group => group.Contains(communicator.Rank));
-        _copies = _group.Length > 1 ? new GpuCopies(communicator, device) : null;
+        _copies = _group.Length > 1 ? new GpuCopies(communicator, device, copiesDirectly) : null;
     }
 
     /// <summary>True if this rank has all shards, so that it needs no exchanges.</summary>

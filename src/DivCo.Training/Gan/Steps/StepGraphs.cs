@@ -75,22 +75,6 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         _graphs.Clear();
     }
 
-    /// <summary>Returns the reason why even an attempt to capture a graph could do harm. Null if there is none.</summary>
-    /// <param name="usedMemory">The share of the GPU's memory that is in use, from 0 to 1.</param>
-    internal static string? FindRisk(TorchInstallation libtorch, double usedMemory)
-    {
-        // CudaGraph relies on the layout of a C++ class, and on a destructor that doesn't throw. If either is wrong, the process ends.
-        if (libtorch.IsUnverified)
-        {
-            return $"they need libtorch 2.10, but this is {libtorch}; run 'divco install-torch'";
-        }
-
-        // Graphs need about as much memory again. If memory runs out, only a new process can continue.
-        return usedMemory > 0.5
-            ? $"they need as much memory as the training itself, but {usedMemory * 100:0} % of the GPU's memory is in use"
-            : null;
-    }
-
     /// <summary>
     /// Captures the next step. Then runs a later step twice from the current state, as a replay and as usual, and compares the bits. The usual step
     /// also proves that the graphs leave enough memory for other work. Afterwards, the state is as before.
@@ -102,9 +86,10 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         (Tensor Live, Tensor Saved)[] backup = [];
         try
         {
-            if (FindRisk(TorchInstallation.Current, state.Task.Device.Gpu!.UsedMemoryShare) is { } risk)
+            // If memory runs out, only a new process can continue.
+            if (state.Task.Device.Gpu!.UsedMemoryShare is > 0.5 and var used)
             {
-                return risk;
+                return $"they need as much memory as the training itself, but {used * 100:0} % of the GPU's memory is in use";
             }
 
             backup = [.. Buffers.Select(buffer => (buffer, buffer.clone()))];

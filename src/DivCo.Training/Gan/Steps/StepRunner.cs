@@ -11,9 +11,14 @@ namespace DivCo.Training.Gan;
 /// Runs the steps of a built-in task on one rank. Each update is computed from the shards of all ranks, and then applied to the state. A GPU can replay a step as CUDA
 /// graphs instead, with the same bits.
 /// </summary>
-internal sealed class StepRunner(TrainingState state, Communicator communicator, ActivationMemory memory) : IStepRunner
+internal sealed class StepRunner(
+    TrainingState state,
+    Communicator communicator,
+    ActivationMemory memory,
+    bool copiesDirectly = true
+) : IStepRunner
 {
-    private readonly UpdateRunner _updates = new(state.Task, communicator, memory);
+    private readonly UpdateRunner _updates = new(state.Task, communicator, memory, copiesDirectly);
     private StepGraphs? _graphs;
 
     public TimeSpan DataWait => state.Task.Inputs.Waited;

@@ -23,7 +23,7 @@ internal sealed class UpdateRunner : IDisposable
     private readonly RankExchange _ranks;
     private readonly Overlap _overlap = new();
 
-    public UpdateRunner(GanTask task, Communicator communicator, ActivationMemory memory)
+    public UpdateRunner(GanTask task, Communicator communicator, ActivationMemory memory, bool copiesDirectly = true)
     {
         _task = task;
         _grid = task.Grid;
@@ -34,7 +34,7 @@ internal sealed class UpdateRunner : IDisposable
         _recomputes = memory == ActivationMemory.OneShard && _own.Length > 1;
         _layouts = task.Updates.ToDictionary(update => update, update => new GradientLayout(update));
         _gradient = new GradientSum(_layouts.Values.Max(layout => layout.Length), task.Device);
-        _ranks = new RankExchange(communicator, _grid, task.Device);
+        _ranks = new RankExchange(communicator, _grid, task.Device, copiesDirectly);
     }
 
     /// <summary>Time during which collectives ran while the device was computing, so that they didn't make the step longer.</summary>

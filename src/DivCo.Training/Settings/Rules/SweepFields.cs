@@ -157,10 +157,10 @@ public static class SweepFields
         new(
             "resources.cuda_graphs",
             new FieldRule.Truth(),
-            "Replay the steps of a built-in task on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights."
+            "Replay the steps of a built-in task on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights. No real GPU has tested them yet."
         )
         {
-            Default = new("true"),
+            Default = new("false"),
         },
         new(
             "resources.dataloader_workers",
@@ -174,7 +174,7 @@ public static class SweepFields
         new(
             "resources.route",
             new FieldRule.Names(SweepSpecRules.GrpcRoute, SweepSpecRules.DirectRoute),
-            "Exchange the gradients of your step through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights."
+            "Exchange the gradients of your step through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights. With grpc, a built-in task copies between GPUs through the host."
         )
         {
             Default = new("direct on the GPUs of one machine, else grpc"),

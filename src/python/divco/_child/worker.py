@@ -6,6 +6,7 @@ Only `apply`, `load` and `start_from` change the state. After an error, the serv
 import dataclasses
 import functools
 import os
+import sys
 from collections.abc import Callable
 from typing import Any
 
@@ -335,9 +336,14 @@ class Worker(messages.Child):
     def open_metric(self, *, file: int | None, is_code: bool, name: str) -> None:
         self._metric = Metric(file, is_code, name)
 
+    def describe_python(self) -> messages.StepPython:
+        return {"program": sys.executable, "pytorch": str(torch.__version__), "cuda": torch.version.cuda}
+
     def test_gpu(self) -> None:
         self.device = self._create_device("cuda")
-        self.device.start(is_exact=False)
+        Switches("tf32", is_exact=True, threads=1)
+        self.device.start(is_exact=True)
+        self.device.test_training()
 
     def explain(self, error: BaseException) -> StepError:
         """Returns the error that the server gets for an exception."""

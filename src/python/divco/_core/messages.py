@@ -41,6 +41,7 @@ Name = Literal[
     "begin_sampling",
     "checksum_tensors",
     "configure",
+    "describe_python",
     "end_sampling",
     "expect",
     "join",
@@ -478,6 +479,12 @@ class OptimizerSettings(TypedDict):
     has_average: bool
 
 
+class StepPython(TypedDict):
+    program: str
+    pytorch: str
+    cuda: str | None
+
+
 class EndedSampling(TypedDict):
     carried: CarriedState | None
 
@@ -583,6 +590,8 @@ class SetupRole(Protocol):
         optimizers: dict[str, OptimizerSettings],
         steps_per_epoch: int | None,
     ) -> None: ...
+
+    def describe_python(self) -> StepPython: ...
 
     def end_sampling(self) -> EndedSampling: ...
 
@@ -839,6 +848,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "begin_sampling": lambda child: child.begin_sampling,
     "checksum_tensors": lambda child: child.checksum_tensors,
     "configure": lambda child: child.configure,
+    "describe_python": lambda child: child.describe_python,
     "end_sampling": lambda child: child.end_sampling,
     "expect": lambda child: child.expect,
     "join": lambda child: child.join,

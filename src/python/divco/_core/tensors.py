@@ -207,9 +207,9 @@ def to_bytes(tensor: Tensor) -> bytes:
     return bytes(view_memory(dense))
 
 
-def read(file: int, entry: messages.TensorEntry, pinned: bool = False) -> Tensor:
+def read(file: int, entry: messages.TensorEntry) -> Tensor:
     """Returns a new tensor on the host."""
-    tensor = torch.empty(entry["shape"], dtype=TYPES[entry["dtype"]], device="cpu", pin_memory=pinned)
+    tensor = torch.empty(entry["shape"], dtype=TYPES[entry["dtype"]], device="cpu")
     read_into(file, entry["offset"], tensor)
     return tensor
 

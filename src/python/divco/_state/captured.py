@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._core import tensors
+from divco._core import shortages, tensors
 from divco._core.errors import ChangedError, StepError, summarize
 
 MOST_JSON_BYTES = 256 << 20
@@ -75,9 +75,9 @@ def refusing_damage() -> Iterator[None]:
     """Turns the errors that a malformed tree causes into a ChangedError."""
     try:
         yield
-    except (torch.OutOfMemoryError, torch.AcceleratorError):
-        raise
     except (ArithmeticError, AttributeError, LookupError, RuntimeError, TypeError, ValueError) as error:
+        if shortages.is_shortage(error) or isinstance(error, torch.AcceleratorError):
+            raise
         raise ChangedError(f"the stored state doesn't fit the step: {summarize(error):.300}") from error
 
 

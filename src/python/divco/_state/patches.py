@@ -1,5 +1,6 @@
 """The difference between two states, for a worker that has the older one. It omits the items that only move."""
 
+import contextlib
 import itertools
 import json
 import math
@@ -82,7 +83,10 @@ def read_patches(file: int, offset: int) -> dict[int, Captured]:
 
 
 def _upload(tensor: Tensor, device: str) -> Tensor:
-    return tensor if device == "cpu" else tensor.pin_memory().to(device, non_blocking=True)
+    if device != "cpu":
+        with contextlib.suppress(RuntimeError):  # without pinned memory, the copy only waits
+            tensor = tensor.pin_memory()
+    return tensor.to(device, non_blocking=True)
 
 
 def _subtract(old: Any, new: Any) -> Any:

@@ -15,6 +15,7 @@ from unittest import mock
 
 import torch
 
+from divco._child.process import remarks
 from divco._child.training.state.object_graph import is_own_file
 from divco._core import messages
 from divco._core.errors import StepError, format_names
@@ -36,23 +37,28 @@ def check_triton(proof: messages.StateProof, rehearse: Callable[[], messages.Sta
     module = sys.modules.get("triton.runtime.autotuner")
     if module is None:
         return
-    tuners = [one for one in gc.get_objects() if issubclass(type(one), module.Autotuner) and one.cache]
-    if not tuners:
-        return
-
-    with contextlib.ExitStack() as patches:
-        for tuner in tuners:
-            rank = functools.partial(_rank_losers_first, tuner._bench, list(tuner.cache.values()))
-            patches.enter_context(mock.patch.multiple(tuner, cache={}, cache_results=False, _bench=rank))
-        other = rehearse()
-    if other != proof and rehearse() == proof:  # otherwise, an audit finds the cause
+    try:
+        tuners = [one for one in gc.get_objects() if issubclass(type(one), module.Autotuner) and one.cache]
         kernels = sorted(f"{tuner.base_fn.__module__}.{tuner.base_fn.__name__}" for tuner in tuners)
+        other = _rehearse_with_losers(tuners, rehearse) if tuners else proof
+    except (AttributeError, TypeError) as error:  # these are Triton's internals, which any version may change
+        remarks.add(f"can't check whether the choices of triton.autotune change its weights ({error})")
+        return
+    if other != proof and rehearse() == proof:  # otherwise, an audit finds the cause
         raise StepError(
             f"triton.autotune chooses the configuration of {format_names(kernels)} by the clock, and another choice "
             "gives other bits, so a new process couldn't continue the training. Leave each kernel one configuration "
             "in __init__, as in `del kernel.configs[1:]` (kernel.fn.configs under triton.heuristics), "
             "or set exact: false"
         )
+
+
+def _rehearse_with_losers(tuners: list[Any], rehearse: Callable[[], messages.StateProof]) -> messages.StateProof:
+    with contextlib.ExitStack() as patches:
+        for tuner in tuners:
+            rank = functools.partial(_rank_losers_first, tuner._bench, list(tuner.cache.values()))
+            patches.enter_context(mock.patch.multiple(tuner, cache={}, cache_results=False, _bench=rank))
+        return rehearse()
 
 
 def _rank_losers_first(measure: Any, winners: list[Any], *args: Any, config: Any, **kwargs: Any) -> list[float]:

@@ -87,7 +87,7 @@ class _Unpickler(pickle.Unpickler):
 
     def persistent_load(self, description: tuple[Any, ...]) -> Tensor:
         offset, dtype, shape, strides, kind, attributes = description
-        host = torch.empty_strided(shape, strides, dtype=dtype, device="cpu", pin_memory=self._device.is_gpu)
+        host = self._device.allocate_on_host(shape, dtype, strides)
         tensors.read_into(self._file, offset, host)
         tensor = self._device.upload(host)
         if kind is not Tensor:  # such as torchvision's Mask

@@ -6,6 +6,8 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from torch import Tensor
+
 from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.compilations import Recompilations
@@ -42,10 +44,14 @@ class Batches:
         if "indexes" in batch:
             found = require(self.dataset, after="open").read(batch)
         else:
-            host = {entry["name"]: tensors.read(self.file, entry, self.device.is_gpu) for entry in batch["tensors"]}
-            found = {name: self.device.upload(tensor) for name, tensor in host.items()}
+            found = {entry["name"]: self._read_tensor(entry) for entry in batch["tensors"]}
         self.seconds += time.perf_counter() - start
         return found
+
+    def _read_tensor(self, entry: messages.TensorEntry) -> Tensor:
+        host = self.device.allocate_on_host(entry["shape"], tensors.TYPES[entry["dtype"]])
+        tensors.read_into(self.file, entry["offset"], host)
+        return self.device.upload(host)
 
     def plan(self, batches: Iterable[messages.TrainingBatch]) -> None:
         """Lets the Dataset's loaders read these batches in this order, and forget all others."""

@@ -2,18 +2,19 @@
 
 import contextlib
 import ctypes
+import functools
 import os
 import re
 import sys
 import traceback
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import torch
 from torch import Tensor
 
-from divco._child.process import deterministic_operators, host_memory
-from divco._core import messages
+from divco._child.process import deterministic_operators, host_memory, remarks
+from divco._core import messages, shortages
 from divco._core.errors import PRIVATE_FILES, DeviceError, MissingError, ShortageError, StepError
 from divco._core.placement import VISIBLE_GPUS
 
@@ -22,6 +23,7 @@ _TEST_SIZE = 16
 
 # Code that allocates without PyTorch's allocators has its own messages.
 _SHORTAGE = re.compile(r"CUDA( \w+)? error: out of memory|_ALLOC(ATION)?_FAILED|std::bad_alloc|can't allocate memory")
+_BUSY = "busy or unavailable"
 _GPU_FAULT = re.compile(r"(CUDA|cuDNN)[ \w]* error|CU(BLAS|DNN)_STATUS_")
 _WRONG_CALL = re.compile(
     r"_STATUS_(NOT_SUPPORTED|BAD_PARAM|INVALID_VALUE)|invalid (configuration argument|device ordinal)"
@@ -43,6 +45,8 @@ class Device:
         self._lease = _ONE_GPU.fullmatch(os.environ.get(VISIBLE_GPUS, ""))
         self._has_started = False
         self._counts_shortages = False
+        self._may_pin = self.is_gpu
+        self._pinned: set[int] = set()
         self._replacements: contextlib.ExitStack | None = None
         if self.is_gpu and torch.version.cuda is None:
             raise MissingError(
@@ -62,7 +66,7 @@ class Device:
         # Autograd orders its work by a counter of each thread. With a second thread for the GPU, the order of sums
         # in a second derivative would depend on how much the process has computed before.
         torch.autograd.set_multithreading_enabled(False)
-        _test_gpu()
+        self._test_product()
         if is_exact:
             _require_count_of_shortages()
             self._counts_shortages = True
@@ -74,23 +78,48 @@ class Device:
             self._replacements.close()
             self._replacements = None
 
+    def test_training(self) -> None:
+        """Makes one update of a tiny network. cuDNN only loads for the first convolution, and often doesn't fit."""
+        network = torch.nn.Sequential(torch.nn.Conv2d(3, 8, 3), torch.nn.Flatten(), torch.nn.Linear(32, 2))
+        network.to(self.name)(torch.ones(2, 3, 4, 4, device=self.name)).sum().backward()
+        torch.optim.Adam(network.parameters(), fused=True).step()
+        self.wait()
+
+    def allocate_on_host(
+        self, shape: Sequence[int], dtype: torch.dtype, strides: Sequence[int] | None = None
+    ) -> Tensor:
+        """Returns an empty tensor for `upload`. It's pinned unless the driver has refused that, as WSL 2 may."""
+        create = torch.empty if strides is None else functools.partial(torch.empty_strided, stride=strides)
+        if self._may_pin:
+            try:
+                return create(shape, dtype=dtype, device="cpu", pin_memory=True)
+            except RuntimeError as error:
+                self._may_pin = False
+                self._do_without_pinning(str(error).partition("\n")[0])
+        return create(shape, dtype=dtype, device="cpu")
+
     def upload(self, tensor: Tensor) -> Tensor:
-        """Returns a host tensor on the device, without waiting. For a GPU, the tensor should be pinned."""
+        """Returns a host tensor on the device. For a pinned one, it doesn't wait."""
         return tensor.to(self.name, non_blocking=True)
 
     def pin(self, shared: Tensor) -> None:
-        """Lets a GPU copy from and to shared memory directly, until `unpin`."""
+        """Lets a GPU copy from and to shared memory directly, until `unpin`. Otherwise, copies are only slower."""
         runtime = torch.cuda.cudart()
         code = runtime.cudaHostRegister(shared.data_ptr(), shared.nbytes, 0)
-        if code != runtime.cudaError.success:
-            raise RuntimeError(
-                f"CUDA error: {runtime.cudaGetErrorString(code)}, "
-                f"while it pinned {shared.nbytes >> 20} MiB of the host's memory for the gradients"
-            )
+        if code == runtime.cudaError.success:
+            self._pinned.add(shared.data_ptr())
+            return
+
+        # CUDA keeps the error until somebody asks for it, and PyTorch does so after its next kernel.
+        with contextlib.suppress(RuntimeError):
+            torch.ones(1, device=self.name)
+        self._do_without_pinning(f"CUDA error: {runtime.cudaGetErrorString(code)}")
 
     def unpin(self, shared: Tensor) -> None:
         self.wait()
-        torch.cuda.check_error(torch.cuda.cudart().cudaHostUnregister(shared.data_ptr()))
+        if shared.data_ptr() in self._pinned:
+            self._pinned.remove(shared.data_ptr())
+            torch.cuda.check_error(torch.cuda.cudart().cudaHostUnregister(shared.data_ptr()))
 
     def release_host_memory(self) -> None:
         """Gives up the host's memory that copies of tensors have used. A CPU keeps it, because each step needs it."""
@@ -119,7 +148,7 @@ class Device:
         try:
             yield
         except BaseException as error:
-            if self.is_gpu and isinstance(error, torch.OutOfMemoryError):
+            if self.is_gpu and shortages.is_shortage(error):
                 raise _explain_shortage(error) from error
             if not isinstance(error, ShortageError):
                 self.check()
@@ -129,7 +158,7 @@ class Device:
     def explain(self, error: BaseException) -> StepError | None:
         """Returns the error to report if an exception comes from the device. None if it's an ordinary one."""
         reason = str(error).strip().partition("\n")[0]
-        if isinstance(error, (torch.OutOfMemoryError, MemoryError)) or _SHORTAGE.search(reason):
+        if shortages.is_shortage(error) or _SHORTAGE.search(reason):
             return _explain_shortage(error)
         if not self.is_gpu:
             return None
@@ -144,6 +173,11 @@ class Device:
                 f"{reason}: a kernel has found a wrong value, such as an index or a label out of range. "
                 "To see the line, run again with CUDA_LAUNCH_BLOCKING=1, or with --devices cpu"
             )
+        if _BUSY in reason:
+            return DeviceError(
+                f"{reason}; if the GPU is in exclusive mode, it admits only one process: give each shard of an "
+                "iteration its own GPU, start servers with --steps-only, or run nvidia-smi --compute-mode=DEFAULT"
+            )
         if loss or (_GPU_FAULT.search(reason) and not _WRONG_CALL.search(reason)):
             return DeviceError(reason)
         try:
@@ -151,6 +185,18 @@ class Device:
         except ShortageError as shortage:
             return shortage
         return None
+
+    def _test_product(self) -> None:
+        """Uploads, computes and downloads numbers whose result is exact in every precision."""
+        numbers = self.allocate_on_host((_TEST_SIZE, _TEST_SIZE), torch.float32)
+        numbers.copy_(torch.arange(_TEST_SIZE**2, device="cpu").view_as(numbers) % 3)
+        uploaded = self.upload(numbers)
+        if not torch.equal((uploaded.flip(0) @ uploaded).cpu(), numbers.flip(0) @ numbers):
+            raise DeviceError("the GPU computed a wrong product of two small matrices")
+
+    def _do_without_pinning(self, reason: str) -> None:
+        self.wait()  # raises if the GPU is lost or full
+        remarks.add(f"copies without pinned memory, which is slower, because the driver refused it ({reason})")
 
     def _find_loss(self) -> str | None:
         """Returns the error with which every call to the GPU fails. None if it still computes."""
@@ -190,6 +236,8 @@ def _describe_shortage(reason: str) -> str:
     if sizes := _SIZES.search(reason):
         needed, total, free = sizes.groups()
         return f"out of GPU memory: needed {needed}, but only {free} of {total} is free"
+    if shortages.FAILED_REPORT.search(reason):
+        return "out of GPU memory; PyTorch can't say how much is missing, because NVML doesn't answer here"
     return f"out of memory ({reason})" if reason else "out of memory"
 
 
@@ -214,20 +262,12 @@ def _require_gpu(leased: uuid.UUID) -> None:
     device = ctypes.c_int()
     answer = ctypes.create_string_buffer(len(leased.bytes))
     if code := driver.cuDeviceGet(ctypes.byref(device), 0) or driver.cuDeviceGetUuid_v2(answer, device):
-        raise DeviceError(f"the driver can't name the GPU: error {code}")
-    if answer.raw != leased.bytes:
+        remarks.add(f"can't check that it runs on its own GPU, because the driver doesn't name it (error {code})")
+    elif answer.raw != leased.bytes:
         raise StepError(
             f"CUDA has started on the GPU {uuid.UUID(bytes=answer.raw)}, but this worker has {leased}; "
             f"remove the native code that sets {VISIBLE_GPUS}, and choose GPUs with --devices"
         )
-
-
-def _test_gpu() -> None:
-    """Uploads, computes and downloads numbers whose result is exact in every precision."""
-    numbers = torch.arange(_TEST_SIZE**2, dtype=torch.float32, device="cpu").view(_TEST_SIZE, -1) % 3
-    uploaded = numbers.pin_memory().to("cuda", non_blocking=True)
-    if not torch.equal((uploaded.flip(0) @ uploaded).cpu(), numbers.flip(0) @ numbers):
-        raise DeviceError("the GPU computed a wrong product of two small matrices")
 
 
 def _refuse_architecture() -> StepError:
@@ -244,5 +284,5 @@ def _require_count_of_shortages() -> None:
     if backend != "native":
         raise StepError(
             f"PyTorch's allocator {backend} doesn't count failed allocations, so running out of memory could silently "
-            "change the weights; remove it from PYTORCH_ALLOC_CONF and PYTORCH_CUDA_ALLOC_CONF, or set exact: false"
+            "change the weights; use PyTorch's own allocator, or set exact: false"
         )

@@ -2,12 +2,11 @@
 
 from collections.abc import Callable, Collection, Iterable
 
-import torch
 from torch import Tensor
 
 from divco._child.training.state.object_graph import Snapshot, TensorCopy, is_writable
 from divco._child.training.step import Step
-from divco._core import tensors
+from divco._core import shortages, tensors
 from divco._core.errors import LostStateError
 
 
@@ -52,7 +51,9 @@ class Savepoint:
             # A state_dict may return copies, of tensors that the snapshot can't reach or has no room for.
             if self._step.declared.capture().checksum() != self._checksum:
                 self._step.declared.install(self._declared.tree, self._declared.tensors.__getitem__)
-        except (torch.OutOfMemoryError, MemoryError) as error:
+        except (RuntimeError, MemoryError) as error:
+            if not shortages.is_shortage(error):
+                raise
             raise LostStateError("the step ran out of memory while it undid a rehearsal or a measurement") from error
         for layer, mode in self._modes:
             if layer.training != mode:
