@@ -11,10 +11,16 @@ MIG = "int nvmlDeviceGetComputeRunningProcesses() { return 4; }"
 # After an update of the driver, NVML no longer matches the kernel's module.
 NO_NVML = "int nvmlInit_v2() { return 18; }"
 
-# WSL 2 has little pinned memory, and then reports a lack of memory: microsoft/WSL, issue 8447.
+# WSL 2 has little pinned memory, and then reports a lack of memory: microsoft/WSL, issue 8447. PyTorch's item() needs
+# a few bytes of it. The null GPU reports the failures, so that it remembers them as CUDA does.
 NO_PINNED_MEMORY = """
-void nullgpu_set(const char *, const char *);
-__attribute__((constructor)) static void refuse_pinning() { nullgpu_set("fail", "pin:2"); }
+int cudaMalloc(void **, unsigned long);
+static int run_out() { void *unused; return cudaMalloc(&unused, 1ul << 50); }
+int cudaHostRegister() { return run_out(); }
+int cudaHostAlloc(void **pointer, unsigned long bytes, unsigned flags) {
+    int (*allocate)(void **, unsigned long, unsigned) = dlsym(RTLD_NEXT, "cudaHostAlloc");
+    return bytes > 256 ? run_out() : allocate(pointer, bytes, flags);
+}
 """
 
 # Virtual GPUs answer "operation not supported" to features that their profile lacks.

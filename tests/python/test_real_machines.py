@@ -14,6 +14,7 @@ from divco._program import find_program
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 
+PATIENCE_SECONDS = 300
 BUILT_IN = {"trial": {"model": {"width": 2}, "negatives": 2, "batch_size": 4}}
 STEP = {
     "goal": "loss_g",
@@ -23,7 +24,8 @@ STEP = {
 
 def call(*arguments, **variables):
     variables = os.environ | {"NULLGPU_COUNT": "1", "DIVCO_PYTHON": sys.executable} | variables
-    return subprocess.run([find_program(), *arguments], env=variables, capture_output=True, text=True)
+    command = [find_program(), *arguments]
+    return subprocess.run(command, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
 
 
 def train(way, gpus, resources=(), **variables):
@@ -82,7 +84,7 @@ class TestBuiltInTask:
         machine = quirks.install(quirks.MIG, quirks.EXCLUSIVE)
         found, messages = train(self.way, 1, {"cuda_graphs": True}, NULLGPU_FAIL="captured_malloc:2", **machine)
         assert found == usual_hash
-        assert_mentions(messages, "one shard at a time", "NVML")
+        assert_mentions(messages, "without CUDA graphs", "out of GPU memory", "NVML")
 
 
 class TestStep:

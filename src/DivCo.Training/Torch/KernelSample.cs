@@ -23,13 +23,13 @@ internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Comp
         Convolve(rows: 1, channels: 128, side: 8, maps: 128, kernel: 3, stride: 1),
         Linear(rows: 64, inputs: 1024, outputs: 256),
         Linear(rows: 16, inputs: 4096, outputs: 1),
-        // The weights of attention.
+        // The weights of attention. Don't use matmul here: TorchSharp doesn't catch its errors, so a missing kernel would end the process.
         new(
             [
                 [4, 128, 64],
                 [4, 64, 128],
             ],
-            x => x[0].matmul(x[1]).softmax(-1)
+            x => x[0].bmm(x[1]).softmax(-1)
         ),
         new(
             [
@@ -56,7 +56,7 @@ internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Comp
                 [64, 256],
                 [256, 64],
             ],
-            x => x[0].to(float64).matmul(x[1].to(float64))
+            x => x[0].to(float64).mm(x[1].to(float64))
         ),
     ];
 

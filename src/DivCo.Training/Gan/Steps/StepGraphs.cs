@@ -105,7 +105,7 @@ internal sealed class StepGraphs(TrainingState state, Action<StepHooks> step, in
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            return TorchError.Describe(e);
+            return TorchError.FindShortage(e) ?? TorchError.Describe(e);
         }
         finally
         {
