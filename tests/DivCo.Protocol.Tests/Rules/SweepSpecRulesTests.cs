@@ -388,6 +388,18 @@ public sealed class SweepSpecRulesTests
     }
 
     [Theory]
+    [InlineData("float32", "false", 1)]
+    [InlineData("float32", "true", 0)]
+    [InlineData("bf16", "false", 0)]
+    public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, string graphs, int warnings)
+    {
+        var spec = Specs.Of(
+            $$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} }, "resources": {"cudaGraphs": {{graphs}} } }"""
+        );
+        Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
+    }
+
+    [Theory]
     [InlineData(""" "trial": {"precision": "fp16"} """, "trial.precision")]
     [InlineData(""" "parameters": {"precision": {"values": ["bf16", "fp16"]}} """, "parameters.precision")]
     public void A_built_in_task_refuses_fp16(string fields, string field)
