@@ -20,17 +20,18 @@ PATIENCE_SECONDS = 120
 DEVICES = ["cpu", pytest.param("cuda", marks=[pytest.mark.long, pytest.mark.null_gpu])]
 
 
-def list_listening_hosts():
-    hosts = []
+def list_listeners():
+    """Returns the host and the port of each."""
+    addresses = []
     for file in map(int, os.listdir("/proc/self/fd")):
         with contextlib.suppress(OSError):
             one = socket.socket(fileno=file)
             try:
                 if one.family != socket.AF_UNIX and one.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
-                    hosts.append(one.getsockname()[0])
+                    addresses.append(one.getsockname()[:2])
             finally:
                 one.detach()
-    return hosts
+    return addresses
 
 
 def describe_member(rank, counts, order):
@@ -42,6 +43,7 @@ def describe_member(rank, counts, order):
 
 @contextlib.contextmanager
 def connecting(device, counts, order):
+    os.environ["NCCL_MULTI_RANK_GPU_ENABLE"] = "1"
     routes = [direct_route.Route(Device(device), describe_member(rank, counts, order)) for rank in range(len(counts))]
     try:
         invitation = finish(routes)["invitation"]
@@ -88,10 +90,10 @@ class TestRoutes:
             assert early.poll_route(seconds=PATIENCE_SECONDS)["is_done"]
         assert own.tolist() == [1] * 1000
 
-    def test_the_group_is_private_and_only_gloo_meets_at_a_port(self, device):
+    def test_the_group_is_private_and_listens_only_on_the_loopback_address(self, device):
         with connecting(device, [1, 1], [0, 1]):
             assert not torch.distributed.is_initialized()
-            assert set(list_listening_hosts()) == ({"127.0.0.1"} if device == "cpu" else set())
+            assert {host for host, _ in list_listeners()} == {"127.0.0.1"}
 
 
 @pytest.mark.parametrize("start", ["\0", "/"], ids=["abstract", "file"])
@@ -133,8 +135,7 @@ class TestNccl:
             assert "NCCL_COMM_ID" not in os.environ
             assert (os.environ["NCCL_CUMEM_ENABLE"], os.environ["NCCL_SOCKET_IFNAME"]) == ("0", "=lo")
 
-    def test_the_real_library_ends_its_first_thread_only_for_the_id(self):
-        """NVIDIA's NCCL needs no GPU to create an id, and to wait for the ranks."""
+    def test_the_library_ends_its_first_thread_only_for_the_id(self):
         os.environ["NCCL_SOCKET_IFNAME"] = "=lo"
         nccl = ctypes.CDLL(str(pathlib.Path(sys.prefix, "lib", "libnccl.so.2")))
         group_id = ctypes.create_string_buffer(128)
@@ -149,5 +150,5 @@ class TestNccl:
 
         route_libraries._end_root(group_id.raw)
         deadline = time.monotonic() + PATIENCE_SECONDS
-        while list_listening_hosts():
+        while ("127.0.0.1", port) in list_listeners():
             assert time.monotonic() < deadline

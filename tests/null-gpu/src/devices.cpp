@@ -39,6 +39,12 @@ std::string Gpu::uuid_text() const {
     return text;
 }
 
+std::string Gpu::bus_id() const {
+    char id[16];
+    snprintf(id, sizeof id, "0000:%02x:00.0", static_cast<uint8_t>(FirstBus + number));
+    return id;
+}
+
 Gpu &physical_gpu(int number) { return global<Machine>().gpus.at(number); }
 
 static Gpu *find_by_index(const std::string &entry) {
@@ -146,7 +152,7 @@ static cudaDeviceProp properties_of(const Gpu &gpu) {
     cudaDeviceProp properties{};
     strcpy(properties.name, GpuName);
     properties.uuid = gpu.uuid();
-    properties.pciBusID = gpu.number;
+    properties.pciBusID = FirstBus + gpu.number;
     properties.totalGlobalMem = settings().memory_bytes;
     properties.major = settings().compute_capability / 10;
     properties.minor = settings().compute_capability % 10;
@@ -188,6 +194,8 @@ int device_attribute(int attribute, const Gpu &gpu) {
         return properties.maxGridSize[0];
     case cudaDevAttrMaxSharedMemoryPerBlock:
         return properties.sharedMemPerBlock;
+    case cudaDevAttrMaxSharedMemoryPerBlockOptin:
+        return properties.sharedMemPerBlockOptin;
     default:
         return 0;
     }

@@ -1,31 +1,32 @@
-// NCCL, as far as the direct route needs it below PyTorch's process group. Two named pipes join each pair of ranks.
-// As with NVIDIA's kernels, a rank doesn't notice that a peer has died: it waits until another thread aborts the group.
+// The bytes of NCCL's collectives. NVIDIA's library, which comes with PyTorch, does everything else: see
+// nccl_runtime.cpp. Its kernels do nothing, so after each launch the bytes move through a named pipe for each pair of
+// ranks. As with the kernels, a rank doesn't notice that a peer has died: it waits until another thread aborts the
+// group.
 #include "nullgpu.h"
 
-#include <cstring>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utility>
 
 namespace nullgpu {
 
-constexpr int NcclVersion = 22705;
 constexpr int NcclUint8 = 1;
 constexpr int NcclFloat32 = 7;
 constexpr int AbortCheckMilliseconds = 20;
+constexpr int ProgressCheckMicroseconds = 500;
 
-// The device memory of a group, which shows whether a program has left one behind.
-constexpr size_t GroupBytes = 4096;
+// The next four types mirror nccl.h, which only comes with the whole library.
+enum class NcclResult { Success = 0, CudaError = 1, InternalError = 3, InProgress = 7 };
 
-// The next three types mirror nccl.h, which only comes with the whole library.
-enum class NcclResult { Success = 0, CudaError = 1, SystemError = 2, InternalError = 3, InProgress = 7 };
+struct NcclComm;
 
 struct NcclId {
     uint64_t secret;
-    char address[120];
+    sockaddr_in root;
+    char rest[104];
 };
 
 struct NcclConfig {
@@ -35,27 +36,26 @@ struct NcclConfig {
     int blocking;
 };
 
-// The first message in each pipe.
-struct Greeting {
-    ino_t network;
-    bool is_on_loopback;
-};
-
 struct Peer {
     int incoming;
     int outgoing;
-    bool has_greeted;
 };
 
-// One rank's communicator. It's never deleted, because another thread may wait in it during an abort.
+// One rank's pipes. It's never deleted, because another thread may wait in it during an abort.
 struct Group {
     uint64_t secret;
     int rank;
     Gpu *gpu;
-    void *memory;
     std::vector<Peer> peers;
-    NcclResult state;
+    NcclComm *comm = nullptr;
+    bool has_pipe_files = true;
+    bool is_aborted = false;
+
+    // Keeps an abort from freeing `comm` during a poll. Take it before the null GPU's mutex, which NCCL's threads need.
+    std::mutex polling;
 };
+
+using Groups = std::map<NcclComm *, Group *>;
 
 // The bytes that a send or a receive has yet to move.
 struct Transfer {
@@ -75,15 +75,16 @@ struct Collective {
 
 static thread_local Collective collective;
 
-// Like NCCL, a process chooses its network interface only once.
-static Greeting own_greeting() {
-    static const bool is_on_loopback = [] {
-        const char *name = getenv("NCCL_SOCKET_IFNAME");
-        return name && strcmp(name, "=lo") == 0;
-    }();
-    struct stat network = {};
-    stat("/proc/self/ns/net", &network);
-    return {network.st_ino, is_on_loopback};
+template <typename... Arguments>
+static NcclResult call_nccl(const char *name, Arguments... arguments) {
+    return reinterpret_cast<NcclResult (*)(Arguments...)>(find_in_nccl(name))(arguments...);
+}
+
+// Returns null after an abort.
+static Group *find_group(NcclComm *comm) {
+    std::lock_guard lock(mutex);
+    auto found = global<Groups>().find(comm);
+    return found == global<Groups>().end() ? nullptr : found->second;
 }
 
 static std::string pipe_path(const Group &group, int from, int to) {
@@ -100,62 +101,68 @@ static int open_pipe(const std::string &path) {
     return pipe;
 }
 
-static void greet_peers(Group &group) {
-    Greeting own = own_greeting();
-    for (size_t rank = 0; rank < group.peers.size(); rank++) {
-        Peer &peer = group.peers[rank];
-        peer.incoming = open_pipe(pipe_path(group, rank, group.rank));
-        peer.outgoing = open_pipe(pipe_path(group, group.rank, rank));
-        if (!is_unreachable(*group.gpu) && write(peer.outgoing, &own, sizeof own) < 0) {
-            group.state = NcclResult::SystemError;
-        }
+static Group *open_group(uint64_t secret, int rank, int size) {
+    auto group = new Group{secret, rank, &current_gpu()};
+    for (int peer = 0; peer < size; peer++) {
+        group->peers.push_back({open_pipe(pipe_path(*group, peer, rank)), open_pipe(pipe_path(*group, rank, peer))});
     }
+
+    log("group", group->gpu, "rank " + std::to_string(rank) + " of " + std::to_string(size));
+    return group;
 }
 
-static NcclResult read_greetings(Group &group) {
-    Greeting own = own_greeting();
-    for (size_t rank = 0; rank < group.peers.size(); rank++) {
-        Peer &peer = group.peers[rank];
-        if (peer.has_greeted) {
-            continue;
-        }
-
-        // Without values, no bytes travel. So one process can count for a group of any size.
-        Greeting other = own;
-        if (settings().values != Values::None && read(peer.incoming, &other, sizeof other) < 0) {
-            return NcclResult::InProgress;
-        }
-
-        peer.has_greeted = true;
-        unlink(pipe_path(group, rank, group.rank).c_str());
-        if (other.network != own.network && (own.is_on_loopback || other.is_on_loopback)) {
-            return NcclResult::SystemError;
-        }
+static void delete_pipe_files(Group &group) {
+    if (!std::exchange(group.has_pipe_files, false)) {
+        return;
     }
 
-    return NcclResult::Success;
+    for (size_t peer = 0; peer < group.peers.size(); peer++) {
+        unlink(pipe_path(group, peer, group.rank).c_str());
+        unlink(pipe_path(group, group.rank, peer).c_str());
+    }
 }
 
 static void abort_group(Group &group) {
-    group.state = NcclResult::InternalError;
-    for (size_t rank = 0; rank < group.peers.size(); rank++) {
-        close(group.peers[rank].incoming);
-        close(group.peers[rank].outgoing);
-        unlink(pipe_path(group, rank, group.rank).c_str());
-        unlink(pipe_path(group, group.rank, rank).c_str());
+    std::lock_guard polling(group.polling);
+    std::lock_guard lock(mutex);
+    global<Groups>().erase(group.comm);
+    group.is_aborted = true;
+    delete_pipe_files(group);
+    for (const Peer &peer : group.peers) {
+        close(peer.incoming);
+        close(peer.outgoing);
     }
 
-    release(group.memory);
     log("aborted", group.gpu, "");
+}
+
+// Gives an id the port of a new socket that never answers, like a firewall that drops packets.
+static void lead_astray(NcclId &id) {
+    auto address = reinterpret_cast<sockaddr *>(&id.root);
+    socklen_t length = sizeof(sockaddr_in6);
+    int silent = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    id.root.sin_port = 0;
+    if (bind(silent, address, length) != 0 || listen(silent, 1) != 0 || getsockname(silent, address, &length) != 0) {
+        refuse(cudaErrorOperatingSystem, "an unreachable GPU must be on the machine of rank 0");
+    }
+}
+
+// Waits until NCCL has made the connections that a collective needs, and has launched its kernel.
+static NcclResult wait_for_launch(Group &group, NcclResult state) {
+    while (state == NcclResult::InProgress) {
+        usleep(ProgressCheckMicroseconds);
+        std::lock_guard polling(group.polling);
+        if (group.is_aborted || call_nccl("ncclCommGetAsyncError", group.comm, &state) != NcclResult::Success) {
+            return NcclResult::InternalError;
+        }
+    }
+
+    return state;
 }
 
 static void launch_collective(const Collective &work) {
     Gpu &gpu = *work.group->gpu;
     Stream &stream = find_stream(work.stream);
-    if (work.group->state == NcclResult::InProgress) {
-        refuse(cudaErrorNotReady, "a collective uses a group that is still connecting");
-    }
-
     launch(stream, Kernels, "a collective");
     gpu.counters[PeerCopies]++;
     for (const Transfer &transfer : work.transfers) {
@@ -193,9 +200,10 @@ static std::vector<pollfd> advance(Collective &work) {
 }
 
 // Later kernels compute at once. So the host waits here for the peers, where a real GPU would.
-static NcclResult run_collective(Collective work) {
+static NcclResult run_collective(Collective &work) {
+    delete_pipe_files(*work.group); // NCCL has connected, so all ranks have opened them
     launch_collective(work);
-    while (work.group->state == NcclResult::Success && settings().values != Values::None) {
+    while (!work.group->is_aborted && settings().values != Values::None) {
         std::vector<pollfd> unfinished = advance(work);
         if (unfinished.empty()) {
             break;
@@ -205,122 +213,135 @@ static NcclResult run_collective(Collective work) {
         poll(unfinished.data(), unfinished.size(), AbortCheckMilliseconds);
     }
 
-    return work.group->state;
+    return work.group->is_aborted ? NcclResult::InternalError : NcclResult::Success;
 }
 
-static size_t size_of_nccl_type(int type) { return type == NcclFloat32 ? sizeof(float) : 1; }
-
-static NcclResult add_transfer(const Transfer &transfer, int type, Group *group, cudaStream_t stream) {
-    if ((type != NcclFloat32 && type != NcclUint8) || collective.depth == 0) {
-        nullgpu_lacks("NCCL's transfers of other types than float32 and uint8, or without ncclGroupStart");
+static size_t count_bytes(size_t elements, int type) {
+    if (type != NcclFloat32 && type != NcclUint8) {
+        nullgpu_lacks("NCCL's transfers of other types than float32 and uint8");
     }
 
-    collective.group = group;
+    return elements * (type == NcclFloat32 ? sizeof(float) : 1);
+}
+
+// Returns false if the group has been aborted.
+static bool add_transfer(const Transfer &transfer, NcclComm *comm, cudaStream_t stream) {
+    if (collective.depth == 0) {
+        nullgpu_lacks("NCCL's transfers without ncclGroupStart");
+    }
+
+    collective.group = find_group(comm);
     collective.stream = stream;
     if (transfer.bytes > 0) {
         collective.transfers.push_back(transfer);
     }
 
-    return NcclResult::Success;
-}
-
-// Runs a call of NCCL under the mutex.
-template <typename Function>
-NcclResult nccl(Function function) {
-    NcclResult result = NcclResult::CudaError;
-    guarded([&] { result = function(); });
-    return result;
+    return collective.group;
 }
 
 } // namespace nullgpu
 
 extern "C" {
 
-NcclResult ncclGetVersion(int *version) {
-    *version = NcclVersion;
-    return NcclResult::Success;
-}
-
-const char *ncclGetErrorString(NcclResult result) {
-    return result == NcclResult::SystemError ? "a peer can't be reached" : "the group has failed";
-}
-
-const char *ncclGetLastError(Group *) { return ""; }
-
-NcclResult ncclGetUniqueId(NcclId *id) {
-    *id = {};
-    return getrandom(&id->secret, sizeof id->secret, 0) < 0 ? NcclResult::SystemError : NcclResult::Success;
-}
-
-NcclResult ncclCommInitRankConfig(Group **created, int size, NcclId id, int rank, const NcclConfig *config) {
+NcclResult ncclCommInitRankConfig(NcclComm **created, int size, NcclId id, int rank, const NcclConfig *config) {
     if (config->blocking) {
         nullgpu_lacks("NCCL's blocking groups, which nobody can abort while they connect");
     }
 
-    return nccl([&] {
-        std::vector<Peer> peers(size, {-1, -1, false});
-        auto group = new Group{id.secret, rank, &current_gpu(), allocate(GroupBytes), peers, NcclResult::InProgress};
-        *created = group;
-        log("group", group->gpu, "rank " + std::to_string(rank) + " of " + std::to_string(size));
-        greet_peers(*group);
-        return group->state;
-    });
-}
-
-NcclResult ncclCommGetAsyncError(Group *group, NcclResult *state) {
-    return nccl([&] {
-        if (group && group->state == NcclResult::InProgress) {
-            group->state = read_greetings(*group);
+    Group *group = nullptr;
+    cudaError_t error = guarded([&] {
+        group = open_group(id.secret, rank, size);
+        if (is_unreachable(*group->gpu)) {
+            lead_astray(id);
         }
-
-        *state = group ? group->state : NcclResult::InternalError;
-        return NcclResult::Success;
     });
+    if (error != cudaSuccess) {
+        return NcclResult::CudaError;
+    }
+
+    NcclResult result = call_nccl("ncclCommInitRankConfig", created, size, id, rank, config);
+    group->comm = *created;
+    if (group->comm) {
+        guarded([&] { global<Groups>()[group->comm] = group; });
+    } else {
+        abort_group(*group);
+    }
+
+    return result;
 }
 
-NcclResult ncclCommAbort(Group *group) {
-    return nccl([&] {
-        if (group) {
-            abort_group(*group);
-        }
+// PyTorch spins on this call, which would starve the other ranks on a small machine.
+NcclResult ncclCommGetAsyncError(NcclComm *comm, NcclResult *state) {
+    NcclResult result = call_nccl("ncclCommGetAsyncError", comm, state);
+    if (result == NcclResult::Success && *state == NcclResult::InProgress) {
+        usleep(ProgressCheckMicroseconds);
+    }
 
-        return NcclResult::Success;
-    });
+    return result;
 }
 
-NcclResult ncclCommCount(const Group *group, int *size) {
-    *size = group->peers.size();
-    return NcclResult::Success;
+NcclResult ncclCommAbort(NcclComm *comm) {
+    if (Group *group = find_group(comm)) {
+        abort_group(*group);
+    }
+
+    return call_nccl("ncclCommAbort", comm);
 }
 
 NcclResult ncclGroupStart() {
     collective.depth++;
-    return NcclResult::Success;
+    return call_nccl("ncclGroupStart");
 }
 
 NcclResult ncclGroupEnd() {
-    if (--collective.depth > 0 || !collective.group) {
-        return NcclResult::Success;
+    NcclResult result = call_nccl("ncclGroupEnd");
+    if (--collective.depth > 0) {
+        return result;
     }
 
-    return nccl([] { return run_collective(std::exchange(collective, {})); });
+    Collective work = std::exchange(collective, {});
+    if (!work.group) {
+        return result;
+    }
+
+    result = wait_for_launch(*work.group, result);
+    if (result != NcclResult::Success) {
+        return result;
+    }
+
+    return guarded([&] { result = run_collective(work); }) == cudaSuccess ? result : NcclResult::CudaError;
 }
 
-NcclResult ncclSend(const char *from, size_t count, int type, int peer, Group *group, cudaStream_t stream) {
-    return add_transfer({from, count * size_of_nccl_type(type), peer, false}, type, group, stream);
+NcclResult ncclSend(const char *from, size_t count, int type, int peer, NcclComm *comm, cudaStream_t stream) {
+    if (!add_transfer({from, count_bytes(count, type), peer, false}, comm, stream)) {
+        return NcclResult::InternalError;
+    }
+
+    return call_nccl("ncclSend", from, count, type, peer, comm, stream);
 }
 
-NcclResult ncclRecv(char *to, size_t count, int type, int peer, Group *group, cudaStream_t stream) {
-    return add_transfer({to, count * size_of_nccl_type(type), peer, true}, type, group, stream);
+NcclResult ncclRecv(char *to, size_t count, int type, int peer, NcclComm *comm, cudaStream_t stream) {
+    if (!add_transfer({to, count_bytes(count, type), peer, true}, comm, stream)) {
+        return NcclResult::InternalError;
+    }
+
+    return call_nccl("ncclRecv", to, count, type, peer, comm, stream);
 }
 
-NcclResult ncclAllGather(const char *own, char *all, size_t count, int type, Group *group, cudaStream_t stream) {
+NcclResult ncclAllGather(const char *own, char *all, size_t count, int type, NcclComm *comm, cudaStream_t stream) {
+    Group *group = find_group(comm);
+    if (!group) {
+        return NcclResult::InternalError;
+    }
+
+    size_t bytes = count_bytes(count, type);
     ncclGroupStart();
-    for (size_t peer = 0; peer < group->peers.size(); peer++) {
-        ncclSend(own, count, type, peer, group, stream);
-        ncclRecv(all + peer * count * size_of_nccl_type(type), count, type, peer, group, stream);
+    for (int peer = 0; peer < static_cast<int>(group->peers.size()); peer++) {
+        add_transfer({own, bytes, peer, false}, comm, stream);
+        add_transfer({all + peer * bytes, bytes, peer, true}, comm, stream);
     }
 
+    call_nccl("ncclAllGather", own, all, count, type, comm, stream); // ncclGroupEnd returns its error too
     return ncclGroupEnd();
 }
 }
