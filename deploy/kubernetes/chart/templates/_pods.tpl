@@ -224,8 +224,9 @@ securityContext:
     # In memory, a write beyond sizeLimit only fails.
     - name: tmp
       emptyDir: {medium: Memory, sizeLimit: 128Mi}
+    # NCCL needs up to 256 MiB for each GPU. Only the bytes in use count towards the pod's memory.
     - name: shared-memory
-      emptyDir: {medium: Memory, sizeLimit: 1Gi}
+      emptyDir: {medium: Memory, sizeLimit: {{ div (add $group.gpus 3) 4 | max 1 }}Gi}
     {{- else }}
     - name: tmp
       emptyDir: {sizeLimit: 1Gi}

@@ -768,7 +768,7 @@ spec:
         name: tmp
       - emptyDir:
           medium: Memory
-          sizeLimit: 1Gi
+          sizeLimit: 2Gi
         name: shared-memory
 ---
 # Source: divco/templates/redis.yaml
