@@ -78,7 +78,10 @@ class LargeIteration(Layers):
         loss.backward()
         self.optimizer.step()
         self.optimizer.zero_grad()
-        pathlib.Path(f"{torch.distributed.get_rank()}.reserved").write_text(str(torch.cuda.max_memory_reserved()))
+        rank = torch.distributed.get_rank()
+        free, total = torch.cuda.mem_get_info()
+        pathlib.Path(f"{rank}.reserved").write_text(str(torch.cuda.max_memory_reserved()))
+        pathlib.Path(f"{rank}.nccl").write_text(str(total - free - torch.cuda.memory_reserved()))
         return loss
 
 

@@ -158,6 +158,11 @@ def follow_advice(**settings):
 class TestShortages:
     SETTINGS = {"steps": 2, "batch_size": 16}
 
+    @pytest.fixture(autouse=True)
+    def no_buffers_of_nccl(self, monkeypatch):
+        """Without peer access, they are on the host."""
+        monkeypatch.setenv("NULLGPU_PEERS", "0")
+
     def test_a_trial_takes_more_workers_or_names_settings_that_fit(self, monkeypatch, capfd):
         """One copy of these weights has 64 MiB. Four shards on one GPU need six, and on four GPUs four."""
         monkeypatch.setenv("NULLGPU_MIB", "400")
@@ -187,6 +192,7 @@ class TestShortages:
 def test_plan_predicts_the_memory_of_four_shards_on_a_gpu_that_holds_one(gpus, most, monkeypatch, folder):
     samples = memory_meter.train_shards(range(gpus), shards=4)
     used = sum(int(file.read_text()) for file in pathlib.Path().glob("*.reserved")) / gpus
+    nccl = sum(int(file.read_text()) for file in pathlib.Path().glob("*.nccl")) / gpus
 
     monkeypatch.setenv("NULLGPU_MIB", "2000")
     monkeypatch.setenv("NULLGPU_SHARED", str(folder))
@@ -197,8 +203,10 @@ def test_plan_predicts_the_memory_of_four_shards_on_a_gpu_that_holds_one(gpus, m
     command = [find_program(), "plan", json.dumps(sweep), f"--devices={gpus}", "-o", "json"]
     host = memory_meter.find_peak(samples)
     print(f"bytes for each weight: {used / memory_meter.WEIGHTS:.1f} on a GPU; the host has used {host} bytes")
+    print(f"on a GPU, PyTorch has used {used:.0f} bytes, and NCCL {nccl:.0f}")
     plan = json.loads(subprocess.check_output(command, timeout=PATIENCE_SECONDS))
     print(plan)
     assert used / memory_meter.WEIGHTS <= most
-    assert plan["memory_bytes"] == pytest.approx(used, rel=0.1)
+    assert plan["memory_bytes"] == pytest.approx(used + nccl, rel=0.1)
+    assert 0.75 * plan["nccl_bytes"] <= nccl <= plan["nccl_bytes"]
     assert 0.7 * host < plan["host_bytes"] < 1.1 * host  # the samples may miss the peak

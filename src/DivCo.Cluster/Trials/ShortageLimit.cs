@@ -80,7 +80,7 @@ internal static class ShortageLimit
         var times = shortages.LeastWorkers > 0 ? $"even on {tried}" : $"{MaxShortages} times";
         var advice = TrainingWay
             .Of(order.Trial)
-            .AdviseMemory(order.Trial, order.Resources, shortages.Workers, shortages.Form);
+            .AdviseMemory(order.Trial, RouteFallback.Apply(state, order.Resources), shortages.Workers, shortages.Form);
         var reason =
             $"ran out of memory {times} ({shortages.Cause}); {advice}; "
             + $"if other programs took the memory, 'divco resume {lease.TrialId}' continues from the last checkpoint";

@@ -26,6 +26,10 @@ internal sealed class DirectRoute(
 
     private const double PollSeconds = 0.1;
 
+    private const string NcclHangAdvice =
+        "if that repeats, try NCCL_P2P_DISABLE=1, because an IOMMU can block copies between GPUs. "
+        + "Between machines, check the firewall and NCCL_SOCKET_IFNAME. NCCL_DEBUG=INFO logs where NCCL waits";
+
     /// <summary>True from the proof to the first fault.</summary>
     public bool IsOpen { get; private set; }
 
@@ -145,14 +149,14 @@ internal sealed class DirectRoute(
         }
 
         var seconds = Stopwatch.GetElapsedTime(start).TotalSeconds;
-        var fault = task.IsDone ? task.Fault : $"it didn't end within {settings.Deadline.TotalSeconds:0} s";
+        var fault = task.IsDone ? task.Fault : DescribeHang();
         if (fault is null)
         {
             return new(Fault: null, task.Invitation, seconds);
         }
 
         Close();
-        return new(ChildFinding.Clean(fault), task.Invitation, seconds);
+        return new(ChildFinding.CleanRemark(fault), task.Invitation, seconds);
 
         bool HasEnded()
         {
@@ -160,6 +164,12 @@ internal sealed class DirectRoute(
             polls++;
             return task.IsDone || polls * PollSeconds > settings.Deadline.TotalSeconds;
         }
+    }
+
+    private string DescribeHang()
+    {
+        var hang = $"it didn't end within {settings.Deadline.TotalSeconds:0} s";
+        return state.Memory.IsOnGpu ? $"{hang}; {NcclHangAdvice}" : hang;
     }
 
     /// <summary>Shares the outcome of a task with all ranks, and returns that of rank 0. Null if any rank had a fault.</summary>

@@ -79,16 +79,23 @@ public sealed record StepMemory
     /// <param name="childBytes">The memory of a device with one child that exchanges nothing.</param>
     public long CountDeviceBytes(long childBytes, int workers, bool usesGrpc)
     {
+        var ncclBytes = CountNcclBytes(workers, usesGrpc);
         if (Shards == 1)
         {
-            return childBytes;
+            return childBytes + ncclBytes;
         }
 
         // On the direct route, all buckets of a backward pass are under way at once, and two pieces arrive.
         var shards = (Shards + workers - 1) / workers;
-        var isDirect = IsOnGpu && shards == 1 && !usesGrpc;
-        var exchange = isDirect ? UnwrappedBytes + (2 * WindowBytes) : Math.Min(UnwrappedBytes, WindowBytes);
-        return shards * (childBytes + exchange);
+        var exchange = ncclBytes > 0 ? UnwrappedBytes + (2 * WindowBytes) : Math.Min(UnwrappedBytes, WindowBytes);
+        return (shards * (childBytes + exchange)) + ncclBytes;
+    }
+
+    /// <summary>Returns the most memory that NCCL takes on each GPU of a trial with so many workers. 0 if they don't use it.</summary>
+    public long CountNcclBytes(int workers, bool usesGrpc)
+    {
+        var isDirect = IsOnGpu && !usesGrpc && workers > 1 && workers >= Shards;
+        return isDirect ? NcclMemory.CountBytes(workers, Environment.GetEnvironmentVariable(NcclMemory.Variable)) : 0;
     }
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>

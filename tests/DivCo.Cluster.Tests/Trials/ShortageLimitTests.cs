@@ -131,6 +131,24 @@ public sealed class ShortageLimitTests
         Assert.DoesNotContain("gradient_accumulation", advice, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(StepForm.Updates, 2, "direct", true)]
+    [InlineData(StepForm.Iteration, 8, "direct", true)]
+    [InlineData(StepForm.Iteration, 2, "direct", false)]
+    [InlineData(StepForm.Updates, 1, "direct", false)]
+    [InlineData(StepForm.Updates, 2, "grpc", false)]
+    public void Workers_on_the_direct_route_learn_how_to_shrink_NCCL(StepForm form, int workers, string route, bool learns)
+    {
+        var trial = new TrialSpec
+        {
+            BatchSize = 64,
+            Shards = new() { Data = 8 },
+        };
+        var resources = new Resources { Workers = WorkerCount.Exactly(1), Route = route };
+        var advice = TrainingWay.Python.AdviseMemory(trial, resources, workers, form);
+        Assert.Equal(learns, advice.Contains("NCCL_MAX_CTAS", StringComparison.Ordinal));
+    }
+
     private static TrialState Next(TrialState state) => TrialLifecycle.Next(state, _view, QuorumTimeouts.Default).State;
 
     private static TrialOrder Order(int run) =>

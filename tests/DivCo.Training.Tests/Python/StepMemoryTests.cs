@@ -1,5 +1,6 @@
 using DivCo.Training.Hardware;
 using DivCo.Training.Python;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Python;
 
@@ -35,6 +36,30 @@ public sealed class StepMemoryTests
         var memory = _billion with { Shards = 8, AllWorkers = all };
         Assert.Equal(18 + (5 * shards), memory.CountBytes(here, usesGrpc: false) / Gib);
         Assert.Mentions(memory.FindShortage(24 * Gib, here, usesGrpc: false)!, $"{shards} shards", "at most 1 ");
+    }
+
+    /// <summary><c>test_nccl.py</c> compares the first three with NVIDIA's library.</summary>
+    [Theory]
+    [InlineData(2, null, 145)]
+    [InlineData(8, null, 481)]
+    [InlineData(8, "2", 121)]
+    [InlineData(8, "many", 481)]
+    [InlineData(8, "1000", 1921)]
+    public void NCCL_has_buffers_for_each_channel_and_peer(int gpus, string? channels, long mebibytes) =>
+        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, channels));
+
+    [Theory]
+    [InlineData(true, 1, 8, false, true)]
+    [InlineData(true, 8, 8, false, true)]
+    [InlineData(true, 8, 4, false, false)]
+    [InlineData(true, 1, 1, false, false)]
+    [InlineData(true, 1, 8, true, false)]
+    [InlineData(false, 1, 8, false, false)]
+    public void Only_GPUs_on_the_direct_route_count_NCCL(bool isOnGpu, int shards, int workers, bool usesGrpc, bool counts)
+    {
+        var memory = _billion with { IsOnGpu = isOnGpu, Shards = shards, GradientBytes = 0 };
+        var children = Math.Max(1, shards / workers) * Gib;
+        Assert.Equal(counts ? 481 << 20 : 0, memory.CountDeviceBytes(Gib, workers, usesGrpc) - children);
     }
 
     [Fact]

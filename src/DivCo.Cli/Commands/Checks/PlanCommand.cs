@@ -60,6 +60,8 @@ internal static class PlanCommand
         var usesGrpc = StepMemory.UsesGrpc(spec.Resources);
         var firstWorkers = plan.Devices / plan.MaxConcurrent / WorkerCount.FindMostThreads(spec);
         var memoryBytes = measured.CountDeviceBytes(firstWorkers, usesGrpc);
+        var ncclBytes = measured.Host?.CountNcclBytes(firstWorkers, usesGrpc) ?? 0;
+        var ncclPart = ncclBytes > 0 ? $", with up to {FormatSize(ncclBytes)} for NCCL" : "";
         var memory = measured.Host is null ? null : measured.Host with { AllWorkers = workers };
         var hostBytes = memory?.CountBytes(workers, usesGrpc);
         string[] host = hostBytes is null
@@ -81,6 +83,7 @@ internal static class PlanCommand
                 wall_seconds = plan.Wall.TotalSeconds,
                 device_hours = plan.DeviceTime.TotalHours,
                 memoryBytes,
+                ncclBytes,
                 hostBytes,
                 diskBytes,
                 cacheBytes,
@@ -91,7 +94,7 @@ internal static class PlanCommand
                 $"{CountText.Format(plan.Trials, "trial")}, {plan.MaxConcurrent} at a time on {CountText.Format(plan.Devices, "device")}",
                 $"  wall time    {Display.Format(plan.Wall)}",
                 $"  device time  {plan.DeviceTime.TotalHours:0.##} h",
-                $"  memory       {FormatSize(memoryBytes)} per device",
+                $"  memory       {FormatSize(memoryBytes)} per device{ncclPart}",
                 .. host,
                 $"  disk         {FormatSize(diskBytes)} of checkpoints",
                 $"  cache        {FormatSize(cacheBytes)} of prepared images, in {CacheFolder.Root}",

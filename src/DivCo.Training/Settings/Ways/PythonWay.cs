@@ -54,7 +54,10 @@ internal sealed class PythonWay : TrainingWay
             StepForm.Iteration => AdviseIteration(trial, shards, workers),
             _ => null,
         };
-        return advice is null ? Guide : $"{advice}; {Guide}";
+        var hasOwnDevices = form != StepForm.Iteration || WorkerCount.CountShards(trial) <= workers;
+        var mayUseNccl = workers > 1 && hasOwnDevices && SweepSpecRules.WantsDirectRoute(resources, isOnGpus: true);
+        string?[] parts = [advice, mayUseNccl ? NcclMemory.Advice : null, Guide];
+        return string.Join("; ", parts.OfType<string>());
     }
 
     /// <remarks>Only the step's code knows its updates. So workers count as if it had the most, and skip the numbers of those that don't run.</remarks>

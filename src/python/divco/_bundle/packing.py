@@ -33,7 +33,7 @@ from divco._bundle.digests import hash_libraries, hash_stream, hash_value
 from divco._bundle.identity import CODE, DATA_TENSORS, Identity
 from divco._bundle.module_variables import describe_variables
 from divco._bundle.own_modules import OwnModules
-from divco._core import messages, placement, switches
+from divco._core import messages, openmp, placement, switches
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError, format_names
 from divco._program import Json
@@ -352,6 +352,7 @@ def _format_error(error: BaseException) -> str:
 
 
 def main() -> None:
+    openmp.unregister()
     request = Request(**json.load(sys.stdin))
     answers = os.fdopen(os.dup(sys.stdout.fileno()), "w")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # the user's code may print

@@ -94,7 +94,9 @@ def import_worker() -> "type[Worker]":
     if tuple(map(int, torch.__version__.split(".")[:2])) < OLDEST_TORCH:
         raise ImportError(f"it has PyTorch {torch.__version__}")
     from divco._child.worker import Worker
+    from divco._core import openmp
 
+    openmp.unregister()
     return Worker
 
 

@@ -27,6 +27,8 @@ import sys
 import tempfile
 import time
 
+from divco._child.process import shared_memory
+
 _IDLE_SECONDS = 300
 _KEPT_SECONDS = 120
 _MOST_FILES = 16
@@ -65,6 +67,7 @@ class ForkServer:
 
     def serve(self) -> int:
         """Forks a child for each client. Returns only in a child, with its socket. Exits after some idle minutes."""
+        shared_memory.delete_abandoned_buffers()  # an earlier fork server may have been killed with its children
         signal.set_wakeup_fd(self._signal_writer, warn_on_full_buffer=False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         while True:
@@ -177,6 +180,7 @@ class ForkServer:
             if os.waitid(os.P_PID, client.child, os.WEXITED | os.WNOHANG | os.WNOWAIT):
                 _kill(client.child)
                 code = os.waitstatus_to_exitcode(os.waitpid(client.child, 0)[1])
+                shared_memory.delete_abandoned_buffers()
                 _send(client, code if code >= 0 else _SIGNALLED - code)
                 self._remove(client)
 

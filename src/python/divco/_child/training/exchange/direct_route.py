@@ -15,7 +15,6 @@ from torch import Tensor, distributed
 from divco._child.process.device import Device
 from divco._child.training.exchange.route_libraries import Gloo, Nccl
 from divco._core import messages
-from divco._core.errors import summarize
 
 _RECEIVED = 1 << 24  # elements that a rank receives for one piece; the route needs at most three such buffers
 _ALIGNMENT = 4  # elements that NCCL moves at once
@@ -39,7 +38,7 @@ class Route(messages.RouteRole):
         self._is_closed = False
         self._has_lent_sums = False
         self._writing = threading.Lock()
-        self._start(lambda: self._library.invite() if self._rank == 0 else None)
+        self._start(self._open)
 
     @property
     def count(self) -> int:
@@ -72,6 +71,10 @@ class Route(messages.RouteRole):
             return {"is_done": False, "fault": None, "invitation": None}
         return self._task.result()
 
+    def explain(self, error: Exception) -> str:
+        """Returns the whole reason for a fault in one line, with its fix if that is known."""
+        return self._library.explain(error)
+
     def close(self) -> None:
         """Abandons the group. Afterwards, nothing writes to the caller's vectors, even if a frozen peer wakes up."""
         with self._writing:
@@ -94,13 +97,19 @@ class Route(messages.RouteRole):
                     torch.cuda.set_stream(stream)
                 return {"is_done": True, "fault": None, "invitation": task()}
             except Exception as error:
+                fault = self.explain(error)  # the abort has warnings of its own
+
                 # No stream waits for a collective that has raised an error, but its kernel may still use the buffers.
                 self._library.abort()
                 if self._device.is_gpu:
                     torch.cuda.synchronize()
-                return {"is_done": True, "fault": summarize(error), "invitation": None}
+                return {"is_done": True, "fault": fault, "invitation": None}
 
         self._task = self._thread.submit(run)
+
+    def _open(self) -> str | None:
+        self._library.check_machine()
+        return self._library.invite() if self._rank == 0 else None
 
     def _disconnect(self) -> None:
         try:

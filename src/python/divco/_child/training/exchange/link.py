@@ -17,7 +17,7 @@ from torch import Tensor
 from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
 from divco._core import messages
-from divco._core.errors import PRIVATE_FILES, summarize
+from divco._core.errors import PRIVATE_FILES
 
 Announce = Callable[[messages.CollectiveCall], None]
 """Returns when the server has done its part."""
@@ -43,7 +43,7 @@ class Link:
     def add_up(self, name: str, vector: Tensor) -> None:
         """Replaces a float32 vector with the sum of all shards. On the direct route, only a GPU's stream waits."""
         if self.route and self.route.carries(vector):
-            with self._going_direct(name):
+            with self._going_direct(self.route, name):
                 self.route.queue_sum([vector])
             return
 
@@ -63,7 +63,7 @@ class Link:
 
     def _gather_piece(self, name: str, piece: Tensor, source: int | None) -> Tensor:
         if self.route and piece.is_cuda and len(piece):
-            with self._going_direct(name):
+            with self._going_direct(self.route, name):
                 gathered = self.route.queue_gather(piece)
             return gathered if source is None else gathered[source]
 
@@ -82,14 +82,14 @@ class Link:
         return self._window
 
     @contextlib.contextmanager
-    def _going_direct(self, name: str) -> Iterator[None]:
+    def _going_direct(self, route: Route, name: str) -> Iterator[None]:
         self._call("direct", name)
         try:
             yield
         except torch.OutOfMemoryError:
             raise
         except RuntimeError as error:
-            self._call("route_fault", summarize(error))
+            self._call("route_fault", route.explain(error))
             raise
 
     def _call(self, kind: messages.CollectiveKind, name: str, length: int = 0) -> None:

@@ -13,6 +13,7 @@ from typing import Any
 import torch
 from torch import distributed
 
+from divco._child.training.exchange import nccl_faults
 from divco._core import messages
 
 # NCCL reads its variables only once in each process.
@@ -29,6 +30,17 @@ _NCCL_VARIABLES = {
     "NCCL_NVLS_ENABLE": "0",
     "NCCL_IPC_USE_ABSTRACT_SOCKET": "0",
 }
+
+# Without cuMem, NCCL allocates all buffers in advance. Its own defaults take 3.4 GiB on each of eight H100s, or 1.5 GiB
+# of /dev/shm without peer access. NcclMemory.cs predicts what ours take.
+_NCCL_DEFAULTS = {
+    "NCCL_BUFFSIZE": str(2 << 20),
+    # This protocol has half of each buffer, but an all-to-all never uses it.
+    "NCCL_PROTO": "^LL128",
+    "NCCL_LL128_BUFFSIZE": str(300 << 10),
+}
+_CHANNELS = 8  # NCCL_MAX_CTAS overrides it
+
 _ID_KEY = "0"  # under which PyTorch stores the id of a group's first communicator
 _BOOTSTRAP_SOCKET = 1  # ncclSocketTypeBootstrap
 _HANG_UP_SECONDS = 1
@@ -44,6 +56,13 @@ class Library:
         self._size = len(membership["hosts"])
         self._timeout = datetime.timedelta(seconds=2 * membership["seconds"])  # the server's deadline comes first
         self._store: distributed.Store | None = None
+
+    def check_machine(self) -> None:
+        """Raises an error if the group can't work here. Unlike a failed connection, that keeps no peer waiting."""
+
+    def explain(self, error: Exception) -> str:
+        """Returns all that the library knows about an error, in one line."""
+        return " ".join(f"{type(error).__name__}: {error}".split())
 
     def invite(self) -> str:
         """Returns the text with which the other ranks find rank 0. The servers pass it on."""
@@ -97,6 +116,19 @@ class Nccl(Library):
 
     _unanswered_id: bytes | None = None
 
+    @property
+    def _local_ranks(self) -> int:
+        hosts = self._membership["hosts"]
+        return hosts.count(hosts[self._rank])
+
+    def check_machine(self) -> None:
+        nccl_faults.check_shared_memory(self._local_ranks)
+
+    def explain(self, error: Exception) -> str:
+        if isinstance(error, nccl_faults.SharedMemoryError):
+            return str(error)
+        return nccl_faults.complete(super().explain(error), self._local_ranks)
+
     def invite(self) -> str:
         store = distributed.HashStore()
         store.set_timeout(self._timeout)
@@ -128,6 +160,8 @@ class Nccl(Library):
 
     def _start_group(self, store: "distributed.Store") -> None:
         os.environ.update(_NCCL_VARIABLES)
+        for name, value in _NCCL_DEFAULTS.items():
+            os.environ.setdefault(name, value)
         os.environ.pop("NCCL_COMM_ID", None)  # it makes the id a constant
         if not self._membership["may_leave_machine"]:
             os.environ.update(NCCL_SOCKET_IFNAME="=lo", NCCL_NET="Socket")
@@ -137,6 +171,7 @@ class Nccl(Library):
         options = distributed.ProcessGroupNCCL.Options()
         options._timeout = self._timeout
         options.config.blocking = 0
+        options.config.max_ctas = _CHANNELS
         self.group = distributed.ProcessGroupNCCL(store, self._rank, self._size, options)
         self.group.eager_connect_single_device(torch.device("cuda", torch.cuda.current_device()))
 

@@ -1,0 +1,74 @@
+"""An update and an iteration with loaders, for test_nccl.py."""
+
+import contextlib
+import importlib
+import os
+import pathlib
+import signal
+
+import divco
+import torch
+from killed_steps import claim
+from route_steps import find_server
+
+
+def has_named_buffer():
+    """Returns True while this process has a file of NCCL that is still in /dev/shm."""
+    for link in pathlib.Path("/proc/self/fd").iterdir():
+        with contextlib.suppress(OSError):
+            if (target := link.readlink()).match("/dev/shm/nccl-*") and target.exists():
+                return True
+    return False
+
+
+def die_while_connecting():
+    library = importlib.import_module("divco._child.training.exchange.route_libraries").Nccl
+    join = library.join
+
+    def join_and_die(self, invitation):
+        join(self, invitation)
+        if self._rank == 1 and claim("killed"):
+            while not has_named_buffer():
+                os.sched_yield()
+            os.kill(os.getpid(), signal.SIGKILL)
+
+    library.join = join_and_die
+
+
+class Base(torch.nn.Module):
+    """`victim` is the process that gets killed: a child while NCCL connects, or the command in the second step."""
+
+    def __init__(self, victim="nobody"):
+        super().__init__()
+        self.victim = victim
+        self.net = torch.nn.Linear(8, 8)
+        if victim == "child":
+            die_while_connecting()
+
+    def load_data(self):
+        return [{"x": torch.randn(8)} for _ in range(16)]
+
+    def compute_loss(self, batch):
+        if self.victim == "command" and batch["step"] == 1 and claim("killed"):
+            os.kill(find_server(), signal.SIGKILL)
+        return self.net(batch["x"]).square().mean()
+
+
+class Updates(Base):
+    @divco.update("net")
+    def fit(self, batch):
+        return self.compute_loss(batch)
+
+
+class Iterates(Base):
+    def __init__(self, victim="nobody"):
+        super().__init__(victim)
+        self.optimizer = torch.optim.Adam(self.parameters())
+
+    @divco.iteration
+    def fit(self, batch):
+        self.optimizer.zero_grad()
+        loss = self.compute_loss(batch)
+        loss.backward()
+        self.optimizer.step()
+        return loss
