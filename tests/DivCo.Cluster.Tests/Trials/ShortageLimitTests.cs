@@ -137,7 +137,12 @@ public sealed class ShortageLimitTests
     [InlineData(StepForm.Iteration, 2, "direct", false)]
     [InlineData(StepForm.Updates, 1, "direct", false)]
     [InlineData(StepForm.Updates, 2, "grpc", false)]
-    public void Workers_on_the_direct_route_learn_how_to_shrink_NCCL(StepForm form, int workers, string route, bool learns)
+    public void Workers_on_the_direct_route_learn_how_to_shrink_NCCL(
+        StepForm form,
+        int workers,
+        string route,
+        bool learns
+    )
     {
         var trial = new TrialSpec
         {

@@ -55,7 +55,13 @@ public sealed class StepMemoryTests
     [InlineData(true, 1, 1, false, false)]
     [InlineData(true, 1, 8, true, false)]
     [InlineData(false, 1, 8, false, false)]
-    public void Only_GPUs_on_the_direct_route_count_NCCL(bool isOnGpu, int shards, int workers, bool usesGrpc, bool counts)
+    public void Only_GPUs_on_the_direct_route_count_NCCL(
+        bool isOnGpu,
+        int shards,
+        int workers,
+        bool usesGrpc,
+        bool counts
+    )
     {
         var memory = _billion with { IsOnGpu = isOnGpu, Shards = shards, GradientBytes = 0 };
         var children = Math.Max(1, shards / workers) * Gib;
