@@ -51,7 +51,9 @@ internal sealed class LabelTable
     /// <summary>Lists the files that may be tables, in the data set's folder and in those of its splits.</summary>
     public static IEnumerable<string> FindNames(FolderTree root) =>
         root
-            .Files.Concat(root.Folders.Where(LayoutReader.IsSplit).SelectMany(split => split.Files))
+            .Files.Concat(
+                root.Folders.Where(folder => LayoutReader.IsSplit(folder.Name)).SelectMany(split => split.Files)
+            )
             .Where(TableFile.IsTable)
             .Select(path => Path.GetFileName(path))
             .Distinct();

@@ -1,6 +1,7 @@
 using System.Numerics.Tensors;
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 
