@@ -279,7 +279,7 @@ internal static class SweepTables
         if (hasWinner && KnownMetrics.Describe(compared, sweep.Spec) is { Length: > 0 } meaning)
         {
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
-            yield return $"ranked by the {order} {compared}, {meaning} (to use another metric, set metric in the sweep file)";
+            yield return $"ranked by the {order} {compared}, {meaning} (to use another metric, set goal)";
         }
     }
 
