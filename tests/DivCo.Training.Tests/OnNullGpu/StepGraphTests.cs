@@ -116,10 +116,7 @@ public sealed class StepGraphTests : NullGpuTest
                     using (communicator)
                     {
                         TrainingLoop.Run(
-                            folder.Rank(communicator.Rank == 0 ? survivor : lost, communicator) with
-                            {
-                                UsesGraphs = true,
-                            },
+                            folder.Rank(communicator.Rank == 0 ? survivor : lost, communicator),
                             TestContext.Current.CancellationToken
                         );
                     }
@@ -131,13 +128,7 @@ public sealed class StepGraphTests : NullGpuTest
         Ranks.Run(
             1,
             communicator =>
-                TrainingLoop.Run(
-                    folder.Rank(survivor, communicator) with
-                    {
-                        UsesGraphs = true,
-                    },
-                    TestContext.Current.CancellationToken
-                ),
+                TrainingLoop.Run(folder.Rank(survivor, communicator), TestContext.Current.CancellationToken),
             epoch: 2
         );
         Assert.Contains(folder.StateHash, await WithoutGraphs(trial with { Config = config }));
