@@ -9,6 +9,7 @@ import json
 import pathlib
 import string
 import sys
+from functools import partial
 from typing import NamedTuple
 
 FOLDER = pathlib.Path(__file__).resolve().parent / "grafana" / "dashboards"
@@ -38,8 +39,8 @@ def select(metric, *filters):
     return f"{metric}{{{labels}}}"
 
 
-def rate(metric, by, *filters, window=RATE):
-    return f"sum by ({by}) (rate({select(metric, *filters)}[{window}]))"
+def rate(metric, by, *filters, window=RATE, function="rate"):
+    return f"sum by ({by}) ({function}({select(metric, *filters)}[{window}]))"
 
 
 def quantile(q, histogram, by="le", window=RARE):
@@ -50,28 +51,42 @@ def events(counter, window):
     return f"round(increase({counter}[{window}]))"
 
 
+LEASE = "divco_device_lease_start_seconds"
+
+
 def leases(*filters):
     """Returns the lease of each device. A collector keeps ended series for minutes, so the newest one wins."""
-    return f"topk by ({PER_DEVICE}) (1, {select('divco_device_lease_start_seconds', *filters)})"
+    return f"topk by ({PER_DEVICE}) (1, {select(LEASE, *filters)})"
 
 
-def with_trial(per_device, *filters):
-    """Adds the trial to the series of each device, and leaves out the devices that the filters don't match."""
-    return f"{per_device} * on ({PER_DEVICE}) group_left (divco_trial_id) ({leases(*filters)} ^ 0)"
+def with_trial(per_device, *filters, window=RATE):
+    """Adds the trial to the series of each device, and leaves out the devices that the filters don't match.
+
+    `per_device` takes the arguments `window` and `function` of `rate`, and returns a query. If a lease is younger than
+    the window, the window has steps of the device's previous trial. Then only the last two samples count.
+    """
+    old = f"{leases(*filters)} == {select(LEASE)} offset {window}"
+    young = f"{leases(*filters)} and count_over_time({select(LEASE)}[{window}]) > 2"
+    joins = [
+        f"{per_device(window=window, function=function)} * on ({PER_DEVICE}) group_left (divco_trial_id) ({lease}) ^ 0"
+        for function, lease in [("rate", old), ("irate", young)]
+    ]
+    return f"({' or '.join(joins)})"
 
 
-def mean_per_device(histogram, *filters, window=RATE):
-    seconds = rate(f"{histogram}_sum", PER_DEVICE, *filters, window=window)
-    count = rate(f"{histogram}_count", PER_DEVICE, *filters, window=window)
+def mean_per_device(histogram, *filters, **options):
+    seconds = rate(f"{histogram}_sum", PER_DEVICE, *filters, **options)
+    count = rate(f"{histogram}_count", PER_DEVICE, *filters, **options)
     return f"({seconds} / {count})"
 
 
 def step_time(*filters, phase=None, window=RATE):
     """Returns the seconds that each device needs for a step, or for one phase of a step."""
     if phase is None:
-        return with_trial(mean_per_device("divco_training_step_duration_seconds", window=window), *filters)
-    seconds = mean_per_device("divco_training_step_phase_seconds", f'divco_phase="{phase}"', window=window)
-    return with_trial(seconds, *filters)
+        seconds = partial(mean_per_device, "divco_training_step_duration_seconds")
+    else:
+        seconds = partial(mean_per_device, "divco_training_step_phase_seconds", f'divco_phase="{phase}"')
+    return with_trial(seconds, *filters, window=window)
 
 
 def step_share(phase, *filters, window=RATE):
@@ -501,7 +516,7 @@ SWEEPS = {
             "short",
             {
                 "{{divco_trial_id}}": f"sum by ({PER_TRIAL}) "
-                f"({with_trial(rate('divco_training_samples_total', PER_DEVICE), *CHOSEN)})"
+                f"({with_trial(partial(rate, 'divco_training_samples_total', PER_DEVICE), *CHOSEN)})"
             },
         ),
         chart(
@@ -547,7 +562,7 @@ SWEEPS = {
             "Means of 15 minutes. Training continues while a checkpoint is written, but stops while the steps wait.",
             "s",
             {
-                f"{{{{divco_trial_id}}}} {name}": with_trial(mean_per_device(histogram, window=RARE), *CHOSEN)
+                f"{{{{divco_trial_id}}}} {name}": with_trial(partial(mean_per_device, histogram), *CHOSEN, window=RARE)
                 for name, histogram in [
                     ("writes", "divco_checkpoint_duration_seconds"),
                     ("waits", "divco_checkpoint_wait_seconds"),

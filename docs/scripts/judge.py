@@ -43,6 +43,8 @@ class Judge:
             names = sorted({file.parent.name for file in files})
             self.conditions = torch.tensor([names.index(file.parent.name) for file in files])
             self.images = read_images(files, width, height)
+        if self.has_pairs and model["channels"] == 1:
+            self.conditions = self.conditions[:, :1]
         self.features = self.describe(self.images)
         self.rows = torch.arange(options.samples) * len(files) // options.samples
 
@@ -58,17 +60,27 @@ class Judge:
     def measure(self, generator, latent_dim):
         """The error is the mean distance to the targets' pixels, or the share of images of a wrong class."""
         images = self.generate(generator, latent_dim, self.rows)
-        others = self.generate(generator, latent_dim, self.rows[::10], seed=1)
+        others = self.generate(generator, latent_dim, self.rows, seed=1)
         features = self.describe(images)
         if self.has_pairs:
             errors = (images - self.images[self.rows]).abs()
         else:
             errors = (self.classify(features) != self.conditions[self.rows]).float()
-        return {
+        figures = {
             "frechet": compute_frechet_distance(features, self.features),
             "error": errors.mean().item(),
-            "diversity": (images[::10] - others).abs().mean().item(),
+            "diversity": (images - others).abs().mean().item(),
         }
+        if self.has_pairs:
+            figures["energy"] = self.score_energy(features, self.describe(others))
+        return figures
+
+    def score_energy(self, features, others):
+        """Returns the energy score of two samples of each input. Copies of the targets get 0, and random targets 1."""
+        targets = self.features[self.rows]
+        misses = (features - targets).norm(dim=1) + (others - targets).norm(dim=1)
+        spreads = (features - others).norm(dim=1)
+        return ((misses - spreads).mean() / torch.pdist(self.features).mean()).item()
 
     def classify(self, features):
         """Predicts classes with a ridge regression on the real images."""
@@ -139,6 +151,18 @@ def draw(options, judge, checkpoints):
         generator, model = export(options.divco, checkpoint)
         images.append(judge.generate(generator, model["latent_dim"], rows).expand(-1, 3, -1, -1))
     save_image(torch.cat(images) / 2 + 0.5, options.picture, nrow=columns, pad_value=1)
+
+
+def draw_variety(options, judge, checkpoints):
+    """Saves a row for each of some pairs: the input, the target, and four samples of each checkpoint."""
+    rows = torch.arange(6) * len(judge.images) // 6
+    columns = [judge.conditions[rows], judge.images[rows]]
+    for checkpoint in checkpoints:
+        generator, model = export(options.divco, checkpoint)
+        columns.append(torch.ones_like(columns[0][..., :6]))
+        columns += [judge.generate(generator, model["latent_dim"], rows, seed) for seed in range(4)]
+    images = torch.cat([column.expand(-1, 3, -1, -1) for column in columns], 3)
+    save_image(images / 2 + 0.5, options.picture, nrow=1, pad_value=1)
 
 
 @torch.no_grad()

@@ -50,8 +50,8 @@ internal static class SweepEndpoints
                 // If the sweep's records were lost and restored, its revisions start again at a small number. Then send all trials.
                 after = sweep.Status.Revision < after ? 0 : after;
 
-                // In sweeps with 'confirm' or several metrics, a result can also change the ranks of other trials, so send all trials.
-                var isReordered = sweep.Spec.Confirm is not null || sweep.Spec.Metrics.Count > 0;
+                // In sweeps with several seeds or metrics, a result can also change the ranks of other trials, so send all trials.
+                var isReordered = sweep.Status.Means.Count > 0 || sweep.Spec.Metrics.Count > 0;
                 (changed, after) = await cluster.GetChangedTrials(sweep, isReordered ? 0 : after);
                 seen = sweep.Status.Revision;
             }

@@ -167,6 +167,7 @@ internal static class CommandTree
                 Arguments.Sweep,
                 ExtendCommand.File,
                 ExtendCommand.Trials,
+                ExtendCommand.Confirm,
                 ExtendCommand.Concurrent,
                 ExtendCommand.Hours,
                 ExtendCommand.TrialHours,

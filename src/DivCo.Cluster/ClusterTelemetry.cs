@@ -22,6 +22,8 @@ internal static class ClusterTelemetry
 
     public const string Group = "divco.group";
 
+    public const string Sweep = "divco.sweep.id";
+
     /// <summary>Values of the tag divco.cause: the reason why a trial's workers were regrouped. Each new group starts a new quorum epoch.</summary>
     private static readonly string[] _quorumCauses =
     [
@@ -198,7 +200,7 @@ internal static class ClusterTelemetry
 
     /// <summary>Returns the tags that name a trial, its sweep and its owner, in metrics and spans alike.</summary>
     public static KeyValuePair<string, object?>[] TagTrial(string trialId, string? owner) =>
-        [new("divco.trial.id", trialId), new("divco.sweep.id", trialId.Split('/')[0]), TagOwner(owner)];
+        [new("divco.trial.id", trialId), new(Sweep, trialId.Split('/')[0]), TagOwner(owner)];
 
     public static void SetReady(bool isReady) => _ready.Record(isReady ? 1 : 0);
 

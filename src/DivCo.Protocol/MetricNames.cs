@@ -4,7 +4,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that cached statistics are computed again.</summary>
-    public const int Version = 10;
+    public const int Version = 11;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>
     public const string LossPrefix = "loss_";

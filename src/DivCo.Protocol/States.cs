@@ -17,6 +17,11 @@ public static class States
     public static State GetShownState(this SweepStatus status) =>
         status is { State: State.Running, Waiting.Length: > 0 } ? State.Queued : status.State;
 
+    /// <summary>Returns true if a filter by state finds the sweep. The state queued also finds a running sweep of which some trials wait.</summary>
+    public static bool IsListedAs(this SweepStatus status, State state) =>
+        state == status.GetShownState()
+        || (state == State.Queued && status is { State: State.Running, Counts.Queued: > 0 });
+
     /// <summary>Returns the reason that belongs to <see cref="GetShownState"/>.</summary>
     public static string GetShownReason(this SweepStatus status) =>
         status is { State: State.Running, Waiting.Length: > 0, IsUnavailable: false } ? status.Waiting : status.Reason;

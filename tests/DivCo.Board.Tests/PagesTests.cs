@@ -108,9 +108,21 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     {
         var sweep = FakeSweep.Create("close", 4, running: 0);
         Cluster.Add(sweep);
-        sweep.Status.Tied.Add(sweep.Status.Trials.Index().Single(trial => trial.Item.Rank == 2).Index);
+        sweep.Status.Verdict = "the lead is within the noise between seeds";
+        sweep.Status.Means.AddRange(
+            from trial in sweep.Status.Trials.Index()
+            let standing = trial.Item.Rank <= 2 ? "tie" : "worse"
+            select new SeedMean
+            {
+                Trials = { trial.Index },
+                Mean = 0.5,
+                Error = 0.25,
+                Standing = standing,
+            }
+        );
         await using var page = await Open("sweeps/close");
-        await Assertions.Expect(page.Page.Locator("#tie")).ToHaveCountAsync(1);
+        await Assertions.Expect(page.Page.Locator("#verdict")).ToContainTextAsync("The lead is within the noise");
+        await Assertions.Expect(page.Page.Locator(".bests li").First).ToContainTextAsync("0.5 +/- 0.25");
         await Assertions.Expect(page.Page.Locator(".bests .tied")).ToHaveCountAsync(2);
     }
 

@@ -339,13 +339,14 @@ public sealed class CommandTests : IAsyncLifetime
         _cluster.Change(sweep =>
         {
             sweep.Spec.Metric = new Metric { Name = "diversity" };
-            sweep.Status.Tied.Add(2);
+            sweep.Status.Means.Add(new SeedMean { Trials = { 0 }, Standing = "tie" });
+            sweep.Status.Verdict = "within the noise";
             return sweep;
         });
         File.AppendAllText(Valid, "\n    start_from: demo@best");
         var call = await CallAsync(["submit", Valid, "--id", "child"]);
         Assert.Equal(0, call.Code);
-        Assert.Mentions(call.Error, "step 100", "demo/0", "tie", "trial 2");
+        Assert.Mentions(call.Error, "step 100", "demo/0", "tie", "within the noise");
     }
 
     [Fact]

@@ -241,7 +241,11 @@ public sealed class GenerateTests : IDisposable
             Status = new()
             {
                 Best = "demo/1",
-                Tied = { 2 },
+                Means =
+                {
+                    new SeedMean { Trials = { 1, 2 }, Standing = "tie" },
+                },
+                Verdict = "within the noise",
                 Trials = { Enumerable.Range(0, 3).Select(i => new Trial { Id = $"demo/{i}" }) },
             },
         };
@@ -260,7 +264,7 @@ public sealed class GenerateTests : IDisposable
 
         var best = await Generate("demo@best", "--results", At("results"), "--count", "1");
         Assert.Equal(40, best.Json.GetProperty("step").GetInt32());
-        Assert.Mentions(best.Errors, "tie", "trial 2", "tie", "step 65");
+        Assert.Mentions(best.Errors, "tie", "within the noise", "tie", "step 65");
     }
 
     [Fact]

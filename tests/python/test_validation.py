@@ -153,11 +153,18 @@ class TestRows:
         assert set(few.history()["measured_rows"].dropna()) == {7}
         assert few.weights_sha256 == short.weights_sha256
 
-    def test_means_have_errors_and_ties(self):
-        sweep = run(create_data(50), Shifted, steps=1, method="grid", parameters={"arguments.shift": [0, 1, 30]})
+    def test_means_have_errors_but_only_seeds_show_a_lead(self):
+        sweep = run(create_data(50), Shifted, steps=1, method="grid", parameters={"arguments.shift": [0, 30]})
         assert sweep.best.metrics["stderr/x"] == pytest.approx(statistics.stdev(range(50)) / math.sqrt(50), abs=5e-8)
-        assert list(sweep.trials()["tied"]) == [True, True, False]
-        assert re.search(r"24\.5\d* +2\.06\d* +tie", command("get", sweep.id, "--results", "results1"))
+        assert sweep.trials()["tied"].isna().all()
+        table = command("get", sweep.id, "--results", "results1")
+        assert re.search(rf"(?s)24\.5\d* +2\.06\d* +first.*trained once.*extend\s+{sweep.id}\s+--confirm", table)
+
+        repeats = sweep.extend(confirm=True).trials().sort_values("rank")[:8]
+        assert list(repeats["mean"]) == [24.5] * 4 + [54.5] * 4
+        assert not repeats["tied"].any()
+        assert "larger than the noise" in sweep.verdict
+        assert sweep.verdict in " ".join(command("get", sweep.id, "--results", "results1").split())
 
     def test_an_unknown_goal_and_too_many_bytes_are_refused_before_the_training(self):
         class Large(Collecting):

@@ -10,7 +10,7 @@ public sealed record SweepFilter(string? Owner, string? State)
 {
     public bool Matches(Sweep sweep) =>
         (Owner is null || Owner == sweep.Status.SubmittedBy)
-        && (State is null || State == sweep.Status.GetShownState().Describe());
+        && (State is null || (States.FindOfSweep(State) is { } state && sweep.Status.IsListedAs(state)));
 
     /// <summary>Returns the end of the address, such as ?owner=alice. Empty without choices.</summary>
     public string ToQuery()

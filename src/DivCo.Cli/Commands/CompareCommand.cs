@@ -87,7 +87,7 @@ internal static class CompareCommand
             select $"{name} {trial.Metrics[name]:G3}";
         string[] caption =
         [
-            $"{trial.Id}  {SweepTables.DescribeStanding(trial, sweep)}",
+            $"{trial.Id}  {new SeedStandings(sweep.Status).Describe(trial.Id)}",
             Display.FormatParameters(trial),
             string.Join(", ", values),
         ];

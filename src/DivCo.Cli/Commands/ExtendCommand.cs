@@ -23,6 +23,10 @@ internal static class ExtendCommand
         "Number of trials to add",
         SweepLimits.MaxTrials
     );
+    public static readonly Option<bool> Confirm = new("--confirm")
+    {
+        Description = "Train the best settings again with other seeds, to see whether the winner's lead is real",
+    };
     public static readonly Option<int> Concurrent = Arguments.Count(
         "--concurrent",
         "New limit on trials that train at the same time",
@@ -56,6 +60,7 @@ internal static class ExtendCommand
         {
             Id = arguments.GetValue(Arguments.Sweep),
             MoreTrials = arguments.GetValue(Trials),
+            Confirm = arguments.GetValue(Confirm),
         };
         if (arguments.GetValue(Priority) is { } priority)
         {
@@ -68,7 +73,7 @@ internal static class ExtendCommand
             var file = await CodePacker.ReadAsync(path, arguments, terminal, cancel);
             request.Spec = SpecInput.Read(file, terminal);
         }
-        else if (request is { MoreTrials: 0, Limits: null, HasPriority: false })
+        else if (request is { MoreTrials: 0, Confirm: false, Limits: null, HasPriority: false })
         {
             throw new CommandException(
                 ExitCode.Usage,
@@ -124,7 +129,9 @@ internal static class ExtendCommand
 
     private static SweepSpec Plan(SweepSpec stored, ExtendRequest request)
     {
-        var planned = DeviceAssignment.Complete(request.Spec ?? stored);
+        var asked = (request.Spec ?? stored).Clone();
+        asked.Confirm ??= request.Confirm ? new() : null;
+        var planned = DeviceAssignment.Complete(asked);
         planned.Limits.MergeFrom(request.Limits ?? new Limits());
         planned.Limits.MaxTrials += request.MoreTrials;
         return planned;

@@ -138,15 +138,17 @@ internal static class SweepCommands
             return;
         }
 
+        var isFiltered =
+            states.Length > 0 || (arguments.GetValue(Arguments.Owner) ?? arguments.GetValue(Arguments.Tag)) is not null;
         terminal.WriteTable(
-            "no sweeps",
+            isFiltered ? "no sweeps match these options" : "no sweeps",
             sweeps,
             ("sweep", sweep => sweep.Id),
             ("state", sweep => sweep.Status.GetShownState().Describe()),
             ("submitted", sweep => sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-"),
-            ("by", sweep => sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-"),
+            ("owner", sweep => sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-"),
             ("team", sweep => sweep.Status.HasTeam ? sweep.Status.Team : "-"),
-            ("best", sweep => sweep.Status.Best + (sweep.Status.Tied.Count > 0 ? " (tie)" : "")),
+            ("best", sweep => sweep.Status.Best + (new SeedStandings(sweep.Status).IsTie ? " (tie)" : "")),
             ("disk", sweep => sweep.Status.HasDiskBytes ? CountText.FormatBytes(sweep.Status.DiskBytes) : "-"),
             ("reason", sweep => sweep.Status.GetShownReason())
         );

@@ -28,6 +28,7 @@ internal static class SweepTables
     {
         string[] metrics = [.. ChooseMetrics(sweep, MetricNames.LossG, MetricNames.LossD), MetricNames.SamplesPerS];
         var best = ComparedMetric(sweep);
+        var standings = new SeedStandings(sweep.Status);
         Column<Trial>[] columns =
         [
             new("trial", 0, trial => Index(trial)),
@@ -35,7 +36,7 @@ internal static class SweepTables
             new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
             new("left", 3, trial => Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec))),
-            new(MetricNames.Heading(best), 4, trial => CreateValueCell(trial, best, sweep)),
+            new(MetricNames.Heading(best), 4, trial => CreateValueCell(trial, best, standings)),
             new("parameters", 6, trial => Display.FormatParameters(trial), IsText: true),
             .. metrics.Where(name => name != best).Select((name, i) => CreateColumn(name, i < 1 ? 5 : 7 + i)),
         ];
@@ -212,6 +213,7 @@ internal static class SweepTables
     {
         var trials = sweep.Status.Trials;
         var compared = ComparedMetric(sweep);
+        var standings = new SeedStandings(sweep.Status);
         var goals = sweep.Spec?.Metrics.Select(metric => metric.Name).Except([compared]).ToList() ?? [];
         var searched = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal);
         List<Column<Trial>> columns =
@@ -219,9 +221,9 @@ internal static class SweepTables
             new("state", 0, StateOf),
             new("step", 0, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
-            new(MetricNames.Heading(compared), 0, trial => CreateValueCell(trial, compared, sweep)),
-            .. CreateErrorColumns(sweep, MetricNames.ErrorPrefix + compared),
-            new("", 0, trial => new Cell(DescribeStanding(trial, sweep), Color.Green)),
+            new(MetricNames.Heading(compared), 0, trial => CreateValueCell(trial, compared, standings)),
+            .. CreateErrorColumns(sweep, standings, MetricNames.ErrorPrefix + compared),
+            new("", 0, trial => new Cell(standings.Describe(trial.Id), ChooseColor(trial, standings))),
             .. goals.Select(name => CreateColumn(name, 0)),
             .. searched.Select(path => CreateParameterColumn(path, trials)),
         ];
@@ -270,22 +272,28 @@ internal static class SweepTables
     private static IEnumerable<string> DescribeMetric(Sweep sweep)
     {
         var compared = ComparedMetric(sweep);
-        if (sweep.Status.Tied.Count > 0 && sweep.Status.Trials.Count > 1)
-        {
-            yield return $"tie: the {compared} of {CountText.Format(sweep.Status.Tied.Count + 1, "trial")} differs only by noise; if you name only the sweep, commands use {sweep.Status.Best}";
-        }
-
         var hasWinner = sweep.Status.Best.Length > 0 && sweep.Status.Trials.Count > 1;
         if (hasWinner && KnownMetrics.Describe(compared, sweep.Spec) is { Length: > 0 } meaning)
         {
             var order = sweep.Spec?.Metric?.Goal == SweepSpecRules.Maximize ? "highest" : "lowest";
-            yield return $"ranked by the {order} {compared}, {meaning} (to use another metric, set goal)";
+            var mean = sweep.Status.Means.Count > 0 ? "mean " : "";
+            yield return $"ranked by the {order} {mean}{compared}, {meaning} (to use another metric, set goal)";
         }
     }
 
     /// <summary>Returns the reasons why the best trial may not be what the user wants.</summary>
     private static List<string> ListDoubts(Sweep sweep) =>
-        [.. new[] { WarnOfOtherRows(sweep), ExplainEarlyValue(sweep), VarietyAdvice.Find(sweep) }.OfType<string>()];
+        [
+            .. new[]
+            {
+                sweep.Status.Verdict,
+                WarnOfOtherRows(sweep),
+                ExplainEarlyValue(sweep),
+                VarietyAdvice.Find(sweep),
+            }
+                .OfType<string>()
+                .Where(doubt => doubt != ""),
+        ];
 
     /// <summary>Returns null unless an unfinished trial has a better value than the best one, but fewer steps.</summary>
     private static string? ExplainEarlyValue(Sweep sweep)
@@ -318,14 +326,9 @@ internal static class SweepTables
             : null;
     }
 
-    /// <summary>Returns "best" for the best trial, or "tie" if others are within its noise, and then for these too. Otherwise empty.</summary>
-    public static string DescribeStanding(Trial trial, Sweep sweep) =>
-        sweep.Status.Tied switch
-        {
-            [] when trial.Id == sweep.Status.Best => "best",
-            var tied when trial.Id == sweep.Status.Best || tied.Contains(TrialId.Parse(trial.Id).Index) => "tie",
-            _ => "",
-        };
+    /// <summary>Returns green for the winner, and for the trials that are tied with it.</summary>
+    private static Color? ChooseColor(Trial trial, SeedStandings standings) =>
+        standings.Describe(trial.Id) is "" or SeedStandings.Worse ? null : Color.Green;
 
     public static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.ImageDistance;
 
@@ -416,24 +419,36 @@ internal static class SweepTables
             ? [new("skips", 4, trial => $"{SkipText.Count(trial)}")]
             : [];
 
-    /// <summary>Returns the column with a standard error, or none if no trial has it.</summary>
-    private static Column<Trial>[] CreateErrorColumns(Sweep sweep, string error) =>
-        sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(error))
+    /// <summary>Returns the mean over seeds with its error. Without seeds, returns the standard error of a measurement, if any trial has it.</summary>
+    private static Column<Trial>[] CreateErrorColumns(Sweep sweep, SeedStandings standings, string error)
+    {
+        if (sweep.Status.Means.Count > 0)
+        {
+            return
+            [
+                new("mean of seeds", 0, trial =>
+                    standings.FindMean(trial.Id) is { } mean ? SeedStandings.Format(mean) : "-"
+                ),
+            ];
+        }
+
+        return sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(error))
             ? [new("+/-", 6, trial => FormatMetric(trial, error))]
             : [];
+    }
 
     private static Column<Trial> CreateColumn(string metric, int rank) =>
         new(metric == MetricNames.SamplesPerS ? "samples/s" : metric, rank, trial => FormatMetric(trial, metric));
 
     private static string Index(Trial trial) => trial.Id[(trial.Id.LastIndexOf('/') + 1)..];
 
-    /// <summary>Returns a trial's value of the compared metric, in green for the best trial and those that are tied with it.</summary>
-    private static Cell CreateValueCell(Trial trial, string metric, Sweep sweep) =>
+    /// <summary>Returns a trial's value of the compared metric.</summary>
+    private static Cell CreateValueCell(Trial trial, string metric, SeedStandings standings) =>
         new(
             metric == MetricNames.ImageDistance && trial.Metric(metric) is { } value && double.IsFinite(value)
                 ? MetricNames.FormatImageDistance(value)
                 : FormatMetric(trial, metric),
-            DescribeStanding(trial, sweep).Length > 0 ? Color.Green : null
+            ChooseColor(trial, standings)
         );
 
     private static string FormatMetric(Trial trial, string name) => Terminal.FormatNumber(trial.Metric(name));

@@ -29,11 +29,16 @@ public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
     internal static DeviceWait ForTurn(Contender trial, Contender? ahead)
     {
         var need = trial.Request.MustRunAlone ? OwnServer : trial.Request.DescribeMinimum();
-        return ahead is null
-            ? new($"waiting for {need}; other waiting trials come first")
-            : new(
-                $"waiting for {need}; {ahead.Request.TrialId} comes first, because it {ahead.ExplainPlaceBefore(trial)}"
-            );
+        if (ahead is null)
+        {
+            return new($"waiting for {need}; other waiting trials come first");
+        }
+
+        var other = ahead.Request.TrialId;
+        var why = ahead.ExplainPlaceBefore(trial);
+        return ahead.Held.Count > 0
+            ? new($"waiting for {need}, but too few are free; {other} trains on, because it {why}")
+            : new($"waiting for {need}; {other} comes first, because it {why}");
     }
 }
 

@@ -276,7 +276,6 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 .MinBy(trial => trial.Rank);
             sweep.Status.Best = next?.Id ?? "";
             sweep.Status.BestValue = next?.Value ?? 0;
-            sweep.Status.Tied.Remove(next is null ? -1 : TrialId.Parse(next.Id).Index);
         }
 
         sweep.Status.Trials.Clear();

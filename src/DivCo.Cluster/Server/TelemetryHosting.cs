@@ -64,7 +64,11 @@ internal static class TelemetryHosting
                 .WithTracing(tracing =>
                     tracing
                         .AddSource(TrainingTelemetry.Name, ExchangeTelemetry.Name, ClusterTelemetry.Name)
-                        .AddAspNetCoreInstrumentation(web => web.Filter = call => ShouldTrace(call, options))
+                        .AddAspNetCoreInstrumentation(web =>
+                        {
+                            web.Filter = call => ShouldTrace(call, options);
+                            web.EnrichWithHttpResponse = (span, _) => Traces.ApplyName(span);
+                        })
                 )
                 .WithLogging(configureBuilder: null, logs => logs.IncludeFormattedMessage = true)
                 .UseOtlpExporter();

@@ -221,7 +221,7 @@ internal sealed class CoordinatorGrain(
     {
         int? priority = request.HasPriority ? request.Priority : null;
         return Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
-            SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority)
+            SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority, request.Confirm)
         );
     }
 

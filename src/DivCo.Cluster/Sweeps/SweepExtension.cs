@@ -65,11 +65,11 @@ internal static class SweepExtension
             );
         }
 
-        if (spec.Limits.MaxTrials < state.Trials.Count(trial => !trial.IsAddedByUser))
+        if (spec.Limits.MaxTrials < TrialSearch.CountSearched(state))
         {
             yield return new(
                 "limits.max_trials",
-                $"{spec.Limits.MaxTrials} is less than the {state.Trials.Count(trial => !trial.IsAddedByUser)} trials that the sweep already has"
+                $"{spec.Limits.MaxTrials} is less than the {TrialSearch.CountSearched(state)} trials that the sweep already has"
             );
         }
     }
@@ -78,15 +78,30 @@ internal static class SweepExtension
     /// <param name="spec">A complete and valid spec. Null to keep the current one.</param>
     /// <param name="limits">The limits to change. Null to keep all limits.</param>
     /// <param name="priority">New value of resources.priority. Null to keep the current one.</param>
+    /// <param name="confirms">True to add <c>confirm</c> with its defaults.</param>
     public static (CoordinatorState? State, string? Refusal) Extend(
         CoordinatorState state,
         SweepSpec? spec,
         int moreTrials,
         Limits? limits = null,
-        int? priority = null
+        int? priority = null,
+        bool confirms = false
     )
     {
         var next = (spec ?? state.Spec!).Clone();
+        if (confirms && next.Confirm is { } present)
+        {
+            return (
+                null,
+                $"confirm: the sweep already trains its best settings with {present.Seeds} seeds; for more, raise confirm.seeds in its file, and run divco extend SWEEP FILE"
+            );
+        }
+
+        if (confirms)
+        {
+            next.Confirm = new() { Top = SweepDefaults.ConfirmedSettings, Seeds = SweepDefaults.ConfirmingSeeds };
+        }
+
         next.Limits.MergeFrom(limits ?? new Limits());
         if (priority is { } given)
         {
@@ -115,7 +130,9 @@ internal static class SweepExtension
         }
 
         var space = SweepSpace.Create(grid);
-        return state.Trials.Count(trial => !trial.IsAddedByUser && space.Locate(trial.Parameters.Fields) is null);
+        return state.Trials.Count(trial =>
+            trial is { IsAddedByUser: false, Repeats: null } && space.Locate(trial.Parameters.Fields) is null
+        );
     }
 
     private static string? CheckExhausted(CoordinatorState state, SweepSpec spec) =>

@@ -215,14 +215,13 @@ internal static class SweepPlan
 
         var active = state.Live().Count();
         var maxLive = TrialSearch.MaxLive(state);
-        var total = TrialSearch.MaxTrials(state);
         while (state.StopReason is null && active < maxLive)
         {
             if (EarlyStopping.Promote(state) is { } promoted)
             {
                 state = promoted;
             }
-            else if (CreateTrial(state, total, onDisk?.GetValueOrDefault(state.Trials.Count)) is { } created)
+            else if (CreateTrial(state, onDisk?.GetValueOrDefault(state.Trials.Count)) is { } created)
             {
                 state = created;
             }
@@ -234,18 +233,15 @@ internal static class SweepPlan
             active++;
         }
 
+        var total = TrialSearch.MaxTrials(state);
         return active > 0 ? state with { Reason = DescribeProgress(state, total) } : End(state, total);
     }
 
     /// <summary>Adds the sweep's next trial. Null if none is left, or if other trials have to report results first.</summary>
     /// <param name="found">The settings in the trial's folder. Null if it has no checkpoints.</param>
-    private static CoordinatorState? CreateTrial(CoordinatorState state, int total, TrialSpec? found)
+    private static CoordinatorState? CreateTrial(CoordinatorState state, TrialSpec? found)
     {
-        var trials = TrialList.From(state.Trials);
-        var drawn =
-            state.RequestedTrials.Count > 0 || trials.Count - trials.AddedByUserCount < total
-                ? TrialSearch.DrawNext(state)
-                : null;
+        var drawn = TrialSearch.DrawNext(state);
         if ((found is null ? drawn : TrialAdoption.Adopt(state, found, drawn)) is not { } trial)
         {
             return null;
@@ -418,19 +414,19 @@ internal static class SweepPlan
             : state with
             {
                 Phase = SweepPhase.Succeeded,
-                Reason = progress + ExplainExhaustion(state, total),
+                Reason = progress + ExplainExhaustion(state),
             };
     }
 
     /// <summary>Explains why a sweep has fewer trials than its limit allows. Empty if the search can still find new settings.</summary>
-    private static string ExplainExhaustion(CoordinatorState state, int total)
+    private static string ExplainExhaustion(CoordinatorState state)
     {
         if (SearchEnd.Explain(state) is { } end)
         {
             return $": {end}";
         }
 
-        var isExhausted = state.Spec!.Limits.MaxTrials > total && TriedCombinations.Find(state)?.AreExhausted == true;
+        var isExhausted = state.Spec!.Limits.MaxTrials > TrialSearch.MaxSearched(state);
         return isExhausted
             ? ": the searched values have no more combinations; to train the same settings again, add seed to the searched parameters"
             : "";

@@ -23,6 +23,9 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
 
     public int AddedByUserCount => _chunks.Sum(chunk => chunk.Own);
 
+    /// <summary>Number of trials that <c>confirm</c> has added.</summary>
+    public int RepeatCount => _chunks.Sum(chunk => chunk.Repeats);
+
     /// <summary>Trials that are training, or will train as soon as they have devices.</summary>
     public IEnumerable<TrialRecord> Live => _chunks.SelectMany(chunk => chunk.Live);
 
@@ -74,6 +77,8 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
         public IReadOnlyList<TrialRecord> Live { get; } = [.. trials.Where(trial => trial.Phase.IsLive())];
 
         public int Own { get; } = trials.Count(trial => trial.IsAddedByUser);
+
+        public int Repeats { get; } = trials.Count(trial => trial.Repeats is not null);
 
         public Dictionary<State, int> States { get; } = trials.CountBy(trial => trial.State).ToDictionary();
     }

@@ -44,24 +44,33 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
 
     /// <summary>Makes and describes the samples.</summary>
     /// <param name="measuredRows">Number of held-out rows that the caller will measure. Samples that suit both purposes are made only once.</param>
+    /// <param name="isLast">True for the checkpoint of a trial's last step.</param>
     /// <returns>A function that computes the metrics and no longer needs the sampler, and the results of <c>measure</c> by row.</returns>
     public (Func<MetricSet> Judge, Dictionary<int, Measures> Measured) Prepare(
         Sampler sampler,
         ulong seed,
-        int measuredRows
+        int measuredRows,
+        bool isLast = false
     )
     {
         var comparison = ChooseComparison(sampler.Probe);
         var suitsMeasure =
             comparison is { Classes: null, Fit: not FitKind.Label } && comparison.Rows == (heldOut ?? training);
         Dictionary<int, Measures> measured = [];
-        Direction[] directions = [.. comparison.Names.Select(Generate)];
-        return (PrepareComparison(comparison, directions), measured);
+        var hasRounds = isLast && comparison is { Fit: FitKind.Label, Form.ArePhotos: true, Probe.IsRandom: true };
+        Direction[][] rounds =
+        [
+            .. from round in Enumerable.Range(0, hasRounds ? SampleCounts.LastRounds : 1)
+            select comparison.Names.Select((name, direction) => Generate(name, direction, round)).ToArray(),
+        ];
+        return (PrepareComparison(comparison, rounds), measured);
 
-        Direction Generate(string name, int direction)
+        Direction Generate(string name, int direction, int round)
         {
             var sources = GetReference(sampler, comparison, comparison.GetSource(name));
-            var samples = comparison.HasInputs ? Repeat(comparison, sources, direction) : Spread(comparison, sources);
+            var samples = comparison.HasInputs
+                ? Repeat(comparison, sources, direction)
+                : Spread(comparison, sources, round);
             var rows = samples.Count(sample => sample.Number == 0);
             var request = new SampleRequest(seed, SampleRequest.Judged)
             {
@@ -90,10 +99,12 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
     }
 
     /// <summary>Returns a function that computes the metrics of described images, and no longer needs the sampler.</summary>
-    public Func<MetricSet> PrepareComparison(Comparison comparison, Direction[] directions)
+    /// <param name="rounds">Independent sets of samples. Their metrics are averaged.</param>
+    public Func<MetricSet> PrepareComparison(Comparison comparison, params Direction[][] rounds)
     {
+        var directions = rounds.SelectMany(round => round);
         var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
-        return () => Compare(comparison, directions).Blame(badRow);
+        return () => Compare(comparison, rounds).Blame(badRow);
     }
 
     /// <summary>Gives each of some inputs the same number of samples. The first samples of all inputs come first.</summary>
@@ -110,7 +121,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
     }
 
     /// <summary>Spreads the samples evenly over real images. The first samples of all conditions come first.</summary>
-    private static Sample[] Spread(Comparison comparison, Reference sources)
+    private static Sample[] Spread(Comparison comparison, Reference sources, int round)
     {
         var count = SampleCounts.WithoutInputs;
         if (!comparison.Probe.IsRandom)
@@ -126,7 +137,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
             group source by comparison.GetCondition(direction: 0, sources.Rows[source]) into ofCondition
             from one in ofCondition.Index()
             orderby one.Index
-            select new Sample(ofCondition.Key, one.Index, one.Item),
+            select new Sample(ofCondition.Key, (round * count) + one.Index, one.Item),
         ];
     }
 
@@ -198,10 +209,10 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         return first is { } row ? comparison.Rows.Describe(row, comparison.Rows != training) : null;
     }
 
-    private MetricSet Compare(Comparison comparison, Direction[] directions)
+    private MetricSet Compare(Comparison comparison, Direction[][] rounds)
     {
-        var metrics = Measure(comparison, directions);
-        ImageDescription[] generated = [.. directions.SelectMany(one => one.Generated)];
+        var metrics = ImageDistance.AverageReports(Array.ConvertAll(rounds, round => Measure(comparison, round)));
+        ImageDescription[] generated = [.. rounds.SelectMany(round => round).SelectMany(one => one.Generated)];
 
         // For the input of a training row, a copy of its target is the right answer.
         var mayCopy = comparison.Fit == FitKind.Target && comparison.Rows == training;
@@ -217,7 +228,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         }
 
         var against = CountText.Format(
-            directions.Sum(one => one.Real.Images.Length),
+            rounds[0].Sum(one => one.Real.Images.Length),
             comparison.Rows == training ? "training image" : "test image"
         );
         var net = comparison.Form.ArePhotos ? "ResNet18" : "fixed filters";

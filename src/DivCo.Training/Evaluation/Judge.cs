@@ -78,7 +78,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         Dictionary<int, Measures> shared = [];
         if (sampler.Probe.HasImage)
         {
-            (judge, shared) = _distance.Prepare(sampler, seed, sampler.Probe.HasMeasure ? limit.Most : 0);
+            (judge, shared) = _distance.Prepare(sampler, seed, sampler.Probe.HasMeasure ? limit.Most : 0, limit.IsLast);
         }
 
         MetricSet[] measured = sampler.Probe.HasMeasure ? [_measures.Measure(sampler, seed, shared, limit)] : [];

@@ -18,15 +18,19 @@ public sealed record RowLimit(int Most, long TrainedRows = 0)
 
     public static RowLimit Usual { get; } = new(256);
 
+    /// <summary>True for the checkpoint of a trial's last step.</summary>
+    public bool IsLast { get; init; }
+
     /// <summary>Returns the limit for a trial's checkpoint after so many steps.</summary>
     public static RowLimit For(TrainingConfig config, int step)
     {
+        var isLast = step == config.Steps;
         if (config.ValidationRows is { } rows)
         {
-            return new(rows);
+            return new(rows) { IsLast = isLast };
         }
 
-        return step == config.Steps ? Usual with { TrainedRows = (long)config.Steps * config.BatchSize } : Usual;
+        return isLast ? Usual with { TrainedRows = (long)config.Steps * config.BatchSize, IsLast = true } : Usual;
     }
 
     /// <summary>Returns true if there are more rows than <see cref="Most"/>, and all of them are cheap.</summary>

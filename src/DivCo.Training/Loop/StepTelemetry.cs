@@ -10,6 +10,9 @@ internal sealed class StepTelemetry : IDisposable
     /// </summary>
     private const int TracedSteps = 100;
 
+    /// <summary>The first step is untypical, and a slow trial needs long for a hundred. So the step that follows this many gets a span too.</summary>
+    private const int WarmUpSteps = 5;
+
     private static readonly KeyValuePair<string, object?> _data = new("divco.phase", "data");
     private static readonly KeyValuePair<string, object?> _compute = new("divco.phase", "compute");
     private static readonly KeyValuePair<string, object?> _exchange = new("divco.phase", "exchange");
@@ -43,13 +46,17 @@ internal sealed class StepTelemetry : IDisposable
 
     public void BeginStep(int step)
     {
-        if ((step == _first || step % TracedSteps == 0) && Activity.Current is { Recorded: true })
+        if (
+            (step - _first is 0 or WarmUpSteps || step % TracedSteps == 0)
+            && Activity.Current is { Recorded: true } parent
+        )
         {
             // The parent only arrives when the training ends, so the span must name its trial itself.
             _span = TrainingTelemetry
                 .Source.StartActivity("step")
                 ?.SetTag("divco.step", step)
                 .SetTag("divco.trial.id", _run.Communicator.Quorum.TrialId)
+                .SetTag("divco.sweep.id", parent.GetTagItem("divco.sweep.id"))
                 .SetTag(_device.Key, _device.Value);
             _run.Communicator.IsTraced = _span is not null;
         }

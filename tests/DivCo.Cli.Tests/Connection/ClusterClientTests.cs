@@ -29,10 +29,10 @@ public sealed class ClusterClientTests
         var indices = Enumerable.Range(1, 10_000).ToList();
         large.Status.Trials.AddRange(indices.Select(index => new Trial { Id = $"demo/{index}" }));
         large.Status.Front.AddRange(indices.Select(index => new FrontMember { TrialId = $"demo/{index}" }));
-        large.Status.Tied.AddRange(indices);
+        large.Status.Means.AddRange(indices.Select(index => new SeedMean { Trials = { index } }));
         var summary = SweepAnswers.Summarize(large);
         Assert.All(SweepAnswers.Split(large).Append(summary), one => Assert.InRange(one.CalculateSize(), 1, 5000));
-        Assert.Equal((9900, 9900), (summary.Status.MoreTied, summary.Status.MoreFront));
+        Assert.Equal((100, 9900), (summary.Status.Means.Count, summary.Status.MoreFront));
 
         await using var server = await FakeCluster.Start(large);
         using var cluster = Connect(server);

@@ -61,7 +61,7 @@ public sealed class ConfirmationTests
 
     private static SweepSpec Spec()
     {
-        var spec = Specs.Random(maxTrials: 20, maxConcurrent: 4);
+        var spec = Specs.Random(maxTrials: 14, maxConcurrent: 4);
         spec.Confirm = new Confirm { Top = 2, Seeds = 3 };
         return spec;
     }

@@ -53,7 +53,7 @@ public sealed class SearchEndTests
     {
         _spec.Limits.Target = 3;
         _spec.Confirm = new Confirm { Top = 2, Seeds = 2 };
-        Assert.Equal([null, 0, 0, 0, 0], Run(3, 4, 4, 4, 4).Trials.Select(trial => trial.Repeats));
+        Assert.Equal([null, 0, 0], Run(3, 4, 4).Trials.Select(trial => trial.Repeats));
     }
 
     [Fact]

@@ -67,61 +67,6 @@ public sealed class TrialRankingTests
         Assert.Equal([0, 2], TrialRanking.FindFront(state).Select(member => member.Trial.Index));
     }
 
-    [Fact]
-    public void Trials_of_the_same_step_within_twice_the_error_of_the_difference_are_tied()
-    {
-        // The difference of two of these values has the error 0.05.
-        var state = State(
-            WithError(Trial(0, 0.59), 0.04),
-            WithError(Trial(1, 0.5), 0.03),
-            WithError(Trial(2, 0.61), 0.04),
-            WithError(Trial(3, 0.5, step: 20), 0.04),
-            WithError(Trial(4, 0.51), 0.04) with
-            {
-                IsDeleted = true,
-            },
-            WithError(Trial(5, 0.52), 0.04)
-        );
-        state = state with
-        {
-            Spec = new SweepSpec(_spec)
-            {
-                Metric = new() { Name = "image_distance", Goal = "minimize" },
-            },
-        };
-        Assert.Equal([5, 0], TrialRanking.FindTied(state, TrialRanking.FindBest(state)!));
-
-        // Without an error, only equal values are tied.
-        state = State(Trial(0, 0.5), Trial(1, 0.5001), Trial(2, 0.5));
-        Assert.Equal([2], TrialRanking.FindTied(state, TrialRanking.FindBest(state)!));
-
-        static TrialRecord WithError(TrialRecord trial, double error) =>
-            trial with
-            {
-                Report = trial.Report with
-                {
-                    Metrics = new Dictionary<string, double> { ["image_distance_error"] = error },
-                },
-            };
-    }
-
-    [Fact]
-    public void Settings_with_repeats_are_tied_if_their_seeds_vary_more_than_their_means()
-    {
-        double[] values = [0.1, 0.1, 0.1, 0.4, 0.6, 0.5, 0.7, 0.9, 0.91];
-        var trials = values.Select((value, i) => Trial(i, value) with { Repeats = i < 3 ? null : (i - 3) / 2 });
-        var state = State([.. trials]) with
-        {
-            Spec = new SweepSpec(_spec)
-            {
-                Confirm = new Confirm { Top = 3, Seeds = 2 },
-            },
-        };
-        var best = TrialRanking.FindBest(state)!;
-        Assert.Equal(3, best.Index);
-        Assert.Equal([5], TrialRanking.FindTied(state, best));
-    }
-
     /// <summary>Returns the trials in the order in which the API lists them by value, read in pages of one trial.</summary>
     private static List<int> Pages(CoordinatorState state)
     {

@@ -119,7 +119,7 @@ public sealed class TrialSearchTests
     [Fact]
     public void The_best_settings_are_repeated_with_seeds_of_their_own()
     {
-        var spec = Specs.Random(maxTrials: 20, maxConcurrent: 4);
+        var spec = Specs.Random(maxTrials: 14, maxConcurrent: 4);
         spec.Confirm = new Confirm { Top = 2, Seeds = 3 };
         var state = PaperSweep.Run(spec, (trial, index) =>
             trial.Parameters.Fields["lambda_contra"].NumberValue + (index % 5 == 0 ? 1 : 0)

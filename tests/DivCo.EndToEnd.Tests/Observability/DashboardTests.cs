@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Protocol.V1;
@@ -7,6 +8,8 @@ namespace DivCo.EndToEnd.Tests.Observability;
 /// <summary>Tests of the repository's dashboards and rules, with data from a real training run.</summary>
 public sealed partial class DashboardTests
 {
+    private const string Promtool = "/usr/bin/promtool";
+
     private static readonly string _folder = Path.Combine(Installation.Repository, "deploy", "observability");
 
     /// <summary>A choice for each variable. Alice has a failed, a running and a waiting trial.</summary>
@@ -97,7 +100,6 @@ public sealed partial class DashboardTests
     [InlineData("test", "rules", "tests/alerts.yaml")]
     public async Task Promtool_accepts_config_and_rules_and_every_alert_fires_in_a_case(params string[] arguments)
     {
-        const string Promtool = "/usr/bin/promtool";
         SkipWhere(File.Exists(Promtool) ? null : $"{Promtool} is not installed (Debian: prometheus)");
         await using var scenario = new Scenario();
         var prometheus = Path.Combine(_folder, "prometheus");
@@ -119,6 +121,38 @@ public sealed partial class DashboardTests
         Assert.All(File.ReadAllText(Path.Combine(prometheus, "alerts.yaml")).Split("- alert: ")[1..], alert =>
             Assert.Contains("runbook: ", alert, StringComparison.Ordinal)
         );
+    }
+
+    [Fact]
+    public async Task A_new_trial_never_shows_the_steps_of_the_one_before_it_on_its_device()
+    {
+        SkipWhere(File.Exists(Promtool) ? null : $"{Promtool} is not installed (Debian: prometheus)");
+        await using var scenario = new Scenario();
+        var cluster = _dashboards.Single(dashboard => dashboard.Name == "cluster");
+        var panel = cluster.Panels.Single(panel => panel.Title == "cluster: Running trials");
+        var query = JsonSerializer.Serialize(cluster.Fill(panel.Queries[3], new Dictionary<string, string>()));
+
+        // For five minutes, a step takes 0.25 s. Then the next trial needs 5 s.
+        var file = Path.Combine(scenario.Folder, "cases.yaml");
+        File.WriteAllText(
+            file,
+            $$"""
+            tests:
+              - interval: 15s
+                input_series:
+                  - {series: 'divco_device_lease_start_seconds{divco_device_id="d", divco_trial_id="fast/0"}', values: 1x20 stale}
+                  - {series: 'divco_device_lease_start_seconds{divco_device_id="d", divco_trial_id="slow/0"}', values: _x21 300x20}
+                  - {series: 'divco_training_step_duration_seconds_sum{divco_device_id="d"}', values: 0+15x41}
+                  - {series: 'divco_training_step_duration_seconds_count{divco_device_id="d"}', values: 0+60x20 1203+3x20}
+                promql_expr_test:
+                  - {expr: {{query}}, eval_time: 5m, exp_samples: [{labels: '{divco_trial_id="fast/0"}', value: 0.25}]}
+                  - {expr: {{query}}, eval_time: 5m15s, exp_samples: []}
+                  - {expr: {{query}}, eval_time: 5m45s, exp_samples: [{labels: '{divco_trial_id="slow/0"}', value: 5}]}
+                  - {expr: {{query}}, eval_time: 8m, exp_samples: [{labels: '{divco_trial_id="slow/0"}', value: 5}]}
+            """
+        );
+        var tool = scenario.Start("promtool", Promtool, ["test", "rules", file]);
+        Assert.True(await tool.WaitForExit() == 0, $"{tool}");
     }
 
     [Fact]

@@ -30,7 +30,7 @@ public sealed class StoryTests
         Assert.Equal("second", listed.Id);
         Assert.InRange(listed.Status.DiskBytes, 1, 1 << 20);
         Assert.Mentions((await scenario.Run("list", "--owner", "bob")).Output, "no sweeps");
-        Assert.Mentions((await scenario.Run("get", "second")).Output, "second queued", "first/0");
+        Assert.Mentions((await scenario.Run("get", "second")).Output, "second queued", "too few are free", "first/0");
         var waiting = await FindSpan("trial waiting", "second/0");
 
         // A preemption by a trial that fails
@@ -61,7 +61,7 @@ public sealed class StoryTests
         // The preempted trial has waited twice.
         await Deadline.Until("the second wait of first/0", () => ListSpans("trial queued", "first/0").Count() == 2);
         Assert.True(ListSpans("trial queued", "first/0").Max(span => span.Start) >= preempted.Start);
-        Assert.NotEmpty(ListSpans("step", "first/0"));
+        Assert.Equal("first", ListSpans("step", "first/0").First().Attributes["divco.sweep.id"]);
 
         IEnumerable<ReceivedSpan> ListSpans(string name, string trialId) =>
             receiver.Spans.Where(span => span.Name == name && span.Attributes["divco.trial.id"] == trialId);

@@ -29,7 +29,7 @@ public sealed class TraceTests
         );
         var spans = receiver.Spans;
         var submit = spans.Single(span => span.Name == "divco submit");
-        var gateway = spans.Single(span => span is { Process: "gate", Name: "POST /divco.v1.SweepService/Submit" });
+        var gateway = spans.Single(span => span is { Process: "gate", Name: "submit traced" });
         var calls = spans.Where(span => span.ParentId == submit.SpanId && span.Process == "divco");
         Assert.Contains(gateway.ParentId, calls.Select(call => Child(spans, call, "divco", "POST").SpanId));
         var coordinator = spans.First(span => span.ParentId == gateway.SpanId && span.Name == "sweep running");

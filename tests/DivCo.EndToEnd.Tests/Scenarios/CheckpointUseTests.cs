@@ -106,14 +106,7 @@ public sealed class CheckpointUseTests
 
         (await scenario.Run("export", $"{sweep.Id}/0", "--output-dir", "exported")).MustSucceed();
         Assert.Equal(
-            [
-                "README.md",
-                "config.json",
-                "discriminator.safetensors",
-                "generator.py",
-                "generator.safetensors",
-                "model.json",
-            ],
+            ["README.md", "config.json", "generator.py", "generator.safetensors", "model.json"],
             Names(scenario, "exported")
         );
 

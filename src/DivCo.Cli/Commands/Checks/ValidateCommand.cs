@@ -152,16 +152,19 @@ internal static class ValidateCommand
     /// </summary>
     private static string DescribeSearch(SweepSpec complete)
     {
-        var trials = CountText.Format(TrialCount.Maximum(complete), "trial");
+        var count = TrialCount.CountSearched(complete);
+        var repeats = complete.Confirm is null
+            ? ""
+            : $", and then {TrialCount.CountRepeats(complete)} with other seeds";
+        var trials = CountText.Format(count, "trial") + repeats;
         if (complete.Parameters.Count == 0)
         {
             return trials;
         }
 
         var search = $"{complete.Method} search over {string.Join(", ", complete.Parameters.Keys.Order())}";
-        var isWhole = complete.Confirm is null && TrialCount.CountDifferent(complete) == TrialCount.Maximum(complete);
-        return isWhole
-            ? $"{search}, {CountText.Format(TrialCount.Maximum(complete), "combination")}, so {trials}"
+        return TrialCount.CountDifferent(complete) == count
+            ? $"{search}, {CountText.Format(count, "combination")}, so {trials}"
             : $"{search}, at most {trials}";
     }
 

@@ -17,9 +17,18 @@ internal static class BestCheckpoint
         var all = await cluster.ListCheckpoints(trial);
         var chosen = address.Choose(trial, all, sweep.Spec.Metric);
         terminal.WriteRemark($"using step {chosen.Step} of {trial}");
-        var tiedSteps = all.Where(other => other.Name != chosen.Name && AreTied(chosen, other, sweep.Spec.Metric));
-        MentionTie("trial", address.Trial is null ? sweep.Status.Tied : []);
-        MentionTie("step", address.Step == "best" ? [.. tiedSteps.Select(other => other.Step)] : []);
+        if (address.Trial is null && new SeedStandings(sweep.Status).IsTie)
+        {
+            terminal.WriteRemark($"it was a tie: {sweep.Status.Verdict}");
+        }
+
+        var tied = all.Where(other => other.Name != chosen.Name && AreTied(chosen, other, sweep.Spec.Metric)).ToList();
+        if (address.Step == "best" && tied.Count > 0)
+        {
+            var steps = Violation.Shorten(string.Join(", ", tied.Select(other => other.Step)));
+            terminal.WriteRemark($"it was a tie: the {sweep.Spec.Metric.Name} of step {steps} differs only by noise");
+        }
+
         if (address.Step is null)
         {
             Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
@@ -37,16 +46,6 @@ internal static class BestCheckpoint
         }
 
         return chosen;
-
-        void MentionTie(string what, IReadOnlyList<int> others)
-        {
-            if (others.Count > 0)
-            {
-                terminal.WriteRemark(
-                    $"it was a tie: the {sweep.Spec.Metric.Name} of {what} {Violation.Shorten(string.Join(", ", others))} differs only by noise"
-                );
-            }
-        }
     }
 
     /// <summary>Tells the user which checkpoint the <c>start_from</c> of a new sweep means. A sweep that exists keeps its source.</summary>

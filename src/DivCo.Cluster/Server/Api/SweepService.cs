@@ -68,6 +68,7 @@ internal sealed class SweepService(
         }
 
         options.Trust.Admit(CodeInput.List(spec));
+        Traces.Name($"submit {id}");
         var submitted = await GetCoordinator(id)
             .Submit(known, requester, Traces.Current, request.Inexact, source, call?.Encode());
         if (submitted.Refusal is { } reason)

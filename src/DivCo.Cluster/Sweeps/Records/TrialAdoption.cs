@@ -39,7 +39,7 @@ internal static class TrialAdoption
         return trial with
         {
             Parameters = Select(found, spec.Parameters.Keys.Union(own)),
-            IsAddedByUser = state.Trials.Count - TrialList.From(state.Trials).AddedByUserCount >= spec.Limits.MaxTrials,
+            IsAddedByUser = TrialSearch.CountSearched(state) >= spec.Limits.MaxTrials,
         };
     }
 

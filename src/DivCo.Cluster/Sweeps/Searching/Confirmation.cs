@@ -1,12 +1,10 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>
-/// Confirmation of the best settings at the end of a sweep. Trials with these settings are repeated with other seeds, and the settings are ranked by
-/// the results of all their repeats. Pure functions.
-/// </summary>
+/// <summary>The repeats of the best settings with other seeds, which follow the search and don't count for its limit. Pure functions.</summary>
 internal static class Confirmation
 {
     /// <summary>Maximum number of retries of a failed repeat. If all retries fail, the settings rank last.</summary>
@@ -25,82 +23,77 @@ internal static class Confirmation
                 }
             );
 
-    /// <summary>
-    /// Ranks the settings whose repeats have all ended. Settings with a failed or collapsed repeat come last. Returns the rank of each repeat's
-    /// settings, by the trial index of the repeat. Rank 0 is the best.
-    /// </summary>
-    public static IReadOnlyDictionary<int, int> RankSettings(CoordinatorState state)
+    /// <summary>Returns the number of repeats that the sweep will have. Until the search has ended, that's an estimate.</summary>
+    public static int CountPlanned(CoordinatorState state)
     {
-        if (state.Spec!.Confirm is not { } confirm)
+        var repeats = TrialList.From(state.Trials).RepeatCount;
+        return state.Spec!.Confirm switch
         {
-            return new Dictionary<int, int>();
-        }
-
-        var ranking = TrialRanking.ByValue(state, trial => trial.Repeats is not null);
-        var settings =
-            from trial in state.Trials
-            where trial.Repeats is not null
-            group trial by trial.Repeats into repeats
-            where repeats.Count() >= confirm.Seeds && repeats.All(trial => IsWhole(trial) || IsLost(trial))
-            let scores = repeats.Where(IsWhole).Select(trial => ranking.StandingOf(trial).Score)
-            orderby repeats.Count(trial => !IsWhole(trial)), scores
-                .DefaultIfEmpty(double.PositiveInfinity)
-                .Average(), repeats.Key
-            select repeats;
-        return settings
-            .Index()
-            .SelectMany(entry => entry.Item.Select(trial => (trial.Index, Place: entry.Index)))
-            .ToDictionary(entry => entry.Index, entry => entry.Place);
-
-        bool IsWhole(TrialRecord trial) => ranking.StandingOf(trial).Step == Standing.FinalStep;
+            null => repeats,
+            var confirm when IsDue(state) => repeats + ListMissing(state, confirm).Count(),
+            var confirm => Math.Max(repeats, confirm.Top * confirm.Seeds),
+        };
     }
 
-    /// <summary>
-    /// Creates the next repeat. Returns null while other trials of the search are queued or training, because the best settings aren't known yet.
-    /// </summary>
-    public static TrialRecord? DrawNext(CoordinatorState state, Confirm confirm)
+    /// <summary>Creates the next repeat. Null if none is missing, or if the best settings aren't known yet.</summary>
+    public static TrialRecord? DrawNext(CoordinatorState state)
     {
-        if (state.Trials.Any(trial => trial.Phase.IsLive() && trial.Repeats is null))
+        if (state.Spec!.Confirm is not { } confirm || !IsDue(state))
         {
             return null;
         }
 
-        var (origin, place) = FindTrialToRepeat(state, confirm);
-        var index = state.Trials.Count;
-        var drawn = origin.Parameters.Clone();
-        drawn.Fields["seed"] = TrialSearch.DeriveSeed($"seed={state.Spec!.Seed}\nrepeat={index}\n");
-        return TrialSearch.CreateTrial(
-            index,
-            drawn,
-            $"repeats trial {origin.Index}, which has rank {place + 1}, with a different seed"
-        ) with
+        return ListMissing(state, confirm).Select(missing => Repeat(missing.Trial, missing.Reason)).FirstOrDefault();
+
+        TrialRecord Repeat(TrialRecord origin, string reason)
         {
-            Repeats = origin.Index,
-        };
+            var index = state.Trials.Count;
+            var drawn = origin.Parameters.Clone();
+            drawn.Fields[SeedGroup.Seed] = TrialSearch.DeriveSeed($"seed={state.Spec.Seed}\nrepeat={index}\n");
+            var repeat = TrialSearch.CreateTrial(
+                index,
+                drawn,
+                $"repeats trial {origin.Index}, which {reason}, with a different seed"
+            );
+            return repeat with { Repeats = origin.Index };
+        }
     }
 
-    /// <summary>
-    /// Returns the trial to repeat next, and its rank. Rank 0 is the best. The best trial gets all its repeats first, then the second best, and so
-    /// on.
-    /// </summary>
-    private static (TrialRecord Trial, int Place) FindTrialToRepeat(CoordinatorState state, Confirm confirm)
+    private static bool IsDue(CoordinatorState state) =>
+        TrialSearch.HasDrawnAll(state) && state.Live().All(trial => trial.Repeats is not null);
+
+    /// <summary>Lists a trial once for each repeat that its settings lack, the best settings first.</summary>
+    private static IEnumerable<(TrialRecord Trial, string Reason)> ListMissing(CoordinatorState state, Confirm confirm)
     {
-        var repeats = state.Trials.Where(trial => trial.Repeats is not null).ToList();
-        var best = TrialRanking.ByValue(state, trial => trial.Repeats is null).Trials;
-        var chosen =
-            repeats.Count % confirm.Seeds > 0
-                ? state.Trials[repeats[^1].Repeats!.Value]
-                : best.FirstOrDefault(trial => repeats.All(repeat => repeat.Repeats != trial.Index));
-        chosen ??= best.Count > 0 ? best[repeats.Count / confirm.Seeds % best.Count] : state.Trials[0];
-        return (chosen, Math.Max(0, best.ToList().IndexOf(chosen)));
+        var repeats = state.Trials.Where(trial => trial.Repeats is not null).ToLookup(SeedGroup.GetSettings);
+        return from chosen in ChooseSettings(state, confirm.Top)
+            let count = confirm.Seeds - repeats[SeedGroup.GetSettings(chosen.Trial)].Count()
+            from missing in Enumerable.Repeat(chosen, Math.Max(0, count))
+            select missing;
+    }
+
+    /// <summary>Returns a trial of each of the best settings. If the search has a baseline, it takes the last place unless it has a better one.</summary>
+    private static List<(TrialRecord Trial, string Reason)> ChooseSettings(CoordinatorState state, int top)
+    {
+        // A repeat starts at step 0, so it can't repeat a trial that has continued another one.
+        var ranked = SeedGroup
+            .RankSearched(state)
+            .Select(group => group.Trials[0])
+            .Concat(TrialRanking.ByValue(state, trial => trial.Repeats is null).Trials)
+            .Where(trial => trial.Origin is null)
+            .DistinctBy(SeedGroup.GetSettings)
+            .ToList();
+        var chosen = ranked.Take(top).Select((trial, place) => (trial, $"has rank {place + 1}")).ToList();
+
+        // A baseline often collapses, and then has no rank.
+        var baseline = ranked
+            .Concat(state.Trials.Where(trial => trial is { Repeats: null, Origin: null, Collapse.Found: not null }))
+            .FirstOrDefault(trial => Baseline.Matches(trial.Parameters));
+        return top == 1 || baseline is null || ranked.Take(top).Contains(baseline)
+            ? chosen
+            : [.. chosen.Take(top - 1), (baseline, "is the baseline")];
     }
 
     private static bool IsRunAgain(TrialRecord trial) =>
         trial is { Repeats: not null, Phase: TrialPhase.Failed, Collapse.Found: null, Retries: < MostRetries };
-
-    /// <summary>
-    /// Returns true if a repeat will never get a final value, because it has collapsed, failed, or ended without reporting a final value.
-    /// </summary>
-    private static bool IsLost(TrialRecord trial) =>
-        trial.Collapse.Found is not null || trial.Phase is TrialPhase.Failed or TrialPhase.Succeeded;
 }

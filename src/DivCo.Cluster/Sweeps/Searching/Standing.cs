@@ -3,21 +3,16 @@ using System.Globalization;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// A trial's position in the ranking. If the sweep has one metric and doesn't use <c>confirm</c>, the position
+/// A trial's position in the ranking. If the sweep has one metric and one seed, the position
 /// depends only on the trial's own values. So clients can read the ranking page by page while the sweep runs.
 /// </summary>
-/// <param name="Place">
-/// Rank of the trial's settings among all settings that were trained again with
-/// other seeds. <see cref="Unconfirmed"/> if this trial's settings weren't.
-/// </param>
+/// <param name="Place">Rank of the trial's <see cref="SeedGroup"/>, or <see cref="Ungrouped"/>.</param>
 /// <param name="Step">Step of the trial's latest values, or <see cref="FinalStep"/>.</param>
 /// <param name="Score">The trial's score. Lower is better.</param>
 internal readonly record struct Standing(int Place, int Step, double Score, int Index) : IComparable<Standing>
 {
-    /// <summary>
-    /// Value of <see cref="Place"/> for settings that weren't trained again with other seeds. They rank below the settings that were.
-    /// </summary>
-    public const int Unconfirmed = int.MaxValue;
+    /// <summary>Value of <see cref="Place"/> for trials without a group. They rank below all others.</summary>
+    public const int Ungrouped = int.MaxValue;
 
     /// <summary>
     /// Value of <see cref="Step"/> for final values. Trials with final values are compared
@@ -26,7 +21,7 @@ internal readonly record struct Standing(int Place, int Step, double Score, int 
     public const int FinalStep = int.MaxValue;
 
     /// <summary>Returns the position of a trial without a rank: after all ranked trials.</summary>
-    public static Standing Unranked(int index) => new(Unconfirmed, Step: -1, Score: 0, index);
+    public static Standing Unranked(int index) => new(Ungrouped, Step: -1, Score: 0, index);
 
     public int CompareTo(Standing other) =>
         (Place, -(long)Step, Score, Index).CompareTo((other.Place, -(long)other.Step, other.Score, other.Index));

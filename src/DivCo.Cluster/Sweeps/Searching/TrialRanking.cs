@@ -23,12 +23,8 @@ internal sealed class TrialRanking
     /// <summary>The ranked trials, best first.</summary>
     public IReadOnlyList<TrialRecord> Trials { get; }
 
-    /// <summary>
-    /// Ranks the trials of a sweep. Settings that were trained again with other seeds
-    /// come first, ordered by their mean value, because a single good value may be luck.
-    /// </summary>
-    public static TrialRanking Create(CoordinatorState state) =>
-        new(state, ComputeStandings(state, Confirmation.RankSettings(state)));
+    /// <summary>Ranks the trials of a sweep. Trials that differ only in their seeds stay together, at the place of their <see cref="SeedGroup"/>.</summary>
+    public static TrialRanking Create(CoordinatorState state) => new(state, ComputeStandings(state, FindPlaces(state)));
 
     /// <summary>Ranks each trial by its own values, not by the mean over several seeds.</summary>
     /// <param name="isIncluded">Selects the trials to compare.</param>
@@ -38,53 +34,10 @@ internal sealed class TrialRanking
     /// <summary>Returns the best trial that wasn't deleted. Null if no such trial is ranked.</summary>
     public static TrialRecord? FindBest(CoordinatorState state)
     {
-        var standings = ComputeStandings(state, Confirmation.RankSettings(state))
+        var standings = ComputeStandings(state, FindPlaces(state))
             .Where(entry => !state.Trials[entry.Key].IsDeleted)
             .ToList();
         return standings.Count == 0 ? null : state.Trials[standings.MinBy(entry => entry.Value).Key];
-    }
-
-    /// <summary>
-    /// Returns the indices of the other trials that are within noise of the best one in all metrics, by rank. If settings were trained again with
-    /// other seeds, their means are compared, and the first repeat stands for its settings. Deleted trials are left out.
-    /// </summary>
-    public static IReadOnlyList<int> FindTied(CoordinatorState state, TrialRecord best)
-    {
-        var standings = ComputeStandings(state, Confirmation.RankSettings(state));
-        var lead = standings[best.Index];
-        var metrics = SweepGoal.MetricsOf(state.Spec!);
-        var isConfirmed = lead.Place != Standing.Unconfirmed;
-        var rivals = standings
-            .Values.Where(other => other.Step == lead.Step && (other.Place != Standing.Unconfirmed) == isConfirmed)
-            .ToLookup(KeyOf, other => state.Trials[other.Index]);
-        var leading = Summarize(rivals[KeyOf(lead)]);
-        return
-        [
-            .. from rival in rivals
-            where
-                rival.Key != KeyOf(lead)
-                && Summarize(rival).Zip(leading).All(pair => pair.First.IsTiedWith(pair.Second))
-            from trial in rival.Where(trial => !trial.IsDeleted).Take(1)
-            orderby standings[trial.Index]
-            select trial.Index,
-        ];
-
-        int KeyOf(Standing standing) => isConfirmed ? standing.Place : standing.Index;
-
-        Estimate[] Summarize(IEnumerable<TrialRecord> trials) =>
-            [
-                .. metrics.Select(
-                    (metric, k) =>
-                        trials.Select(trial => ValuesOf(state, trial)!.Values[k]).ToList() switch
-                        {
-                            [var only] => Estimate.Read(trials.First().Report.Metrics, metric.Name) with
-                            {
-                                Value = only,
-                            },
-                            var repeats => Estimate.Average(repeats),
-                        }
-                ),
-            ];
     }
 
     /// <summary>
@@ -145,10 +98,16 @@ internal sealed class TrialRanking
     public Standing StandingOf(TrialRecord trial) =>
         _standings.TryGetValue(trial.Index, out var standing) ? standing : Standing.Unranked(trial.Index);
 
-    /// <param name="places">Ranks of the settings that were trained again with other seeds, by trial index. Null to ignore these ranks.</param>
+    private static Dictionary<int, int> FindPlaces(CoordinatorState state) =>
+        SeedGroup
+            .Rank(state)
+            .SelectMany((group, place) => group.Trials.Select(trial => (trial.Index, place)))
+            .ToDictionary();
+
+    /// <param name="places">The place of each trial's <see cref="SeedGroup"/>, by trial index. Null to ignore these places.</param>
     private static Dictionary<int, Standing> ComputeStandings(
         CoordinatorState state,
-        IReadOnlyDictionary<int, int>? places,
+        Dictionary<int, int>? places,
         Func<TrialRecord, bool>? isIncluded = null
     )
     {
@@ -165,7 +124,7 @@ internal sealed class TrialRanking
         {
             foreach (var (trial, score) in group.Zip(TrialScores.Combine(metrics, group.Select(trial => trial.Values))))
             {
-                var place = places?.GetValueOrDefault(trial.Index, Standing.Unconfirmed) ?? Standing.Unconfirmed;
+                var place = places?.GetValueOrDefault(trial.Index, Standing.Ungrouped) ?? Standing.Ungrouped;
                 standings[trial.Index] = new Standing(place, group.Key, score, trial.Index);
             }
         }

@@ -103,7 +103,7 @@ internal static class TrialScores
         var scoreOf = CreateScorer(state);
         return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]) with
         {
-            Left = state.Spec!.Limits.MaxTrials - state.Trials.Count(trial => !trial.IsAddedByUser),
+            Left = state.Spec!.Limits.MaxTrials - TrialSearch.CountSearched(state),
         };
 
         Curve CreateCurve(TrialRecord trial)

@@ -21,21 +21,23 @@ internal static class TrialSearch
     /// </summary>
     private static readonly ConditionalWeakTable<SweepSpec, PointCache> _pointCaches = [];
 
-    /// <summary>Returns the maximum number of trials of the sweep. Trials that users add don't count.</summary>
-    public static int MaxTrials(CoordinatorState state)
+    /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>. Trials that users add don't count.</summary>
+    public static int MaxTrials(CoordinatorState state) => MaxSearched(state) + Confirmation.CountPlanned(state);
+
+    /// <summary>Returns true if the search will choose no more settings.</summary>
+    public static bool HasDrawnAll(CoordinatorState state) =>
+        CountSearched(state) >= MaxSearched(state) || SearchEnd.Explain(state) is not null;
+
+    /// <summary>Returns the number of trials whose settings the search has chosen. Only these count for <c>limits.max_trials</c>.</summary>
+    public static int CountSearched(CoordinatorState state) => state.Trials.Count - CountUnsearched(state);
+
+    /// <summary>Returns the most trials that the search can choose.</summary>
+    public static int MaxSearched(CoordinatorState state)
     {
         // A successor keeps all trials, even if it has a lower limit.
-        var searched = state.Trials.Count - CountAddedByUser(state.Trials);
+        var searched = CountSearched(state);
         var limit = Math.Max(searched, state.Spec!.Limits.MaxTrials);
-        if (TriedCombinations.Find(state)?.UntriedCount is not { } left)
-        {
-            return limit;
-        }
-
-        var repeats = state.Spec.Confirm is { } confirm
-            ? Math.Max(0, (confirm.Top * confirm.Seeds) - state.Trials.Count(trial => trial.Repeats is not null))
-            : 0;
-        return Math.Min(limit, searched + left + repeats);
+        return TriedCombinations.Find(state)?.UntriedCount is { } left ? Math.Min(limit, searched + left) : limit;
     }
 
     /// <summary>
@@ -65,23 +67,9 @@ internal static class TrialSearch
             return DrawRequested(state);
         }
 
-        if (SearchEnd.Explain(state) is not null)
+        if (HasDrawnAll(state))
         {
-            var repeats = state.Trials.Count(trial => trial.Repeats is not null);
-            return spec.Confirm is { } wanted && repeats < wanted.Top * wanted.Seeds
-                ? Confirmation.DrawNext(state, wanted)
-                : null;
-        }
-
-        if (
-            spec.Confirm is { } confirm
-            && (
-                index - CountAddedByUser(state.Trials) >= MaxTrials(state) - (confirm.Top * confirm.Seeds)
-                || TriedCombinations.Find(state)?.AreExhausted == true
-            )
-        )
-        {
-            return Confirmation.DrawNext(state, confirm);
+            return Confirmation.DrawNext(state);
         }
 
         if (Population.IsUsed(spec))
@@ -101,19 +89,13 @@ internal static class TrialSearch
         }
 
         var tried = TriedCombinations.Find(state);
-        if (tried?.AreExhausted == true)
-        {
-            return null;
-        }
-
         var trial = Propose(state, known);
-
         if (tried?.Contains(trial.Parameters) != true)
         {
             return trial;
         }
 
-        var draws = new Draws(spec.Seed, index - CountAddedByUser(state.Trials), "another combination");
+        var draws = new Draws(spec.Seed, CountSearched(state), "another combination");
         return tried.DrawUntried(draws) is { } other
             ? CreateTrial(index, other, "drawn at random from the untried combinations")
             : null;
@@ -131,7 +113,7 @@ internal static class TrialSearch
             let point = pointCache.PointOf(state.Trials[curve.Index].Parameters)
             where point is not null
             select new Member(curve, point);
-        var place = index - CountAddedByUser(state.Trials);
+        var place = index - CountUnsearched(state);
         var results = new SearchResults(spec.Seed, place, [], []) { Population = [.. population] };
         var proposal = SearchMethods
             .Get(spec.Method)
@@ -191,7 +173,7 @@ internal static class TrialSearch
     private static TrialRecord? DrawFirstMember(CoordinatorState state)
     {
         var spec = state.Spec!;
-        if (state.Trials.Count - CountAddedByUser(state.Trials) >= spec.Limits.MaxConcurrent)
+        if (CountSearched(state) >= spec.Limits.MaxConcurrent)
         {
             return null;
         }
@@ -202,10 +184,10 @@ internal static class TrialSearch
     /// <param name="known">The search method sees the results of this many trials. All later trials count as running.</param>
     private static TrialRecord Propose(CoordinatorState state, int known)
     {
-        // Don't count trials that users added. Otherwise, the search would skip grid points or random samples.
+        // Don't count repeats, or trials that users added. Otherwise, the search would skip grid points or random samples.
         var spec = state.Spec!;
         var index = state.Trials.Count;
-        var place = index - CountAddedByUser(state.Trials);
+        var place = CountSearched(state);
         var method = SearchMethods.Get(spec.Method);
         var pointCache = GetPointCache(spec);
         var draws = new Draws(spec.Seed, place, "search");
@@ -266,7 +248,11 @@ internal static class TrialSearch
         };
     }
 
-    private static int CountAddedByUser(IReadOnlyList<TrialRecord> trials) => TrialList.From(trials).AddedByUserCount;
+    private static int CountUnsearched(CoordinatorState state)
+    {
+        var trials = TrialList.From(state.Trials);
+        return trials.AddedByUserCount + trials.RepeatCount;
+    }
 
     public static TrialRecord CreateTrial(int index, Struct drawn, string proposed) =>
         new()

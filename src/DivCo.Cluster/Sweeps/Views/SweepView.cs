@@ -51,7 +51,9 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         if (best is not null)
         {
             status.BestValue = CheckpointLedger.GetMetricValue(best, state.Spec!)!.Value;
-            status.Tied.AddRange(TrialRanking.FindTied(state, best));
+            var comparison = SeedComparison.Create(state, id);
+            status.Means.AddRange(comparison.Means);
+            status.Verdict = comparison.Verdict;
         }
 
         foreach (var (trial, reason) in state.Spec!.Metrics.Count > 0 ? TrialRanking.FindFront(state) : [])

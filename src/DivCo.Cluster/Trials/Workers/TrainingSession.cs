@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Cluster.Devices;
+using DivCo.Protocol;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 
@@ -470,6 +471,7 @@ internal sealed class TrainingSession : IDisposable
         using var span = Traces
             .Begin($"worker {ClusterTelemetry.ToSnakeCase(action)}", trial.Ticket.Trace)
             ?.SetTag("divco.trial.id", trial.Ticket.TrialId)
+            .SetTag(ClusterTelemetry.Sweep, TrialId.Parse(trial.Ticket.TrialId).Sweep)
             .SetTag(TrainingTelemetry.Device, _device.Id)
             .SetTag("divco.epoch", assignment.Epoch)
             .SetTag("divco.rank", assignment.Rank);

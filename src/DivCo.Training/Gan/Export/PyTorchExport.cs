@@ -7,8 +7,8 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Gan;
 
 /// <summary>
-/// Exports a checkpoint for use outside of DivCo.Cluster. Each network becomes a safetensors file with the names of a PyTorch <c>state_dict</c>. The
-/// generator is also exported as a Python module, with a model card. The folder can be uploaded to a model hub as it is. The tensors are the
+/// Exports a checkpoint for use outside of DivCo.Cluster. The generator becomes a Python module with a model card. Each network that the module
+/// loads becomes a safetensors file with the names of a PyTorch <c>state_dict</c>; nothing could load the others. The folder can be uploaded to a model hub as it is. The tensors are the
 /// same as in the checkpoint, because checkpoints and PyTorch use the same layout.
 /// </summary>
 public static partial class PyTorchExport
@@ -34,7 +34,9 @@ public static partial class PyTorchExport
     {
         CheckNames(config, snapshot.Weights);
         var written = new List<string>();
-        var networks = StateDicts(snapshot.AveragedWeights);
+        var module = PythonOf(config);
+        var networks = StateDicts(snapshot.AveragedWeights)
+            .Where(network => module.Contains($"/{network.Key}.safetensors", StringComparison.Ordinal));
         foreach (var (name, tensors) in networks.OrderBy(network => network.Key, StringComparer.Ordinal))
         {
             using var file = File.Create(FolderBounds.Resolve(folder, Added($"{name}.safetensors")));
@@ -58,7 +60,7 @@ public static partial class PyTorchExport
             Path.Combine(folder, Added("config.json")),
             JsonSerializer.Serialize(new { ModelType = "divco", Architectures = (string[])[config.Task] }, _json) + "\n"
         );
-        File.WriteAllText(Path.Combine(folder, Added("generator.py")), PythonOf(config));
+        File.WriteAllText(Path.Combine(folder, Added("generator.py")), module);
         File.WriteAllText(Path.Combine(folder, Added("README.md")), ModelCard.Create(facts));
         return written;
 

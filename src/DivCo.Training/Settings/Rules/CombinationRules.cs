@@ -8,6 +8,9 @@ internal static class CombinationRules
 {
     private const int MaxShardFeatures = 1 << 28;
 
+    /// <summary>A positive's squared distance from its query is R² / 6 of a negative's. Up to this radius, that's below 1 %.</summary>
+    private const double IdleRadius = 0.2;
+
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         new[]
@@ -63,6 +66,20 @@ internal static class CombinationRules
                 $"parameters.{field.Path}",
                 $"is only used {field.When!.Text}; other trials ignore it, and are trained only once, not once for each of its values"
             );
+        }
+
+        foreach (var (path, parameter) in spec.Parameters.Where(one => one.Key is "radius" or "numbers.radius"))
+        {
+            var radii = parameter.Values.Select(value => value.NumberValue).ToList();
+            var largest = radii.DefaultIfEmpty(parameter.Max).Max();
+            if (radii.Count != 1 && largest <= IdleRadius)
+            {
+                yield return new(
+                    $"parameters.{path}",
+                    $"ends at {largest}, but up to {IdleRadius} a positive is nearly its query, so the trials would differ only by chance; "
+                        + "search from 0.1 to 2, or don't search it"
+                );
+            }
         }
 
         var sides = space.Corners.DistinctBy(trial => trial.Precision == "float32").Count();

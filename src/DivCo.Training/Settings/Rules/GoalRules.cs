@@ -222,24 +222,12 @@ public static class GoalRules
 
     private static IEnumerable<Violation> CheckRepeats(SweepSpec spec)
     {
-        if (spec.Confirm is not { } confirm)
-        {
-            yield break;
-        }
-
-        if (spec.Method == SweepSpecRules.GridMethod)
+        var repeats = spec.Confirm is { } confirm ? (long)confirm.Top * confirm.Seeds : 0;
+        if (repeats > 0 && spec.Limits.MaxTrials + repeats > SweepLimits.MaxTrials)
         {
             yield return new(
                 "confirm",
-                "would replace combinations of the grid; use another method, or search seed as another parameter"
-            );
-        }
-        else if ((long)confirm.Top * confirm.Seeds >= spec.Limits.MaxTrials)
-        {
-            yield return new(
-                "confirm",
-                $"top {confirm.Top} x seeds {confirm.Seeds} use up all of limits.max_trials {spec.Limits.MaxTrials}; "
-                    + $"raise it above {(long)confirm.Top * confirm.Seeds}, or repeat fewer"
+                $"would add {repeats} trials to the {spec.Limits.MaxTrials} of limits.max_trials, but a sweep may have {SweepLimits.MaxTrials}; search or repeat fewer"
             );
         }
     }

@@ -68,7 +68,11 @@ public static class SweepFields
         {
             Default = SearchMethods.Auto,
         },
-        new("limits.max_trials", new FieldRule.Range(1, SweepLimits.MaxTrials), "Maximum number of trials in a sweep.")
+        new(
+            "limits.max_trials",
+            new FieldRule.Range(1, SweepLimits.MaxTrials),
+            "Maximum number of trials that the search chooses."
+        )
         {
             Default = new("10; with a grid, all combinations; 1 if nothing is searched")
             {
@@ -243,10 +247,13 @@ public static class SweepFields
         new(
             "confirm.top",
             new FieldRule.Range(1, 100),
-            "Number of best settings that are repeated at the end of the sweep."
+            "Number of best settings that are repeated after the search. A baseline is always one of them."
         )
         {
-            Default = new("5 with confirm: {...}, else none") { OfSweep = spec => spec.Confirm is null ? null : 5 },
+            Default = new($"{SweepDefaults.ConfirmedSettings} with confirm: {{...}}, else none")
+            {
+                OfSweep = spec => spec.Confirm is null ? null : SweepDefaults.ConfirmedSettings,
+            },
         },
         new(
             "confirm.seeds",
@@ -254,7 +261,10 @@ public static class SweepFields
             "Trials that repeat each of those settings, each with another seed."
         )
         {
-            Default = new("4 with confirm: {...}, else none") { OfSweep = spec => spec.Confirm is null ? null : 4 },
+            Default = new($"{SweepDefaults.ConfirmingSeeds} with confirm: {{...}}, else none")
+            {
+                OfSweep = spec => spec.Confirm is null ? null : SweepDefaults.ConfirmingSeeds,
+            },
         },
         new(
             "order",

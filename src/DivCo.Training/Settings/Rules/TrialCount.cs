@@ -15,18 +15,21 @@ public static class TrialCount
     public static long? CountDifferent(SweepSpec spec) =>
         _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Create(one)))).Value;
 
-    /// <summary>Returns the maximum number of trials of the sweep, without those that users add.</summary>
+    /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>, but without those that users add.</summary>
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
-    public static int Maximum(SweepSpec spec)
-    {
-        if (CountDifferent(spec) is not { } different || SearchMethods.Get(spec.Method).Replaces)
-        {
-            return spec.Limits.MaxTrials;
-        }
+    public static int Maximum(SweepSpec spec) => CountSearched(spec) + CountRepeats(spec);
 
-        var repeats = spec.Confirm is { } confirm ? (long)confirm.Top * confirm.Seeds : 0;
-        return (int)Math.Min(spec.Limits.MaxTrials, different + repeats);
-    }
+    /// <summary>Returns the maximum number of trials that the search chooses.</summary>
+    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static int CountSearched(SweepSpec spec) =>
+        CountDifferent(spec) is { } different && !SearchMethods.Get(spec.Method).Replaces
+            ? (int)Math.Min(spec.Limits.MaxTrials, different)
+            : spec.Limits.MaxTrials;
+
+    /// <summary>Returns the maximum number of trials that <c>confirm</c> adds.</summary>
+    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static int CountRepeats(SweepSpec spec) =>
+        spec.Confirm is { } confirm ? Math.Min(confirm.Top, CountSearched(spec)) * confirm.Seeds : 0;
 
     /// <summary>Counts the different trials. Combinations that differ only in unused parameters give the same trial.</summary>
     private static long? Count(SearchSpace space)

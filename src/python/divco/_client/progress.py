@@ -81,6 +81,7 @@ def render_table(sweep: Json) -> str:
             ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["metric"]["name"], *columns]), ""],
         )
     ]
+    means = index_means(status)
     for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
         parameters = _show_parameters(trial)
         metrics = trial["metrics"]
@@ -88,10 +89,9 @@ def render_table(sweep: Json) -> str:
         remark = trial["waiting"] or trial["remark"] or trial.get("collapse", {}).get("reason") or trial["reason"]
         bar = f'<progress value="{trial["step"]:d}" max="{trial["steps"]:d}"></progress>'
         label = str(read_index(trial))
-        if trial["id"] == status["best"]:
-            label += " (best)"
-        elif read_index(trial) in status.get("tied", []):
-            label += " (tied)"
+        first = "first" if trial["id"] == status["best"] else ""
+        if standing := means.get(read_index(trial), {}).get("standing") or first:
+            label += f" ({standing})"
         rows.append(
             _render_row(
                 "td",
@@ -108,7 +108,13 @@ def render_table(sweep: Json) -> str:
     return (
         f"<p><b>{_format(sweep['id'])}</b> {read_state(status)}: "
         f"{_format(status['reason'])}</p><table>{''.join(rows)}</table>"
+        f"<p>{_format(status.get('verdict', ''))}</p>"
     )
+
+
+def index_means(status: Json) -> dict[int, Json]:
+    """Returns the mean over seeds for each trial whose settings have one."""
+    return {index: mean for mean in status.get("means", []) for index in mean["trials"]}
 
 
 def _choose_parts(sweep: Json) -> list[str]:

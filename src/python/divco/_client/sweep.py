@@ -7,13 +7,14 @@ import math
 import os
 import pathlib
 import tempfile
+from collections import defaultdict
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from divco._client.batch_and_replay import Batch, Replay, read_batch
 from divco._client.modules import pack_step
 from divco._client.picture import Picture
-from divco._client.progress import Progress, read_index, read_parameters, read_state, render_table
+from divco._client.progress import Progress, index_means, read_index, read_parameters, read_state, render_table
 from divco._core.arguments import PREFIX
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, execute, to_options, write_remark
@@ -80,6 +81,11 @@ class Sweep:
         return read_state(self._get()["status"])
 
     @property
+    def verdict(self) -> str:
+        """Whether the winner's lead exceeds the noise between seeds, in one sentence. Empty while trials train."""
+        return str(self._get()["status"].get("verdict", ""))
+
+    @property
     def best(self) -> Trial:
         """The best trial so far. Raises LookupError if no trial has a value yet."""
         status = self._get()["status"]
@@ -94,8 +100,9 @@ class Sweep:
         """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric
         as value.
 
-        To find the best trials, sort by rank (1 is the best). If others are within the noise of the best one, they all
-        are tied. A mean of `measure` has its standard error in metrics.stderr/NAME.
+        To find the best trials, sort by rank (1 is the best). Settings with several seeds are ranked by their mean,
+        which has the standard error mean_error. They are tied if the noise between seeds can explain the winner's lead;
+        without seeds, tied is NA. A mean of `measure` has its standard error in metrics.stderr/NAME.
         Values of different steps can't be compared, and a collapsed trial may have a good one.
         The weights of an inexact trial can't be reproduced bit for bit.
         changed_at lists the steps after which `resume=True` gave a trial other code or data.
@@ -104,13 +111,15 @@ class Sweep:
 
         status = self._get()["status"]
         trials = [Trial(self, trial) for trial in status["trials"]]
-        tied = status.get("tied", [])
+        means = defaultdict(dict, index_means(status))
         rows = [
             {
                 "state": trial.state,
                 "rank": trial.rank,
-                "tied": trial.index in tied or (bool(tied) and trial.id == status["best"]),
+                "tied": {"best": False, "tie": True, "worse": False}.get(means[trial.index].get("standing", "")),
                 "value": trial.value,
+                "mean": means[trial.index].get("mean", math.nan),
+                "mean_error": means[trial.index].get("error", math.nan),
                 "step": trial.step,
                 **{f"params.{name}": value for name, value in trial.parameters.items()},
                 **{f"metrics.{name}": value for name, value in trial.metrics.items()},
@@ -122,6 +131,7 @@ class Sweep:
             for trial in trials
         ]
         table = pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
+        table["tied"] = pandas.array([row["tied"] for row in rows], dtype="boolean")
         for name in {name for trial in trials for name in trial.parameters if name.startswith(PREFIX)}:
             values = [trial.parameters.get(name, math.nan) for trial in trials]
             if len(set(map(type, values))) > 1:  # pandas would turn None into NaN, and 2 into 2.0
@@ -167,10 +177,19 @@ class Sweep:
         return self.wait() if wait else self
 
     def extend(
-        self, trials: int = 0, *, hours: float | None = None, wait: bool = True, trust_code: bool = False
+        self,
+        trials: int = 0,
+        *,
+        hours: float | None = None,
+        confirm: bool = False,
+        wait: bool = True,
+        trust_code: bool = False,
     ) -> Sweep:
-        """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`."""
-        limits = to_options(trials=trials or None, hours=hours)
+        """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`.
+
+        With `confirm`, it trains the best settings again with other seeds; see `verdict`.
+        """
+        limits = to_options(trials=trials or None, hours=hours, confirm=confirm)
         if self._server is None:
             return self._train("extend", *limits, *to_options(trust_code=trust_code))
         self._call("extend", self.id, *limits)
