@@ -9,7 +9,7 @@ spec:
   parameters:
     lambda_contra: {values: [0, 0.1, 0.5, 2]}                   # the weight of the contrastive term
     tau: {distribution: log_uniform, min: 0.01, max: 0.1}       # its temperature
-    radius: {distribution: log_uniform, min: 0.001, max: 0.1}   # R: latents within this distance must give similar images
+    radius: {distribution: log_uniform, min: 0.1, max: 2}       # R: latents within this distance must give similar images
   limits: {max_trials: 4, max_concurrent: 1}
   resources: {workers: 2}
   trial:

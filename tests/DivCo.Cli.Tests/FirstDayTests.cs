@@ -79,10 +79,18 @@ public sealed class FirstDayTests : IDisposable
     )
     {
         var text = Write("my-photos", "my photos: 1", new(kind, Subfolders: true, images, heldBack));
-        var searched = text.Replace("# parameters:", "parameters:").Replace("#   ", "  ").Replace("# limits", "limits");
+        var searched = text.Replace("# parameters:", "parameters:")
+            .Replace("#   ", "  ")
+            .Replace("# limits", "limits")
+            .Replace("# confirm", "confirm");
         var search = SweepFile.Parse("f", searched).Spec;
-        HashSet<string> expected =
-            search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizers.G.lr"];
+        HashSet<string> expected = search.Trial.Task switch
+        {
+            "paired" => ["objective"],
+            "unpaired" => ["lambda_contra", "tau", "radius"],
+            _ => ["optimizers.G.lr"],
+        };
+        Assert.NotNull(search.Confirm);
         Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
         foreach (var written in (string[])[text, searched])
         {

@@ -8,6 +8,7 @@ import sys
 
 import numpy
 import PIL.Image
+import PIL.ImageDraw
 import pytest
 from divco._program import find_program
 
@@ -43,6 +44,17 @@ class Discriminator(nn.Module):
     def forward(self, images, labels):
         return (self.last(self.body(images)) * labels).sum(1)
 """
+
+
+def write_discs(folder, numbers, size):
+    """Writes pairs: outlines of discs in A, and the filled discs in B."""
+    for side, style in {"A": {"outline": "black", "width": size // 32}, "B": {"fill": "darkred"}}.items():
+        (folder / side).mkdir(parents=True)
+        for number in numbers:
+            left, top, diameter = numpy.random.default_rng(number).integers(size // 4, size // 2, 3).tolist()
+            image = PIL.Image.new("RGB", (size, size), "white")
+            PIL.ImageDraw.Draw(image).ellipse([left, top, left + diameter, top + diameter], **style)
+            image.save(folder / side / f"{number}.png")
 
 
 class Guide:
@@ -87,8 +99,9 @@ class Guide:
 class TestReadme(Guide):
     @pytest.mark.slow
     def test_own_photos(self):
+        write_discs(self.folder / "pairs", range(24), size=32)
         self.follow("README.md", since="Your own photos", until="Your own iteration")
-        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "results/dials/trials/7")
+        self.assert_written("results/first/trials/0/samples/*.png", "new/*.png", "results/dials/trials/14")
 
     @pytest.mark.long
     def test_own_iteration(self):
@@ -102,6 +115,24 @@ class TestFirstHour(Guide):
     def test_first_steps(self):
         self.follow("docs/first-steps.md")
         self.assert_written("results/first/trials/0/samples/*.png", "new-cats/*.png", "results/rates/trials/1")
+
+    def test_pairs_that_are_larger_than_the_model_are_translated_as_well_as_in_the_training(self):
+        write_discs(self.folder / "pairs/train", range(64), size=256)
+        write_discs(self.folder / "pairs/test", range(64, 76), size=256)
+        self.execute(find_program(), "init", "pairs")
+        self.execute(find_program(), "run", "pairs.yaml", "--id", "discs", "--set", "steps=250")
+        self.execute(find_program(), "generate", "discs/0", "--input", "pairs/test/A", "--output-dir", "new")
+
+        def read(folder):
+            files = [self.folder / folder / f"{number}.png" for number in range(64, 76)]
+            return numpy.array([PIL.Image.open(file).resize((64, 64), PIL.Image.BOX) for file in files], float)
+
+        # At the scale of the files, the model would only recolour the outlines.
+        is_disc = read("pairs/test/B")[..., 1] < 10
+        error, of_inputs = (
+            abs(read(folder) - read("pairs/test/B"))[is_disc].mean() for folder in ("new", "pairs/test/A")
+        )
+        assert error < of_inputs / 4
 
     def test_iteration(self):
         self.follow("docs/iterations.md", until="Somebody's trainer class")

@@ -19,6 +19,9 @@ NO_MKDOCS = 69
 ANSWERS = {
     "hyperparameter": "sweeps",
     "mixed precision": "memory",
+    "AMP": "memory",
+    "pruning": "sweeps",
+    "Hydra": "sweeps",
     "gradient accumulation": "memory",
     "fine-tuning": "continue",
     "multi-GPU": "multi-gpu",

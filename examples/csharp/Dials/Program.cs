@@ -9,7 +9,7 @@ var spec = new SweepSpec
     {
         ["lambda_contra"] = Between(0.3, 3),
         ["tau"] = Between(0.1, 1),
-        ["radius"] = Between(0.001, 0.1),
+        ["radius"] = Between(0.1, 2),
     },
     Limits = new() { MaxTrials = 4 },
     Trial = new()

@@ -114,7 +114,7 @@ internal static class SpecSchema
             foreach (
                 var field in ParameterSpec
                     .Descriptor.Fields.InDeclarationOrder()
-                    .Where(field => row.Rule is FieldRule.Range or FieldRule.Argument || field.Name == "values")
+                    .Where(field => row.Rule is FieldRule.Range or FieldRule.Argument || field.IsRepeated)
             )
             {
                 var help = _fields[$"{SweepFields.Parameter}.{field.Name}"];

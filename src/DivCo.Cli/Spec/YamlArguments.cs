@@ -40,11 +40,11 @@ internal static partial class YamlArguments
         (path, tree) switch
         {
             (["spec", "trial", ArgumentValue.Group, _], _) => new YamlTree.Argument(tree),
-            (["spec", "parameters", var name, "values"], YamlTree.Sequence list) when ArgumentValue.IsAt(name) =>
-                list with
-                {
-                    Items = [.. list.Items.Select(item => new YamlTree.Argument(item))],
-                },
+            (["spec", "parameters", var name, "values" or "first"], YamlTree.Sequence list)
+                when ArgumentValue.IsAt(name) => list with
+            {
+                Items = [.. list.Items.Select(item => new YamlTree.Argument(item))],
+            },
             (_, YamlTree.Mapping mapping) => mapping with
             {
                 Entries = [.. mapping.Entries.Select(one => (one.Key, Mark(one.Value, [.. path, one.Key.Text])))],

@@ -84,6 +84,14 @@ public sealed class Dimension
             ? ArgumentValue.ForFloat(number)
             : Value.ForNumber(number);
 
+    /// <summary>Returns the value that the user has given to one of the first trials. Null if the search chooses it.</summary>
+    public Value? FindFirst(int place) =>
+        _parameter.First.ElementAtOrDefault(place) switch
+        {
+            { } value when Categories == 0 => ToValue(ArgumentValue.ToNumber(value)!.Value),
+            var listed => listed,
+        };
+
     /// <summary>Returns one of the possible values by its index, from 0 to <see cref="Count"/> - 1.</summary>
     internal Value ValueOf(long number) =>
         this switch

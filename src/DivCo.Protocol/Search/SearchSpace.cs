@@ -73,6 +73,27 @@ public sealed class SearchSpace
         return values;
     }
 
+    /// <summary>Replaces the values of a proposal with those that the user has given to the trial at this place.</summary>
+    public Proposal ApplyFirst(Proposal proposal, int place)
+    {
+        var given = Dimensions.Where(dimension => dimension.FindFirst(place) is not null).ToList();
+        if (given.Count == 0)
+        {
+            return proposal;
+        }
+
+        var values = proposal.Parameters.ToDictionary();
+        given.ForEach(dimension => values[dimension.Path] = dimension.FindFirst(place)!);
+        var used = _used?.Invoke(values);
+        var paths = CountText.List([.. given.Select(dimension => dimension.Path)]);
+        return new(
+            values.Where(value => used?.Contains(value.Key) != false).ToDictionary(),
+            given.Count == Dimensions.Count
+                ? $"has the first values of {paths}"
+                : $"has the first values of {paths}; the others: {proposal.Reason}"
+        );
+    }
+
     /// <summary>Returns the point of a trial with these values. Null if the trial uses a value that the space doesn't have.</summary>
     public Point? Locate(IReadOnlyDictionary<string, Value> values)
     {

@@ -113,6 +113,7 @@ public static partial class TorchRuntime
         libtorch.Load();
         torch.InitializeDeviceType(DeviceType.CPU);
         torch.set_num_threads(1);
+        OpenMpFile.Delete();
         if (!libtorch.IsOwn && DeviceCheck.FindFailure(torch.CPU) is { } failure)
         {
             throw new TorchUnusableException($"{libtorch} doesn't work with this build, which needs 2.10: {failure}");

@@ -116,6 +116,26 @@ public sealed class TrialSearchTests
         Assert.Equal(30, sweeps[0].Trials.Count);
     }
 
+    [Theory]
+    [InlineData("random")]
+    [InlineData("gp")]
+    public void Known_good_values_come_first(string method)
+    {
+        var spec = Specs.Random();
+        spec.Method = method;
+        spec.Parameters["lambda_contra"].First.Add([Value.ForNumber(0.123456789), Value.ForNumber(7)]);
+        spec.Parameters["tau"].First.Add(Value.ForNumber(1));
+        Assert.Empty(SweepSpecRules.Check(spec));
+
+        var trials = PaperSweep.Run(spec, (_, index) => index).Trials;
+        var weights = trials.Select(trial => trial.Parameters.Fields["lambda_contra"].NumberValue).ToList();
+        Assert.Equal((6, 0.123456789, 7), (weights.Distinct().Count(), weights[0], weights[1]));
+        Assert.Equal(1, trials[0].Parameters.Fields["tau"].NumberValue);
+
+        spec.Parameters["lambda_contra"].First.Add(Value.ForNumber(11));
+        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(spec))}", "lambda_contra.first[2]", "11", "0.1 to 10");
+    }
+
     [Fact]
     public void The_best_settings_are_repeated_with_seeds_of_their_own()
     {

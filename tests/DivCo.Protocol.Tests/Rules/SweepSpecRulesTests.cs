@@ -369,6 +369,36 @@ public sealed class SweepSpecRulesTests
         Assert.Equal(long.MaxValue, GridSize.Compute(spec));
     }
 
+    [Theory]
+    [InlineData("""{"distribution": "log_uniform", "min": 0.001, "max": 0.1}""", 1)]
+    [InlineData("""{"values": [0.01, 0.1]}""", 1)]
+    [InlineData("""{"values": [0.01]}""", 0)]
+    [InlineData("""{"values": [0.01, 1]}""", 0)]
+    public void A_search_over_radii_that_cannot_matter_gets_a_warning(string search, int warnings)
+    {
+        var spec = Specs.Of($$"""{"name": "n", "parameters": {"radius": {{search}} } }""");
+        Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.radius"));
+    }
+
+    [Fact]
+    public void The_baseline_is_trained_once_whatever_the_other_dials_are()
+    {
+        var spec = Specs.Of(
+            """{"name": "n", "parameters": {"lambda_contra": {"values": [0, 1]}, "tau": {"values": [0.1, 0.3, 1]}}}"""
+        );
+        Assert.Equal(4, TrialCount.CountDifferent(SweepDefaults.Apply(spec)));
+    }
+
+    [Theory]
+    [InlineData("""{"task": "paired", "objective": "energy"}""", "trial.model.architecture", "modulated_unet")]
+    [InlineData("""{"objective": "energy"}""", "trial.objective", "task: paired")]
+    public void Energy_needs_targets_and_features(string trial, string field, string fix)
+    {
+        var error = Assert.Single(SweepSpecRules.Check(Specs.Of($$"""{"name": "n", "trial": {{trial}} }""")));
+        Assert.Equal(field, error.Field);
+        Assert.Mentions(error.Description, "energy", fix);
+    }
+
     [Fact]
     public void A_weight_beside_searched_objectives_warns_that_it_counts_in_all_of_them()
     {

@@ -38,8 +38,9 @@ internal static class FirstSweep
             kind: Sweep
             metadata: {name: {{Quote(name)}}}
             spec:
-              # parameters:                      # uncomment these lines to try five settings{{search}}
+              # parameters:                      # uncomment these lines to search{{search}}
               # limits: {max_trials: 5}
+              # confirm: {seeds: 3}              # trains the best settings again, to see whether their lead is real
               trial:
                 task: {{task}}
                 dataset:

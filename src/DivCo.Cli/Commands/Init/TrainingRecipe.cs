@@ -58,6 +58,7 @@ internal sealed record TrainingRecipe(
             ("objective: divco", "for a plain GAN, write none and remove the next line"),
             ("negatives: 4", "images from distant latents, which an image must differ from"),
         ];
+        var energy = ("objective: energy", "samples vary as the targets do; for DivCo's term, write divco");
         (string, string)[] plain =
         [
             ("objective: none", "for DivCo's contrastive term, write divco"),
@@ -66,20 +67,19 @@ internal sealed record TrainingRecipe(
         ];
         var generatorRates = Vary("optimizers.G.lr", 0.0002, 0.004);
         var domainRate = Math.Max(2e-4, 0.008 / size.Width);
-        var radii = Vary("radius", 0.001, 0.1);
         return task switch
         {
             Tasks.Paired => new(
                 "modulated_unet",
                 EmaDecay,
-                [.. contrast, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
-                [Vary("lambda_contra", 0.1, 2), Vary("tau", 0.01, 0.1), radii]
+                [energy, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
+                ["objective: {values: [energy, divco, none]}"]
             ),
             Tasks.Unpaired => new(
                 Architecture: null,
                 $"lr: {domainRate}, {EmaDecay}",
                 [.. contrast, augment],
-                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), radii]
+                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), Vary("radius", 0.1, 2)]
             )
             {
                 Optimizers = $"D_content: {{lr: {domainRate / 2.5:0.########}}}",

@@ -95,5 +95,12 @@ internal static class Confirmation
     }
 
     private static bool IsRunAgain(TrialRecord trial) =>
-        trial is { Repeats: not null, Phase: TrialPhase.Failed, Collapse.Found: null, Retries: < MostRetries };
+        trial
+            is {
+                Repeats: not null,
+                Phase: TrialPhase.Failed,
+                Collapse.Found: null,
+                Report.IsOutOfMemory: false,
+                Retries: < MostRetries
+            };
 }

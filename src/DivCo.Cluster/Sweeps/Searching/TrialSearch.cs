@@ -197,7 +197,8 @@ internal static class TrialSearch
                 Index = place,
             }
             : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state)?.FirstUntried };
-        return CreateTrial(spec, index, method.Method.Next(pointCache.Space, results, draws));
+        var proposal = method.Method.Next(pointCache.Space, results, draws);
+        return CreateTrial(spec, index, pointCache.Space.ApplyFirst(proposal, place));
     }
 
     private static TrialRecord CreateTrial(SweepSpec spec, int index, Proposal proposal) =>

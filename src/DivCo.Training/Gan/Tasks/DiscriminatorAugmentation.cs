@@ -74,7 +74,12 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
         var rows = spread(drawn[3]);
         var columns = spread(drawn[4]);
         var masks = spread(drawn[5]);
-        return rows.matmul(images).matmul(columns.transpose(2, 3)) * masks;
+        return Multiply(Multiply(rows, images), columns.transpose(2, 3)) * masks;
+
+        // Don't use matmul: TorchSharp doesn't catch its errors, so a lack of memory would end the process.
+        Tensor Multiply(Tensor left, Tensor right) => Flatten(left).bmm(Flatten(right)).view(images.shape);
+
+        Tensor Flatten(Tensor matrices) => matrices.expand(-1, images.shape[1], -1, -1).flatten(0, 1);
     }
 
     /// <summary>Fills a matrix that shifts an image along one axis, by at most an eighth of its size. Pixels from outside the image are 0.</summary>

@@ -27,7 +27,33 @@ internal static class ParameterRules
 
         return spec
             .Parameters.OrderBy(parameter => parameter.Key, StringComparer.Ordinal)
-            .SelectMany(parameter => Check(parameter.Key, parameter.Value, spec.Method));
+            .SelectMany(parameter =>
+                Check(parameter.Key, parameter.Value, spec.Method).ToList() is [_, ..] violations
+                    ? violations
+                    : CheckFirst(parameter.Key, parameter.Value)
+            );
+    }
+
+    /// <summary>Checks the first values of a valid parameter. The search could learn nothing from a value that it can't draw.</summary>
+    private static IEnumerable<Violation> CheckFirst(string path, ParameterSpec parameter)
+    {
+        var key = $"parameters.{path}.first";
+        if (parameter.First.Count > SweepLimits.MaxValues)
+        {
+            return [new(key, $"{parameter.First.Count} values; at most {SweepLimits.MaxValues} can be listed")];
+        }
+
+        var dimension = new Dimension(path, parameter);
+        var isWhole = Distributions.IsWhole(parameter.Distribution);
+        var kind = isWhole ? "whole number" : "number";
+        var allowed =
+            parameter.Values.Count > 0 ? "one of values" : $"a {kind} from {parameter.Min} to {parameter.Max}";
+        return from first in parameter.First.Index()
+            where dimension.CoordinateOf(first.Item) is null || (isWhole && ArgumentValue.ToNumber(first.Item) % 1 != 0)
+            select new Violation(
+                $"{key}[{first.Index}]",
+                $"{TrialRules.Show(first.Item)} isn't searched; use {allowed}, or widen the search"
+            );
     }
 
     private static IEnumerable<Violation> Check(string path, ParameterSpec parameter, string method)

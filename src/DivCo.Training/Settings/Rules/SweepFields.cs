@@ -295,6 +295,11 @@ public static class SweepFields
             new FieldRule.Other("a number above 0 and at most max - min"),
             "Distance between possible values, starting at min, with uniform and int_uniform."
         ),
+        new(
+            $"{Parameter}.first",
+            new FieldRule.Other("a list of values that the search can draw"),
+            "Known good values. The first trials get them in this order, and the search learns from them."
+        ),
     ];
 
     /// <summary>

@@ -25,10 +25,15 @@ public static class SweepSpace
             cases.GetOrAdd(string.Join('\n', searched.Select(field => Case(values.GetValueOrDefault(field.Path)))), _ =>
             {
                 var trial = SweepDefaults.Resolve(spec, values);
-                return searched.Where(field => field.HasMeaningIn(trial)).Select(field => field.Path).ToHashSet();
+                return searched.Where(field => Matters(field, trial)).Select(field => field.Path).ToHashSet();
             })
         );
     }
+
+    /// <summary>With the weight 0, the contrastive term is only reported. Its dials would give the same baseline again and again.</summary>
+    private static bool Matters(SpecField field, TrialSpec trial) =>
+        field.HasMeaningIn(trial)
+        && !(field.When == FieldConditions.ContrastiveTerm && trial is { HasLambdaContra: true, LambdaContra: 0 });
 
     private static string Case(Value? value) =>
         value switch

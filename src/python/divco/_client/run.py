@@ -89,7 +89,8 @@ def run(
             dictionaries. Search them in `parameters`, as "arguments.NAME" or "arguments.NAME.KEY".
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
-            Each has a list of values or a range, such as `log_uniform`.
+            Each has a list of values or a range, such as `log_uniform`. To start with a known good value, write
+            `log_uniform(1e-5, 1e-2) | {"first": [3e-4]}`.
         trials: The most trials to train.
         goal: The metric that decides which trial is the best, or several. Your own one needs a direction, as in
             {"edges": "minimize"}, unless its module has an attribute `goal`, "maximize" or "minimize".
