@@ -86,7 +86,7 @@ public sealed class FirstDayTests : IDisposable
         var search = SweepFile.Parse("f", searched).Spec;
         HashSet<string> expected = search.Trial.Task switch
         {
-            "paired" => ["objective"],
+            "paired" => ["lambda_energy", "lambda_contra"],
             "unpaired" => ["lambda_contra", "tau", "radius"],
             _ => ["optimizers.G.lr"],
         };

@@ -20,7 +20,7 @@ public sealed class PlanTests : IDisposable
 
     [Theory]
     [InlineData(
-        "tau: {values: [0.5, 1]}, lambda_contra: {values: [0, 1]}",
+        "tau: {values: [0.5, 1]}, lambda_contra: {values: [0.3, 1]}",
         "over lambda_contra, tau, 4 combinations, so 4 trials, 1 worker each"
     )]
     [InlineData("tau: {values: [0.5]}", "over tau, 1 combination, so 1 trial, 1 worker each")]

@@ -149,7 +149,7 @@ public sealed class ProgressLineTests
         };
         terminal.WriteSweep(_sweep);
         var line = Assert.Single($"{messages}".Split('\n', StringSplitOptions.RemoveEmptyEntries));
-        Assert.Mentions(line, "progress", "photos/1", "best", "photos/0");
+        Assert.Mentions(line, "progress", "photos/1", "first", "photos/0");
     }
 
     [Theory]

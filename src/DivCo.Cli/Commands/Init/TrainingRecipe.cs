@@ -73,7 +73,10 @@ internal sealed record TrainingRecipe(
                 "modulated_unet",
                 EmaDecay,
                 [energy, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
-                ["objective: {values: [energy, divco, none]}"]
+                [
+                    "lambda_energy: {values: [0, 3]}",
+                    "lambda_contra: {values: [0, 0.3]}   # DivCo's term; both 0 is a plain GAN",
+                ]
             ),
             Tasks.Unpaired => new(
                 Architecture: null,
