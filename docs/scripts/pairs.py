@@ -111,7 +111,9 @@ def create_trial(options, objective, held_out):
 def train(options, name, trial, parameters):
     is_grid = all("values" in parameter for parameter in parameters.values())
     search = {"method": "grid"} if is_grid else {"method": "quasi_random", "limits": {"max_trials": SEARCHED_TRIALS}}
-    return trained.train(options, name, {"seed": 1, "parameters": parameters, "trial": trial} | search)
+    return trained.train(
+        options, name.replace("_", "-"), {"seed": 1, "parameters": parameters, "trial": trial} | search
+    )
 
 
 def print_radii(options):
@@ -145,7 +147,9 @@ def print_objectives(options):
         settings = choose_settings(options, objective)
         trial = create_trial(options, objective, "test") | settings
         trials = train(options, objective, trial, {"seed": {"values": list(range(2, 2 + options.seeds))}})
-        checkpoints[objective] = sorted((options.results / objective).glob("trials/*/checkpoints/step-*"))
+        checkpoints[objective] = sorted(
+            options.results.glob(f"{objective.replace('_', '-')}/trials/*/checkpoints/step-*")
+        )
         seconds = statistics.fmean(one["time_spent"]["training"] for one in trials)
         ours = [[one["metrics"][name] for one in trials] for name in ("image_distance", "spread_ratio")]
         rows.append([objective, settings, trial["steps"], f"{seconds:.0f} s", *map(format_mean, ours)])

@@ -20,8 +20,12 @@ public sealed class SeedStandings(SweepStatus status)
     /// <summary>True if the noise between seeds can explain the winner's lead.</summary>
     public bool IsTie => Describe(status.Best) == Tie;
 
-    /// <summary>Returns a mean with its error, such as "0.9123 +/- 0.0041".</summary>
-    public static string Format(SeedMean mean) => FormattableString.Invariant($"{mean.Mean:G4} +/- {mean.Error:G2}");
+    /// <summary>Returns a mean with its error, such as "0.9123 +/- 0.0041", or "0.9 +/- 0.1 with 1 seed lost".</summary>
+    public static string Format(SeedMean mean)
+    {
+        var lost = mean.LostSeeds > 0 ? $" with {CountText.Format(mean.LostSeeds, "seed")} lost" : "";
+        return FormattableString.Invariant($"{mean.Mean:G4} +/- {mean.Error:G2}{lost}");
+    }
 
     /// <summary>Returns the mean of a trial's settings. Null if they have only one seed.</summary>
     public SeedMean? FindMean(string trial) =>

@@ -30,7 +30,7 @@ internal sealed class ForegroundSweep(
 
         var decisions = new PendingDecisions(servers);
         var sweep = await FollowAsync(servers, folder, output, decisions);
-        terminal.WriteSweep(sweep);
+        WriteResults(sweep);
         ThrowIfUndecided(decisions.Unanswered);
         if (sweep.Status.State == State.Failed)
         {
@@ -46,7 +46,7 @@ internal sealed class ForegroundSweep(
     public async Task<ExitCode> ShowFinishedAsync(Sweep finished)
     {
         await terminal.ShowAsync(new[] { finished }.ToAsyncEnumerable());
-        terminal.WriteSweep(finished);
+        WriteResults(finished);
         terminal.WriteInfo(AdviseNext(finished.Status));
         return SweepCommands.GetExitCode(finished);
     }
@@ -131,6 +131,18 @@ internal sealed class ForegroundSweep(
                 $"{trial.Id} can't continue, and nothing was deleted: {problem}"
             );
         }
+    }
+
+    /// <summary>Writes the results. The verdict may end with a command, but the server doesn't know how to call it from here.</summary>
+    private void WriteResults(Sweep sweep)
+    {
+        var shown = sweep.Clone();
+        if (!terminal.Json && sweep.Status.Verdict.Split(": divco ") is [var advice, var words])
+        {
+            shown.Status.Verdict = $"{advice}: {FormatCommand(words)}";
+        }
+
+        terminal.WriteSweep(shown);
     }
 
     private string AdviseNext(SweepStatus status) =>

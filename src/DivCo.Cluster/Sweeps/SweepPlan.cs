@@ -449,6 +449,6 @@ internal static class SweepPlan
             where trials.CountOf(shown) > 0
             select $"{trials.CountOf(shown)} {shown.Describe()}";
         var why = state.StopReason is null ? "" : $"{state.StopReason}; ";
-        return $"{why}{string.Join(", ", counts)} of {CountText.Format(total, "trial")}";
+        return $"{why}{string.Join(", ", counts)} of {CountText.Format(total + trials.AddedByUserCount, "trial")}";
     }
 }

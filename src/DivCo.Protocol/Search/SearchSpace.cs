@@ -85,7 +85,7 @@ public sealed class SearchSpace
         var values = proposal.Parameters.ToDictionary();
         given.ForEach(dimension => values[dimension.Path] = dimension.FindFirst(place)!);
         var used = _used?.Invoke(values);
-        var paths = CountText.List([.. given.Select(dimension => dimension.Path)]);
+        var paths = string.Join(", ", given.Select(one => one.Path).Where(path => used?.Contains(path) != false));
         return new(
             values.Where(value => used?.Contains(value.Key) != false).ToDictionary(),
             given.Count == Dimensions.Count

@@ -162,8 +162,9 @@ def _score_energy(distance: Callable[[Tensor, Tensor], Tensor], a: Tensor, b: Te
 
 def _require_one_shape(*tensors: Tensor) -> None:
     shapes = [list(tensor.shape) for tensor in tensors]
-    if any(shape != shapes[0] for shape in shapes):
-        raise ValueError(f"expected two samples and their targets of one shape, found {', '.join(map(str, shapes))}")
+    if len(shapes[0]) < 2 or any(shape != shapes[0] for shape in shapes):
+        found = ", ".join(map(str, shapes))
+        raise ValueError(f"expected two samples and their targets of one shape [rows, channels, ...], found {found}")
 
 
 class Adversarial:

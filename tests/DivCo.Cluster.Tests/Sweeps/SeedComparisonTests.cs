@@ -79,6 +79,33 @@ public sealed class SeedComparisonTests
     }
 
     [Fact]
+    public void Better_settings_that_have_lost_a_seed_are_neither_tied_nor_worse()
+    {
+        var comparison = SeedComparison.Create(RunGrid((1, [1, double.NaN, 1.01]), (2, [2, 2.01, 2.02])), "s");
+        Assert.Equal(["", ""], comparison.Means.Select(mean => mean.Standing));
+        Assert.Mentions(comparison.Verdict, "got 2.01", "got 1.005", "1 seed lost", "rank lower");
+    }
+
+    [Fact]
+    public void Settings_that_win_in_different_goals_have_no_standing()
+    {
+        var state = RunGrid((1, [1, 1.01]), (2, [2, 2.01]));
+        var spec = state.Spec!.Clone();
+        spec.Metrics.Add([spec.Metric, new Metric { Name = "diversity", Goal = "maximize" }]);
+        state = state.With(
+            from trial in state.Trials
+            let last = trial.Values[^1]
+            select trial with
+            {
+                Values = [new StepValues(last.Step, [last.Values[0], last.Values[0]])],
+            }
+        );
+        var comparison = SeedComparison.Create(state with { Spec = spec }, "s");
+        Assert.Equal(["", ""], comparison.Means.Select(mean => mean.Standing));
+        Assert.Mentions(comparison.Verdict, "better in one of the goals");
+    }
+
+    [Fact]
     public void A_seed_that_was_trained_twice_counts_once()
     {
         var state = RunGrid((1, [1, 2]), (2, [3, 4]));

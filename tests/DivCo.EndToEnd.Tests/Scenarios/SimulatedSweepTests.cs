@@ -51,6 +51,7 @@ public sealed class SimulatedSweepTests
         var parts = await watch.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
         Assert.Equal([100, 1], parts.Select(part => part.Status.Trials.Count).Where(count => count > 0));
         Assert.Equal(State.Succeeded, parts[^1].Status.State);
+        Assert.NotEmpty(parts[^1].Status.Best);
     }
 
     /// <summary>With Redis, the test kills the server less often, because the name of a killed server stays reserved for half a minute.</summary>

@@ -155,7 +155,7 @@ internal static class ValidateCommand
         var count = TrialCount.CountSearched(complete);
         var repeats = complete.Confirm is null
             ? ""
-            : $", and then {TrialCount.CountRepeats(complete)} with other seeds";
+            : $", and then up to {TrialCount.CountRepeats(complete)} with other seeds";
         var trials = CountText.Format(count, "trial") + repeats;
         if (complete.Parameters.Count == 0)
         {

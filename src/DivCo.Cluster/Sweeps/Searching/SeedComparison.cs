@@ -38,18 +38,29 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         var rivals = means[1..];
         foreach (var (group, mean) in compared.Skip(1).Zip(rivals))
         {
-            mean.Standing = IsWorse(state, group, groups[0], groups.Count) ? SeedStandings.Worse : SeedStandings.Tie;
+            mean.Standing = Compare(state, group, groups[0], groups.Count);
         }
 
         var singles = groups.Count - compared.Count;
         means[0].Standing = rivals switch
         {
             _ when rivals.Exists(rival => rival.Standing == SeedStandings.Tie) => SeedStandings.Tie,
-            [_, ..] when singles == 0 => SeedStandings.Best,
+            [_, ..] when singles == 0 && rivals.TrueForAll(rival => rival.Standing != "") => SeedStandings.Best,
             _ => "",
         };
         var baseline = compared.FindIndex(group => Baseline.Matches(group.Trials[0].Parameters));
         return new(means, Describe(means, means.ElementAtOrDefault(baseline), singles));
+    }
+
+    /// <summary>Returns a rival's standing. Empty if it's really better in a goal: it may have lost seeds, or be worse in another goal.</summary>
+    private static string Compare(CoordinatorState state, SeedGroup rival, SeedGroup winner, int settings)
+    {
+        if (Beats(state, rival, winner, settings))
+        {
+            return "";
+        }
+
+        return Beats(state, winner, rival, settings) ? SeedStandings.Worse : SeedStandings.Tie;
     }
 
     private static SeedMean CreateMean(CoordinatorState state, SeedGroup group)
@@ -59,6 +70,7 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         {
             Trials = { group.Trials.Select(trial => trial.Index) },
             Seeds = group.Samples.Count,
+            LostSeeds = group.Lost,
             Mean = mean.Value,
             Error = mean.Error,
         };
@@ -68,10 +80,10 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         Estimate.Average([.. group.Samples.Select(trial => TrialRanking.ValuesOf(state, trial)!.Values[metric])]);
 
     /// <summary>
-    /// Applies Welch's t-test to each metric. Any of the settings could have become the winner, and any other one the rival. So each such pair gets
+    /// Returns true if settings lead in any metric, by Welch's t-test. Any of the settings could have become the winner, and any other one the rival. So each such pair gets
     /// an equal share of <see cref="FalseClaims"/> (Bonferroni).
     /// </summary>
-    private static bool IsWorse(CoordinatorState state, SeedGroup rival, SeedGroup winner, int settings)
+    private static bool Beats(CoordinatorState state, SeedGroup winner, SeedGroup rival, int settings)
     {
         var metrics = SweepGoal.MetricsOf(state.Spec!);
         var level = FalseClaims / settings / (settings - 1) / metrics.Count;
@@ -103,11 +115,13 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
             return "";
         }
 
+        if (state.Spec!.Confirm is not null)
+        {
+            return $"the repeats with other seeds aren't complete, and may change the order; to continue: divco resume {id}";
+        }
+
         var which = areAllSingle ? "each setting was" : "the leading settings were";
-        var check =
-            state.Spec!.Confirm is null && !Population.IsUsed(state.Spec)
-                ? $"; to check it: divco extend {id} --confirm"
-                : "";
+        var check = Population.IsUsed(state.Spec) ? "" : $"; to check it: divco extend {id} --confirm";
         return $"{which} trained once, so other seeds may change the order{check}";
     }
 
@@ -115,25 +129,38 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
     private static string Describe(List<SeedMean> means, SeedMean? baseline, int singles)
     {
         var winner = means[0];
-        var name = ReferenceEquals(winner, baseline) ? "the baseline" : "the settings";
-        var result = $"{name} of trial {winner.Trials[0]} got {SeedStandings.Format(winner)} over {winner.Seeds} seeds";
-        var ties = means.Skip(1).Count(mean => mean.Standing == SeedStandings.Tie);
-        var lead = (means.Count, ties) switch
+        var name = ReferenceEquals(winner, baseline) ? "the baseline without the term in" : "the settings of";
+        var result = $"{name} trial {winner.Trials[0]} got {SeedStandings.Format(winner)} over {winner.Seeds} seeds";
+        var rivals = means.Skip(1).ToLookup(mean => mean.Standing);
+        var ties = rivals[SeedStandings.Tie].Count();
+        var lead = rivals[""].FirstOrDefault() switch
         {
-            (1, _) => "",
-            (_, 0) => ", and the lead is larger than the noise between seeds",
-            _ => $", but the lead over {CountText.Format(ties, "other setting")} is within the noise between seeds",
+            { } better when better.LostSeeds > winner.LostSeeds =>
+                $", but those of trial {better.Trials[0]} got {SeedStandings.Format(better)}, and only rank lower for that loss",
+            { } better => $", but those of trial {better.Trials[0]} are really better in one of the goals",
+            null when ties > 0 =>
+                $", but the lead over {CountText.Format(ties, "other setting")} is within the noise between seeds",
+            null when means.Count > 1 => ", and the lead is larger than the noise between seeds",
+            null => "",
         };
         var untested = singles > 0 ? $"; {CountText.Format(singles, "setting")} with one seed can't be compared" : "";
         return result + lead + DescribeBaseline() + untested;
 
-        string DescribeBaseline() =>
-            baseline switch
+        string DescribeBaseline()
+        {
+            if (baseline is null or { Standing: "" } || ReferenceEquals(winner, baseline))
             {
-                _ when baseline is null || ReferenceEquals(winner, baseline) => "",
-                { Standing: SeedStandings.Worse } when ties > 0 =>
-                    $"; the lead over the baseline ({SeedStandings.Format(baseline)}) is larger than that noise",
-                _ => $", also against the baseline ({SeedStandings.Format(baseline)})",
-            };
+                return "";
+            }
+
+            var against = $"the baseline ({SeedStandings.Format(baseline)})";
+            var isBeaten = baseline.Standing == SeedStandings.Worse;
+            if (!rivals.Contains("") && isBeaten == (ties == 0))
+            {
+                return $", also against {against}";
+            }
+
+            return $"; the lead over {against} is {(isBeaten ? "larger than" : "within")} the noise";
+        }
     }
 }

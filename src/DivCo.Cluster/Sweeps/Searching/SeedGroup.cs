@@ -13,6 +13,9 @@ internal sealed record SeedGroup(IReadOnlyList<TrialRecord> Trials, bool AreRepe
 
     private static readonly ConditionalWeakTable<Struct, Struct> _withoutSeeds = [];
 
+    /// <summary>Number of further seeds that have failed, collapsed or been halted.</summary>
+    public int Lost { get; init; }
+
     /// <summary>One trial for each seed. Equal seeds give equal values, which would hide the noise.</summary>
     public IReadOnlyList<TrialRecord> Samples { get; } =
     [.. Trials.DistinctBy(trial => trial.Parameters.Fields.GetValueOrDefault(Seed))];
@@ -57,8 +60,8 @@ internal sealed record SeedGroup(IReadOnlyList<TrialRecord> Trials, bool AreRepe
             .. from same in settings
             let whole = same.Where(trial => IsWhole(state, trial)).OrderBy(ranking.StandingOf).ToList()
             where whole.Count > 0
-            let seeds = new SeedGroup(whole, whole[0].Repeats is not null)
             let lost = same.Count(trial => !IsWhole(state, trial) && IsLost(trial))
+            let seeds = new SeedGroup(whole, whole[0].Repeats is not null) { Lost = lost }
             orderby lost, seeds.Samples.Average(trial => ranking.StandingOf(trial).Score), whole[0].Index
             select seeds,
         ];

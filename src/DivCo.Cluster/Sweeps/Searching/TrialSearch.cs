@@ -129,9 +129,9 @@ internal static class TrialSearch
         return Population.ScheduleComparison(spec, copy with { Origin = origin, Rung = origin.Step }, origin.Step);
     }
 
-    /// <summary>Returns another seed for a trial. It has only 53 bits, because parameter values are stored as doubles.</summary>
+    /// <summary>Returns another seed for a trial. It has only 32 bits, so that it fits into a table.</summary>
     public static Value DeriveSeed(string key) =>
-        Value.ForNumber(BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.ASCII.GetBytes(key))) >> 11);
+        Value.ForNumber(BinaryPrimitives.ReadUInt32LittleEndian(SHA256.HashData(Encoding.ASCII.GetBytes(key))));
 
     private static Struct With(Struct parameters, Struct given)
     {

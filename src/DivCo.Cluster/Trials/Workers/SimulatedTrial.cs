@@ -141,7 +141,15 @@ internal sealed class SimulatedTrial(
             _curve.CheckpointMetrics(_step),
             TrialFile.Write(Ticket.Trial)
         );
-        reports.EnqueueCheckpoint(Output.WriteWithRetry(() => _checkpoints.Write(snapshot, facts), abort));
+        var written = Output.WriteWithRetry(() => _checkpoints.Write(snapshot, facts), abort);
+
+        // A sweep only ranks a checkpoint that has been measured.
+        var claim = Ticket.GetClaim(options);
+        var measured = Output.WriteWithRetry(
+            () => CheckpointFolder.AddSampleMetrics(written, written.Metrics, claim: claim),
+            abort
+        );
+        reports.EnqueueCheckpoint(measured);
     }
 
     private static int NextMultiple(int step, int every) => ((step / every) + 1) * every;
