@@ -4,10 +4,10 @@ apiVersion: divco/v1
 kind: Sweep
 metadata: {name: fashion-demo}
 spec:
-  seed: 42
-  method: quasi_random   # spreads the trials evenly, so each gets another weight
+  seed: 1
+  method: quasi_random   # spreads the trials evenly
   parameters:
-    lambda_contra: {values: [0, 0.1, 0.5, 2]}                   # the weight of the contrastive term
+    lambda_contra: {values: [0, 0.1, 0.5, 2], first: [0, 2, 0.1, 0.5]}   # the weight of the contrastive term, and the trials' order
     tau: {distribution: log_uniform, min: 0.01, max: 0.1}       # its temperature
     radius: {distribution: log_uniform, min: 0.1, max: 2}       # R: latents within this distance must give similar images
   limits: {max_trials: 4, max_concurrent: 1}

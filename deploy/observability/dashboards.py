@@ -80,6 +80,14 @@ def mean_per_device(histogram, *filters, **options):
     return f"({seconds} / {count})"
 
 
+def mean_of_rare(histogram, *filters):
+    """Returns the mean of each trial's rare events. Each counts for the trial that had the device at that time."""
+    seconds, count = (
+        with_trial(partial(rate, f"{histogram}_{part}", PER_DEVICE), *filters) for part in ("sum", "count")
+    )
+    return f"sum_over_time({seconds}[{RARE}:]) / sum_over_time({count}[{RARE}:])"
+
+
 def step_time(*filters, phase=None, window=RATE):
     """Returns the seconds that each device needs for a step, or for one phase of a step."""
     if phase is None:
@@ -562,7 +570,7 @@ SWEEPS = {
             "Means of 15 minutes. Training continues while a checkpoint is written, but stops while the steps wait.",
             "s",
             {
-                f"{{{{divco_trial_id}}}} {name}": with_trial(partial(mean_per_device, histogram), *CHOSEN, window=RARE)
+                f"{{{{divco_trial_id}}}} {name}": mean_of_rare(histogram, *CHOSEN)
                 for name, histogram in [
                     ("writes", "divco_checkpoint_duration_seconds"),
                     ("waits", "divco_checkpoint_wait_seconds"),

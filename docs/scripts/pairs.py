@@ -150,9 +150,8 @@ def print_objectives(options):
         checkpoints[objective] = sorted(
             options.results.glob(f"{objective.replace('_', '-')}/trials/*/checkpoints/step-*")
         )
-        seconds = statistics.fmean(one["time_spent"]["training"] for one in trials)
         ours = [[one["metrics"][name] for one in trials] for name in ("image_distance", "spread_ratio")]
-        rows.append([objective, settings, trial["steps"], f"{seconds:.0f} s", *map(format_mean, ours)])
+        rows.append([objective, settings, trial["steps"], *map(format_mean, ours)])
 
     first = [paths[0] for paths in checkpoints.values()]
     referee = judge.Judge(options, judge.export(options.divco, first[0])[1])

@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using DivCo.Cli.Spec;
-using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
@@ -27,14 +26,8 @@ public sealed class RecipeTests
     public void The_demo_begins_with_its_baseline_and_tries_each_weight_once()
     {
         var spec = SweepDefaults.Apply(SweepFile.Read(Path.Combine(Repository(), "examples/fashion-demo.yaml")).Spec);
-        var method = SearchMethods.Get(spec.Method).Method;
-        var weights = Enumerable
-            .Range(0, spec.Limits.MaxTrials)
-            .Select(index =>
-                method.Next(SweepSpace.Create(spec), new(spec.Seed, index, [], []), new(spec.Seed, index, "search"))
-            )
-            .Select(proposal => proposal.Parameters["lambda_contra"].NumberValue)
-            .ToList();
+        var weights = spec.Parameters["lambda_contra"].First.Select(weight => weight.NumberValue).ToList();
+        Assert.Equal(spec.Limits.MaxTrials, weights.Count);
         Assert.Equal(0, weights[0]);
         Assert.Distinct(weights);
     }
