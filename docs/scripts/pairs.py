@@ -37,7 +37,6 @@ OBJECTIVES = {
         },
         1.3,
     ),
-    "energy": ({"lambda_energy": {"values": [0.3, 1, 3, 10, 30]}}, 1.55),
 }
 
 

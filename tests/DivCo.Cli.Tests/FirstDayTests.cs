@@ -84,12 +84,8 @@ public sealed class FirstDayTests : IDisposable
             .Replace("# limits", "limits")
             .Replace("# confirm", "confirm");
         var search = SweepFile.Parse("f", searched).Spec;
-        HashSet<string> expected = search.Trial.Task switch
-        {
-            "paired" => ["lambda_energy", "lambda_contra"],
-            "unpaired" => ["lambda_contra", "tau", "radius"],
-            _ => ["optimizers.G.lr"],
-        };
+        HashSet<string> expected =
+            search.Trial.Objective == "divco" ? ["lambda_contra", "tau", "radius"] : ["optimizers.G.lr"];
         Assert.NotNull(search.Confirm);
         Assert.Superset(expected, search.Parameters.Keys.ToHashSet());
         foreach (var written in (string[])[text, searched])

@@ -1,5 +1,4 @@
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
 
@@ -74,13 +73,10 @@ public sealed class ExactnessTests
         foreach (var objective in Declarations.Objectives)
         {
             var trial = SweepDefaults.Apply(new SweepSpec { Trial = new() { Objective = objective.Name } }).Trial;
-            var (plain, data) = objective.ComparesTargets
-                ? ShapedTrials.Create("modulated", 32, shards: 2)
-                : (TestTrials.Config(2), (Dataset)TestTrials.Modes);
-            var config = plain with { Steps = 1, Spec = trial, Terms = [new(objective.Name, 0.5)] };
-            var alone = Train(config, 1, data: data);
-            Assert.Equal(alone, Train(config, 2, data: data));
-            Assert.NotEqual(alone, Train(config with { Terms = [new(objective.Name, 0)] }, 1, data: data));
+            var config = TestTrials.Config(2) with { Steps = 1, Spec = trial, Terms = [new(objective.Name, 0.5)] };
+            var alone = Train(config, 1);
+            Assert.Equal(alone, Train(config, 2));
+            Assert.NotEqual(alone, Train(config with { Terms = [new(objective.Name, 0)] }, 1));
         }
     }
 
@@ -126,11 +122,10 @@ public sealed class ExactnessTests
     private static string Train(
         TrainingConfig config,
         int workers,
-        ActivationMemory memory = ActivationMemory.AllShards,
-        Dataset? data = null
+        ActivationMemory memory = ActivationMemory.AllShards
     )
     {
-        using var folder = new TrainingFolder { Data = data ?? TestTrials.Modes };
+        using var folder = new TrainingFolder();
         _ = folder.Run(config, workers, memory: memory);
         return folder.StateHash;
     }

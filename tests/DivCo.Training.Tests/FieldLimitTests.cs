@@ -25,11 +25,6 @@ public sealed class FieldLimitTests
     /// <summary>For each case: the fields that get their largest values, the other fields of the trial, and what is done with the sweep.</summary>
     private static readonly Dictionary<string, (string Fields, string Trial, Action<SweepSpec> Use)> _cases = new()
     {
-        ["energy"] = (
-            "trial.lambda_energy",
-            "task=paired objective=energy model.architecture=modulated_unet",
-            TrainOnWaves
-        ),
         ["weights of losses"] = (
             "trial.lambda_contra trial.lambda_ms trial.lambda_z trial.r1 trial.tau trial.radius trial.seed trial.validation_megapixels trial.validation_rows",
             "",

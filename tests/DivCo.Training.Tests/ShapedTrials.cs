@@ -16,10 +16,7 @@ internal static class ShapedTrials
         {
             "classes" => TestTrials.Config().With(Terms.All) with { Augment = true },
             "projection" => TestTrials.Config().With(NetworkArchitecture.Projection).With(Terms.All),
-            "modulated" => PairedTrials
-                .Config()
-                .With(NetworkArchitecture.ModulatedUNet)
-                .With(Terms.All with { Energy = 3 }) with
+            "modulated" => PairedTrials.Config().With(NetworkArchitecture.ModulatedUNet).With(Terms.All) with
             {
                 Augment = true,
             },

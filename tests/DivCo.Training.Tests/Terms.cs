@@ -17,13 +17,10 @@ public sealed record Terms(double? Contra = null, double? Ms = null, double? Z =
     public static readonly Terms ModeSeekingAndLatentRegression = ModeSeeking with { Z = 0.5 };
     public static readonly Terms All = new(0.7, 0.6, 0.5);
 
-    /// <summary>Only for pairs with modulated_unet.</summary>
-    public double? Energy { get; init; }
-
     /// <summary>The terms as a trial's configuration stores them.</summary>
     public IReadOnlyList<ObjectiveTerm> OfTrial =>
         [
-            .. new[] { ("divco", Contra), ("mode_seeking", Ms), ("latent_regression", Z), ("energy", Energy) }
+            .. new[] { ("divco", Contra), ("mode_seeking", Ms), ("latent_regression", Z) }
                 .Where(term => term.Item2 is not null)
                 .Select(term => new ObjectiveTerm(term.Item1, term.Item2!.Value)),
         ];

@@ -264,31 +264,6 @@ class TestTerms:
         step = recipes.Pairs(nn.Module(), Critic(2), latent_dim=1, mode_seeking=True, calls=calls)
         assert_close(step.g(self.pair)["ms"], torch.tensor(1 / 4.00001))
 
-    def test_energy_compares_two_samples_with_their_target_in_pixels_and_in_features(self):
-        step = recipes.Pairs(Translator(), Critic(2), latent_dim=2, energy=True, features="last")
-        latents = torch.randn(2, 3, 2)
-        with mock.patch("torch.randn", side_effect=list(latents)):
-            found = step.g(self.pair)
-
-        def score(distance):
-            return (distance(a, self.targets) + distance(b, self.targets) - distance(a, b)) / 2
-
-        def compare_features(*images):
-            one, other = (step.D.describe(image, self.inputs) for image in images)
-            return (2 - 2 * F.cosine_similarity(one, other)).mean((1, 2)).sqrt().mean()
-
-        a, b = (step.G(self.inputs, own) for own in latents)
-        assert_close(found["l1"].mean(), score(F.l1_loss))
-        self.assert_same_term(found["energy"], score(compare_features), step.G)
-        with pytest.raises(ValueError, match=r"energy.*Classes.*Pairs"):
-            recipes.Classes(nn.Identity(), nn.Identity(), 2, energy=True)
-
-    @pytest.mark.parametrize("score", [losses.pixel_energy, losses.feature_energy])
-    def test_the_energy_score_is_lowest_for_the_variety_of_the_targets(self, score):
-        a, b, targets = torch.randn(3, 20_000, 3, 1, 1)
-        means = {spread: score(1 + spread * a, 1 + spread * b, 1 + targets).mean() for spread in (0, 0.7, 1, 1.4)}
-        assert min(means, key=means.get) == 1
-
     def test_r1_is_the_squared_slope_of_the_discriminator(self):
         calls = {"D": lambda _, images, inputs: 3 * images.sum((1, 2, 3))}
         step = recipes.Pairs(nn.Identity(), nn.Module(), r1=10, calls=calls)

@@ -121,8 +121,6 @@ def test_a_recipe_has_the_defaults_of_its_built_in_task(task):
 @pytest.mark.slow
 def test_translators_have_the_temperature_of_the_built_in_networks_with_the_same_features():
     tau = complete(describe_trial("paired") | {"model": {"architecture": "modulated_unet"}})["tau"]
-    energy = complete(describe_trial("paired") | {"objective": "energy", "model": {"architecture": "modulated_unet"}})
-    assert recipes.Pairs.option_weights["energy"] == energy["lambda_energy"]
     assert [read_recipe(task)["tau"] for task in ("paired", "unpaired")] == pytest.approx([tau, tau])
 
 

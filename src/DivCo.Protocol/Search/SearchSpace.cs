@@ -82,7 +82,11 @@ public sealed class SearchSpace
             return proposal;
         }
 
-        var values = proposal.Parameters.ToDictionary();
+        // The given values may use parameters that the proposal doesn't.
+        var values = Dimensions.ToDictionary(
+            dimension => dimension.Path,
+            dimension => proposal.Parameters.GetValueOrDefault(dimension.Path) ?? dimension.ValueAt(0.5)
+        );
         given.ForEach(dimension => values[dimension.Path] = dimension.FindFirst(place)!);
         var used = _used?.Invoke(values);
         var paths = string.Join(", ", given.Select(one => one.Path).Where(path => used?.Contains(path) != false));

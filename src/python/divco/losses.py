@@ -15,16 +15,7 @@ from divco._core.frozen import Frozen
 from divco._core.resnet import ResNet18
 from divco.steps import number
 
-__all__ = [
-    "Adversarial",
-    "Contrastive",
-    "FeatureMatching",
-    "Perceptual",
-    "feature_energy",
-    "mode_seeking",
-    "pixel_energy",
-    "squared_gradient",
-]
+__all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "mode_seeking", "squared_gradient"]
 
 
 class Contrastive(nn.Module):
@@ -126,45 +117,6 @@ def mode_seeking(images: Tensor, other_images: Tensor, latents: Tensor, other_la
     """
     ratio = F.l1_loss(images, other_images) / F.l1_loss(latents, other_latents)
     return 1 / (ratio + 1e-5)
-
-
-def pixel_energy(images: Tensor, other_images: Tensor, targets: Tensor) -> Tensor:
-    """Returns the energy score (Gneiting and Raftery, 2007) of each row, [rows]. It replaces the L1 loss of pix2pix.
-
-    For two samples a and b of an input whose real target is y, that's (d(a, y) + d(b, y) - d(a, b)) / 2. Samples that
-    vary as the targets do have the lowest expected score. Here d is the mean absolute difference.
-
-    Raises ValueError unless all three tensors have one shape, [rows, ...].
-    """
-    _require_one_shape(images, other_images, targets)
-    return _score_energy(_distance, images, other_images, targets)
-
-
-def feature_energy(features: Tensor, other_features: Tensor, target_features: Tensor) -> Tensor:
-    """Returns the same score as `pixel_energy` for features [rows, channels, ...], such as a discriminator's last maps.
-
-    Here d is the Euclidean distance. The channels of each position are first scaled to one length, and all positions
-    together have the length 1.
-    """
-
-    def normalize(maps: Tensor) -> Tensor:
-        positions = maps.reshape(*maps.shape[:2], -1).to(torch.promote_types(maps.dtype, torch.float32))
-        return F.normalize(positions).flatten(1) / math.sqrt(positions.shape[2])
-
-    _require_one_shape(features, other_features, target_features)
-    vectors = map(normalize, (features, other_features, target_features))
-    return _score_energy(lambda one, other: (one - other).norm(dim=1), *vectors)
-
-
-def _score_energy(distance: Callable[[Tensor, Tensor], Tensor], a: Tensor, b: Tensor, target: Tensor) -> Tensor:
-    return (distance(a, target) + distance(b, target) - distance(a, b)) / 2
-
-
-def _require_one_shape(*tensors: Tensor) -> None:
-    shapes = [list(tensor.shape) for tensor in tensors]
-    if len(shapes[0]) < 2 or any(shape != shapes[0] for shape in shapes):
-        found = ", ".join(map(str, shapes))
-        raise ValueError(f"expected two samples and their targets of one shape [rows, channels, ...], found {found}")
 
 
 class Adversarial:

@@ -29,7 +29,6 @@ public sealed class SweepDefaultsTests
                 "encoder",
                 "evaluation.every",
                 "evaluation.samples",
-                "lambda_energy",
                 "lambda_kl",
                 "lambda_l1",
                 "lambda_ms",

@@ -389,16 +389,6 @@ public sealed class SweepSpecRulesTests
         Assert.Equal(4, TrialCount.CountDifferent(SweepDefaults.Apply(spec)));
     }
 
-    [Theory]
-    [InlineData("""{"task": "paired", "objective": "energy"}""", "trial.model.architecture", "modulated_unet")]
-    [InlineData("""{"objective": "energy"}""", "trial.objective", "task: paired")]
-    public void Energy_needs_targets_and_features(string trial, string field, string fix)
-    {
-        var error = Assert.Single(SweepSpecRules.Check(Specs.Of($$"""{"name": "n", "trial": {{trial}} }""")));
-        Assert.Equal(field, error.Field);
-        Assert.Mentions(error.Description, "energy", fix);
-    }
-
     [Fact]
     public void A_weight_beside_searched_objectives_warns_that_it_counts_in_all_of_them()
     {

@@ -58,7 +58,6 @@ internal sealed record TrainingRecipe(
             ("objective: divco", "for a plain GAN, write none and remove the next line"),
             ("negatives: 4", "images from distant latents, which an image must differ from"),
         ];
-        var energy = ("objective: energy", "samples vary as the targets do; for DivCo's term, write divco");
         (string, string)[] plain =
         [
             ("objective: none", "for DivCo's contrastive term, write divco"),
@@ -67,22 +66,21 @@ internal sealed record TrainingRecipe(
         ];
         var generatorRates = Vary("optimizers.G.lr", 0.0002, 0.004);
         var domainRate = Math.Max(2e-4, 0.008 / size.Width);
+        const string Weights = "lambda_contra: {values: [0, 0.3, 1], first: [0]}   # 0 is the baseline";
+        var radii = Vary("radius", 0.1, 2);
         return task switch
         {
             Tasks.Paired => new(
                 "modulated_unet",
                 EmaDecay,
-                [energy, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
-                [
-                    "lambda_energy: {values: [0, 3]}",
-                    "lambda_contra: {values: [0, 0.3]}   # DivCo's term; both 0 is a plain GAN",
-                ]
+                [.. contrast, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
+                [Weights, Vary("tau", 0.01, 0.1), radii]
             ),
             Tasks.Unpaired => new(
                 Architecture: null,
                 $"lr: {domainRate}, {EmaDecay}",
                 [.. contrast, augment],
-                [Vary("lambda_contra", 0.3, 3), Vary("tau", 0.003, 0.1), Vary("radius", 0.1, 2)]
+                [Weights, Vary("tau", 0.003, 0.1), radii]
             )
             {
                 Optimizers = $"D_content: {{lr: {domainRate / 2.5:0.########}}}",

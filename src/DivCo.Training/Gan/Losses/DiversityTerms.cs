@@ -53,9 +53,6 @@ internal sealed class DiversityTerms : IDisposable
     /// <summary>True if a term needs a network that estimates latents from images.</summary>
     public bool EstimatesLatents => SummedTerms.Any(term => term.Objective.EstimatesLatents);
 
-    /// <summary>True if the L1 term is an energy score. With the weight 0, the objective energy trains like none.</summary>
-    public bool ScoresPixels => SummedTerms.Any(term => term is { Term: EnergyTerm, Weight: > 0 });
-
     /// <summary>Returns the names of all sums that <see cref="Sums"/> can return.</summary>
     /// <param name="directions">2 if the task translates images in both directions.</param>
     public IEnumerable<string> ListSumNames(int directions = 1) =>

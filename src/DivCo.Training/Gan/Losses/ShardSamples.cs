@@ -13,11 +13,4 @@ namespace DivCo.Training.Gan;
 internal sealed record ShardSamples(
     Func<int, (Tensor Images, Tensor Latents)>? Code,
     Func<(Tensor Found, Tensor Drawn)> Latents
-)
-{
-    /// <summary>Returns the discriminator's last feature maps for the images of <see cref="Code"/>. Null if the task doesn't offer them.</summary>
-    public Func<int, Tensor>? Features { get; init; }
-
-    /// <summary>Returns the same maps for the conditions' real targets. Null if the task doesn't offer them.</summary>
-    public Func<Tensor>? TargetFeatures { get; init; }
-}
+);

@@ -36,9 +36,6 @@ internal sealed class ObjectiveAttribute(string name) : Attribute
     /// <summary>True if the term compares images of two independent latents of a condition.</summary>
     public bool ComparesCodes { get; init; }
 
-    /// <summary>True if the term compares generated images with their real targets, in the discriminator's features.</summary>
-    public bool ComparesTargets { get; init; }
-
     /// <summary>True if the term needs a network that estimates latents from images.</summary>
     public bool EstimatesLatents { get; init; }
 

@@ -77,28 +77,6 @@ internal static class TaskRules
             name == "" || TrialRules.FindError(path, Value.ForString(name)) is null;
     }
 
-    private static (string Path, string Text)? FindMissingTargets(TrialSpec trial)
-    {
-        if (Declarations.Objectives.FirstOrDefault(one => one.ComparesTargets && one.IsIn(trial)) is not { } objective)
-        {
-            return null;
-        }
-
-        var other = $"another objective and no {objective.Weight}";
-        return (trial.Task, trial.Model.Architecture) switch
-        {
-            (Tasks.Paired, "modulated_unet") => null,
-            (Tasks.Paired, var architecture) => (
-                "model.architecture",
-                $"{architecture} has no features for {objective.Name} to compare; use modulated_unet, or {other}"
-            ),
-            _ => (
-                "objective",
-                $"{objective.Name} needs a target for each input, which task {trial.Task} lacks; use task: paired, or {other}"
-            ),
-        };
-    }
-
     private static IEnumerable<(string Path, string Text)> Check(TrialSpec trial)
     {
         var isPix2Pix = FieldConditions.IsPix2Pix(trial);
@@ -121,11 +99,6 @@ internal static class TaskRules
                     $"cycle encodes no attributes to recover latents from; use cross_cycle, {other}"
                 );
             }
-        }
-
-        if (FindMissingTargets(trial) is { } targetError)
-        {
-            yield return targetError;
         }
 
         if (HasKnownNames(trial) && BuiltInGan.FindError(trial) is { } pairError)

@@ -112,12 +112,9 @@ internal sealed class BuiltInWay : TrainingWay
         }
 
         var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
-        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) switch
-        {
-            { } term => $"raise {term.Weight} above {term.WeightIn(settings):G3}",
-            null when settings.Model.Architecture == "modulated_unet" => "set objective: energy",
-            null => "set objective: divco, and search lambda_contra",
-        };
+        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
+            ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
+            : "set objective: divco, and search lambda_contra";
     }
 
     private static IEnumerable<Violation> CheckData(FieldValues space)

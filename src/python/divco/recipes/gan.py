@@ -20,7 +20,7 @@ class Gan(Recipe):
     """The base of a recipe whose subclass has the networks `G` and `D`, and the updates `d` and `g`.
 
     Args:
-        latent_dim: The number of random inputs of a generator. The terms against mode collapse need 1 or more.
+        latent_dim: The number of random inputs of a generator. The terms `contra`, `ms` and `latent` need 1 or more.
         adversarial: "bce", "hinge" or "lsgan".
         losses: More terms of the generator, by name. Each takes generated images and real ones.
         contrastive: A `divco.losses.Contrastive`, for the term `contra`. It compares the features of images: the second
@@ -30,8 +30,6 @@ class Gan(Recipe):
         encoder: A network that takes images, and returns their features, [rows, ...]. It isn't trained.
         projection: A layer that the flat features pass before `contra` compares them. It isn't trained.
         mode_seeking: True for the term `ms` of MSGAN (Mao et al., CVPR 2019), the baseline of DivCo's paper.
-        energy: True for the term `energy`, which only `Pairs` has: the energy score of two samples and their target, in
-            the features. The term `l1` then is that score in pixels.
         latent_head: A layer that estimates latents from the flat features of generated images, for the term `latent`:
             their mean absolute error (Zhu et al., NeurIPS 2017). The update `g` trains it as the network `E`.
         discriminator_updates: With N, the update `g` runs only in the last of every N steps. Like `latent_head`, this
@@ -42,7 +40,7 @@ class Gan(Recipe):
 
     Attributes:
         contrastive_defaults: The values for the arguments that `contrastive` leaves out.
-        option_weights: The weights of `contra`, `ms`, `energy` and `latent`, if the options add these terms.
+        option_weights: The weights of `contra`, `ms` and `latent`, if the options add these terms.
 
     Raises:
         ValueError: The options don't fit together.
@@ -67,7 +65,6 @@ class Gan(Recipe):
         encoder: nn.Module | None = None,
         projection: nn.Module | None = None,
         mode_seeking: bool = False,
-        energy: bool = False,
         latent_head: nn.Module | None = None,
         discriminator_updates: int = 1,
         r1: float = 0.0,
@@ -77,12 +74,10 @@ class Gan(Recipe):
         super().__init__(calls, absent=["encoder"] if encoder is None else [])
         if contrastive is not None and not isinstance(contrastive, Contrastive):
             raise ValueError(f"contrastive: expected divco.losses.Contrastive() or None, found {contrastive!r:.60}")
-        if energy and "energy" not in self.option_weights:
-            raise ValueError(f"energy: needs a target for each input, which {type(self).__name__} lacks; use Pairs")
-        needs_features = contrastive is not None or latent_head is not None or energy
+        needs_features = contrastive is not None or latent_head is not None
         if latent_dim == 0 and (needs_features or mode_seeking):
             raise ValueError(
-                "latent_dim: contrastive, mode_seeking, energy and latent_head need 1 or more, found 0; "
+                "latent_dim: contrastive, mode_seeking and latent_head need 1 or more, found 0; "
                 "give the number of latents that your generator takes, as in latent_dim=8"
             )
         if not needs_features and (features is not None or encoder is not None):
@@ -101,17 +96,11 @@ class Gan(Recipe):
         self.encoder = None if encoder is None else Frozen(network=encoder)
         self.projection = None if projection is None else Frozen(network=projection)
         self.seeks_modes = mode_seeking
-        self.scores_energy = energy
         self.E = latent_head
         self.has_r1 = r1 > 0
         self.augments = augment
 
-        has_term = {
-            "contra": contrastive is not None,
-            "ms": mode_seeking,
-            "energy": energy,
-            "latent": latent_head is not None,
-        }
+        has_term = {"contra": contrastive is not None, "ms": mode_seeking, "latent": latent_head is not None}
         optional = {term: weight for term, weight in self.option_weights.items() if has_term[term]}
         self.loss_weights = optional | self.loss_weights
         if self.has_r1:
@@ -164,7 +153,7 @@ class Gan(Recipe):
         if not has_features(result) or is_probability(result[1]):
             found = "probabilities as its second result" if has_features(result) else "only logits"
             raise ValueError(
-                f"features: the options need the features of images, but {name} returns {found}. "
+                f"features: contrastive and latent_head need the features of images, but {name} returns {found}. "
                 f'Name the layer whose input they are: features="NAME". The last layers of {type(network).__name__} '
                 f"are {list_last_layers(network)}. Or return (logits, features), or give encoder="
             )

@@ -8,9 +8,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 import divco
-from divco.losses import feature_energy, pixel_energy
 from divco.metrics import PSNR
-from divco.recipes.arguments import draw_latents, without_dropout
+from divco.recipes.arguments import draw_latents
 from divco.recipes.gan import Gan
 from divco.recipes.recipe import Batch, Tensors, find_tiling
 
@@ -28,12 +27,12 @@ class Pairs(Gan):
 
     network_inputs = {"G": ("inputs", "latents"), "D": ("images", "inputs"), "encoder": ("images",)}
     ranges = {"target": (-1, 1)}
-    own_terms = ("l1", "energy")
+    own_terms = ("l1",)
 
     # The defaults are those of the built-in task for pairs. test_recipe_defaults.py lists the differences.
     loss_weights = {"l1": 10}
     contrastive_defaults = {"tau": 0.03, "radius": 0.01, "every": 8}
-    option_weights = {"contra": 0.3, "ms": 0.01, "energy": 3, "latent": 0.5}
+    option_weights = {"contra": 0.3, "ms": 0.01, "latent": 0.5}
 
     def __init__(
         self,
@@ -66,27 +65,14 @@ class Pairs(Gan):
         inputs = batch["input"]
         latents = draw_latents(inputs, self.latent_dim)
         fake = self.generate(latents, inputs)
-        terms = {"adv": self.adversarial.generator(self.judge("D", fake, inputs))}
-        terms |= self.compute_target_terms(fake, batch["target"], inputs)
+        terms = {
+            "adv": self.adversarial.generator(self.judge("D", fake, inputs)),
+            "l1": F.l1_loss(fake, batch["target"]),
+        }
         encode = functools.partial(self.encode, "D")
         terms |= self.compute_diversity_terms(self.generate, encode, fake, latents, inputs)
         terms |= self.compute_regression_terms("D", fake, latents, inputs)
         return terms | self.losses(fake, batch["target"])
-
-    def compute_target_terms(self, fake: Tensor, targets: Tensor, inputs: Tensor) -> Tensors:
-        """Returns `l1`, and perhaps `energy`."""
-        if not self.scores_energy:
-            return {"l1": F.l1_loss(fake, targets)}
-        other = self.generate(draw_latents(inputs, self.latent_dim), inputs)
-
-        # Different masks would make the features of equal images differ.
-        with without_dropout(self):
-            features = self.encode("D", torch.cat([fake, other, targets]), torch.cat([inputs] * 3))
-        of_fake, of_other, of_targets = features.chunk(3)
-        return {
-            "l1": pixel_energy(fake, other, targets),
-            "energy": feature_energy(of_fake, of_other, of_targets.detach()),
-        }
 
     def sample(self, batch: Batch) -> Tensors:
         inputs = batch["input"]

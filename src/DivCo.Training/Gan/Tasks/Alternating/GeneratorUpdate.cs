@@ -63,19 +63,6 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         );
     }
 
-    /// <summary>Returns the trunk of the targets. They get the augmentation of the generated images, or their features couldn't be compared.</summary>
-    private Tensor DescribeTargets(ShardTensors tensors)
-    {
-        var augmentation = tensors.DrawAugmentation(real: false);
-        var output = networks.Discriminator.Forward(
-            networks.DiscriminatorParameters.Constants,
-            tensors.NewCall(),
-            augmentation.Apply(tensors.Reals),
-            augmentation.ApplyToConditions(tensors.Conditions)
-        );
-        return output.Trunk;
-    }
-
     private List<NamedSum> Sums(ShardTensors tensors, DiscriminatorOutput output)
     {
         var rows = tensors.Rows;
@@ -86,17 +73,9 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         var samples = new ShardSamples(
             code => (rows.Code(images, code), rows.Code(tensors.Latents, code)),
             () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk), codes)
-        )
-        {
-            Features = code => rows.Code(output.Trunk, code),
-            TargetFeatures = () => DescribeTargets(tensors),
-        };
+        );
         List<NamedSum> sums = [new(Adversarial, adversarial, judged.Logits.shape[0]), .. Task.Terms.Sums(samples)];
-        if (Task.Terms.ScoresPixels)
-        {
-            sums.Add(EnergyTerm.SumPixels(TargetDistance, samples, tensors.Reals));
-        }
-        else if (Config.Paired is not null)
+        if (Config.Paired is not null)
         {
             sums.Add(Distance.Sum(TargetDistance, rows.Queries(images), tensors.Reals));
         }
