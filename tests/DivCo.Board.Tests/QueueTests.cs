@@ -25,6 +25,8 @@ public sealed class QueueTests(Chromium browser) : BoardInBrowser(browser)
         var sweeps = page.Page.Locator(".sweeps li");
         await page.Page.GetByRole(AriaRole.Link, new() { Name = "alice" }).ClickAsync();
         await Assertions.Expect(page.Page.Locator(".choices [aria-current]")).ToHaveTextAsync(["alice", "queued"]);
+        await Assertions.Expect(sweeps).ToHaveCountAsync(1); // it runs, but some of its trials wait
+        Cluster.Revise("fashion-tau", sweep => sweep.Status.Counts.Queued = 0);
         await Assertions.Expect(sweeps).ToHaveCountAsync(0);
 
         Cluster.Revise("fashion-tau", sweep => sweep.Status.DiskBytes = 2_500_000_000);

@@ -76,10 +76,11 @@ public sealed class FieldLimitTests
             GatherLargestPart
         ),
         ["search"] = (
-            "seed limits.max_trials limits.max_concurrent limits.max_failed limits.max_hours limits.max_trial_hours limits.target limits.patience resources.priority resources.dataloader_workers confirm.top confirm.seeds",
+            "seed limits.max_trials limits.max_concurrent limits.max_failed limits.max_hours limits.max_trial_hours limits.target limits.patience resources.priority resources.dataloader_workers",
             "",
             MeasureLargestSweep
         ),
+        ["repeats"] = ("confirm.top confirm.seeds", "", spec => TrialCount.Maximum(SweepDefaults.Apply(spec))),
         ["early stopping"] = ("trial.steps early_terminate.eta", "", EstimateStopping),
     };
 
