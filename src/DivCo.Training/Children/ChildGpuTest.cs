@@ -25,7 +25,11 @@ public static class ChildGpuTest
         catch (ChildException e)
         {
             cancel.ThrowIfCancellationRequested();
-            return e.Message.Split('\n')[0];
+
+            // After a crash in C++, only the output has CUDA's error.
+            var lines = e.Message.Split('\n');
+            var cause = lines.Skip(1).FirstOrDefault(line => line.Contains("what():", StringComparison.Ordinal));
+            return cause is null ? lines[0] : $"{lines[0]}: {cause.Trim()}";
         }
     }
 }

@@ -95,7 +95,7 @@ public sealed record StepMemory
     public long CountNcclBytes(int workers, bool usesGrpc)
     {
         var isDirect = IsOnGpu && !usesGrpc && workers > 1 && workers >= Shards;
-        return isDirect ? NcclMemory.CountBytes(workers, Environment.GetEnvironmentVariable(NcclMemory.Variable)) : 0;
+        return isDirect ? NcclMemory.CountBytes(workers, Environment.GetEnvironmentVariable) : 0;
     }
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>

@@ -46,7 +46,7 @@ public sealed class StepMemoryTests
     [InlineData(8, "many", 481)]
     [InlineData(8, "1000", 1921)]
     public void NCCL_has_buffers_for_each_channel_and_peer(int gpus, string? channels, long mebibytes) =>
-        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, channels));
+        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, name => name == "NCCL_MAX_CTAS" ? channels : null));
 
     [Theory]
     [InlineData(true, 1, 8, false, true)]

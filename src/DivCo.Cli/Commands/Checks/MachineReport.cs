@@ -21,6 +21,11 @@ internal static class MachineReport
     public static async Task<ExitCode> WriteAsync(Terminal terminal, CancellationToken cancel)
     {
         var (driver, usedBytes) = await ReadDriverAsync(cancel);
+        if (driver.Gpus.Count > 0)
+        {
+            terminal.WriteInfo($"testing the GPUs for both ways to train; each gets {_timeout.TotalSeconds} s to answer");
+        }
+
         var (libtorch, builtIn) = await TestLibtorchAsync(driver, cancel);
 
         // The two ways take turns, because a GPU in exclusive mode admits only one process.

@@ -18,19 +18,27 @@ internal static class NcclMemory
     private const uint DefaultChannels = 8;
     private const uint MostChannels = 32;
 
-    private const long ConnectionBytes = 6 << 20;
+    private const uint DefaultBufferBytes = 2 << 20;
+
+    /// <summary>The memory of a connection besides its buffer.</summary>
+    private const long ConnectionBytes = 4 << 20;
     private const long OtherBytes = 1 << 20;
 
     /// <summary>Returns the bytes on each of so many GPUs.</summary>
-    /// <param name="limit">The value of <see cref="Variable"/>. Null if it isn't set.</param>
-    public static long CountBytes(int gpus, string? limit)
+    /// <param name="readVariable">Returns the value of an environment variable, or null if it isn't set.</param>
+    public static long CountBytes(int gpus, Func<string, string?> readVariable)
     {
-        var isLimited = uint.TryParse(limit, CultureInfo.InvariantCulture, out var asked) && asked > 0;
-        var channels = isLimited ? BitOperations.RoundUpToPowerOf2(Math.Min(asked, MostChannels)) : DefaultChannels;
+        // NCCL's minimum wins over its maximum.
+        uint?[] bounds = [Read(Variable) ?? DefaultChannels, Read("NCCL_MIN_CTAS"), Read("NCCL_MIN_NCHANNELS")];
+        var channels = BitOperations.RoundUpToPowerOf2(Math.Min(bounds.Max()!.Value, MostChannels));
+        var bufferBytes = Read("NCCL_BUFFSIZE") ?? DefaultBufferBytes;
 
         // Each channel has a connection with each peer, one in a ring, and up to two in a tree.
         var peers = gpus - 1;
         var connections = channels * (peers + 1 + Math.Min(peers, 2));
-        return (connections * ConnectionBytes) + OtherBytes;
+        return (connections * (bufferBytes + ConnectionBytes)) + OtherBytes;
+
+        uint? Read(string name) =>
+            uint.TryParse(readVariable(name), CultureInfo.InvariantCulture, out var value) && value > 0 ? value : null;
     }
 }
