@@ -23,7 +23,9 @@ internal static class MachineReport
         var (driver, usedBytes) = await ReadDriverAsync(cancel);
         if (driver.Gpus.Count > 0)
         {
-            terminal.WriteInfo($"testing the GPUs for both ways to train; each gets {_timeout.TotalSeconds} s to answer");
+            terminal.WriteInfo(
+                $"testing the GPUs for both ways to train; each gets {_timeout.TotalSeconds} s to answer"
+            );
         }
 
         var (libtorch, builtIn) = await TestLibtorchAsync(driver, cancel);
