@@ -10,6 +10,10 @@ public sealed class SeriesTests
         var server = await scenario.Server("north", options: ["--devices", "sim:16", "--metrics"]);
         using var http = new HttpClient { BaseAddress = server.Admin };
 
+        // This series begins with the first health check, and ten trials can end before that.
+        await Deadline.Until("the first health check", async () =>
+            (await Scrape()).Find(series => series.StartsWith("divco_server_ready", StringComparison.Ordinal))
+        );
         var afterTen = await Train("ten", 10);
         var afterThousand = await Train("thousand", 1000);
         TestContext.Current.TestOutputHelper!.WriteLine(
