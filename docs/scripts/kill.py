@@ -32,7 +32,7 @@ def train(divco, workers, kill_step):
     """Returns the seconds and the step of each report, and the hash of the weights."""
     with tempfile.TemporaryDirectory() as folder:
         trial = pathlib.Path(folder, "run/trials/0")
-        options = ["--id=run", f"--results={folder}", f"--workers={workers}", f"--processes={workers}"]
+        options = ["--id=run", f"--results={folder}", f"--set=resources.workers={workers}", f"--processes={workers}"]
         process = subprocess.Popen([divco, "run", json.dumps(TRIAL), "--devices=cpu:1", *options])
         if kill_step:
             wait_for(process, trial, kill_step)

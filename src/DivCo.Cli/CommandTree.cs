@@ -44,7 +44,6 @@ internal static class CommandTree
                 Arguments.Set,
                 Arguments.Processes,
                 Arguments.Devices,
-                Arguments.Workers,
                 Arguments.Results,
                 Arguments.Id,
                 Arguments.Resume,
@@ -83,7 +82,6 @@ internal static class CommandTree
             {
                 Arguments.Source,
                 Arguments.Set,
-                Arguments.Workers,
                 Arguments.Id,
                 Arguments.Resume,
                 Arguments.NoResume,
@@ -168,10 +166,7 @@ internal static class CommandTree
                 ExtendCommand.File,
                 ExtendCommand.Trials,
                 ExtendCommand.Confirm,
-                ExtendCommand.Concurrent,
-                ExtendCommand.Hours,
-                ExtendCommand.TrialHours,
-                ExtendCommand.Priority,
+                ExtendCommand.Set,
                 Arguments.Devices,
                 Arguments.Results,
                 Arguments.TrustCode,
@@ -362,7 +357,6 @@ internal static class CommandTree
                 Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
-                Arguments.Workers,
                 Arguments.Results,
             }.WithAction(invoke, ValidateCommand.RunAsync),
             new Subcommand(
@@ -375,7 +369,6 @@ internal static class CommandTree
                 Arguments.Set,
                 PlanCommand.Devices,
                 Arguments.TrustCode,
-                Arguments.Workers,
             }.WithAction(invoke, PlanCommand.RunAsync),
             new Subcommand("batch", Computes.Never, "Write the rows of a step for Python's Trial.batch.")
             {

@@ -1,4 +1,4 @@
-"""Times trials that share two cores beside trials with one device each (--workers 1), in turns. Prints JSON.
+"""Times trials that share two cores beside trials with one device each (workers: 1), in turns. Prints JSON.
 
 Needs an idle machine. Both sides train the file of `divco init`, with fewer steps and no final evaluation, and must
 end with the same weights. "training" lasts from the first trial's start to the last one's end, with all checkpoints
@@ -48,9 +48,9 @@ def compare(command, repeats):
     runs = []
     for _ in range(repeats):
         shared = train(command)
-        fixed = train([*command, "--workers", "1"])
+        fixed = train([*command, "--set", "resources.workers=1"])
         if shared.pop("hashes") != fixed.pop("hashes"):
-            sys.exit(f"{command} gives other weights with --workers 1")
+            sys.exit(f"{command} gives other weights with one worker")
         runs.append({"shared": shared, "fixed": fixed})
 
     def find_ratio(kind):

@@ -198,8 +198,8 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(2, "submit", "VALID", "--id", "refused")]
     [InlineData(2, "submit", "VALID", "--id", "Not_an_id")]
     [InlineData(3, "submit", "nowhere.yaml")]
-    [InlineData(2, "submit", "VALID", "--workers", "5")]
-    [InlineData(2, "submit", "VALID", "--workers", "0")]
+    [InlineData(2, "submit", "VALID", "--set", "resources.workers=5")]
+    [InlineData(2, "submit", "VALID", "--set", "resources.workers=0")]
     [InlineData(2, "submit")]
     [InlineData(2, "sumbit", "VALID")]
     [InlineData(2)]
@@ -329,9 +329,34 @@ public sealed class CommandTests : IAsyncLifetime
             sweep.Spec.Limits = new() { MaxTrials = 12 };
             sweep.Spec.Resources = new();
         });
-        var call = await CallAsync(["extend", "demo", "--trials", "50", "--hours", "8.5", "--priority", "3"]);
+        var call = await CallAsync([
+            "extend",
+            "demo",
+            "--trials",
+            "50",
+            "--set",
+            "limits.max_hours=8.5",
+            "--set",
+            "resources.priority=3",
+        ]);
         Assert.Equal((0, "limits: {max_trials: 62, max_hours: 8.5}; priority: 3"), (call.Code, call.LastLine));
     }
+
+    [Fact]
+    public async Task Extend_names_all_fields_that_it_cannot_set()
+    {
+        string[] changes = ["steps=9", "limits.max_hour=1", "limits.max_hours=long", "resources.workers=2"];
+        var call = await CallAsync(["extend", "demo", .. changes.SelectMany(change => new[] { "--set", change })]);
+        Assert.Equal(2, call.Code);
+        Assert.Mentions(call.Error, "steps=9", "--resume", "max_hour=1", "max_hours", "'long'", "resources.workers=2");
+    }
+
+    [Theory]
+    [InlineData("run x.yaml --workers 2", "--set resources.workers=2")]
+    [InlineData("extend demo --priority 1", "--set resources.priority=1")]
+    [InlineData("extend demo --max-hours 8", "--set limits.max_hours=8")]
+    public async Task An_option_that_is_a_field_names_its_assignment(string line, string advice) =>
+        Assert.Mentions((await CallAsync(line.Split(' '))).Error, advice);
 
     [Fact]
     public async Task A_new_sweep_mentions_that_its_source_won_a_tie()

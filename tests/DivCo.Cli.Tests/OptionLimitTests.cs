@@ -182,15 +182,8 @@ public sealed class OptionLimitTests : IDisposable
     private (decimal Largest, Func<decimal, Task> Use) CaseOf(string option) =>
         option switch
         {
-            "run --workers" or "submit --workers" or "validate --workers" or "plan --workers" => Field(
-                "resources.workers"
-            ),
             "init --hours" => Call(1000, TrainingSizeTests.CheckLongest),
             "extend --trials" => Field("limits.max_trials"),
-            "extend --concurrent" => Field("limits.max_concurrent"),
-            "extend --hours" => Field("limits.max_hours"),
-            "extend --trial-hours" => Field("limits.max_trial_hours"),
-            "extend --priority" => Field("resources.priority"),
             "delete --keep-top" => Call(SweepLimits.MaxTrials, keep =>
                 Assert.Empty(DeleteCommand.SelectAllButBest(new Sweep { Status = new() }, keep))
             ),

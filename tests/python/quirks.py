@@ -41,6 +41,15 @@ char *getenv(const char *name) { return strcmp(name, "CUDNN_CONV_WSCAP_DBG") ? s
 # pip's PyTorch needs CUDA 13, and so driver 580.
 OLD_DRIVER = "int cudaGetDeviceCount() { return 35; }"
 
+# An exception of C++ that nothing catches ends the process, and only its output has the cause.
+UNCAUGHT_ERROR = """
+int cudaMalloc() {
+    const char text[] = "terminate called after throwing\\n  what():  CUDA error: uncorrectable ECC error\\n";
+    (void)!write(2, text, strlen(text));
+    abort();
+}
+"""
+
 # In the compute mode EXCLUSIVE_PROCESS, only one process at a time may use a GPU. This works for one GPU.
 EXCLUSIVE = """
 int cudaMalloc(void **pointer, unsigned long bytes) {

@@ -103,6 +103,7 @@ class Child:
                 seed=seed,
                 shards=shards,
                 accumulation=accumulation,
+                batch_rows=ROWS,
                 threads=threads,
                 precision=precision,
                 is_exact=is_exact,

@@ -55,10 +55,19 @@ class TestGroups:
         report = connect(range(8), NO_PEERS, shared_mib=1024)
         assert [(task["fault"], task.get("is_right")) for task in report["tasks"]] == [(None, True)] * 8
 
-    @pytest.mark.parametrize(("gpus", "channels", "planned_mib"), [(2, None, 145), (8, None, 481), (8, "2", 121)])
-    def test_gpus_with_nvlink_need_what_plan_predicts(self, gpus, channels, planned_mib):
+    @pytest.mark.parametrize(
+        ("gpus", "variables", "planned_mib"),
+        [
+            (2, {}, 145),
+            (8, {}, 481),
+            (8, {"NCCL_MAX_CTAS": "2"}, 121),
+            (2, {"NCCL_MIN_NCHANNELS": "16"}, 289),
+            (2, {"NCCL_BUFFSIZE": str(8 * MIB)}, 289),
+        ],
+    )
+    def test_gpus_with_nvlink_need_what_plan_predicts(self, gpus, variables, planned_mib):
         """StepMemoryTests has the same figures."""
-        report = connect(range(gpus), {"NCCL_MAX_CTAS": channels} if channels else {})
+        report = connect(range(gpus), variables)
         assert all(task["is_right"] for task in report["tasks"])
         assert 0.85 * planned_mib < max(task["gpu_bytes"] for task in report["tasks"]) / MIB <= planned_mib
 
@@ -82,6 +91,13 @@ class TestGroups:
     )
     def test_the_fix_helps(self, variables):
         assert [task.get("is_right") for task in connect([0, 1], variables)["tasks"]] == [True, True]
+
+
+@pytest.mark.parametrize("shared_mib", [DOCKER_MIB, 1024])
+def test_the_report_on_a_machine_names_a_small_shared_memory(shared_mib):
+    result = call([find_program(), "devices", "--here"], shared_mib, {"NULLGPU_COUNT": "2"})
+    assert result.returncode == 0
+    assert ("--shm-size 1g" in result.stdout) == (shared_mib == DOCKER_MIB)
 
 
 def train(step, shared_mib, victim="nobody"):

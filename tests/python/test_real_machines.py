@@ -52,9 +52,14 @@ class TestReport:
         assert end.returncode == 0, end.stdout + end.stderr
         assert_mentions(end.stdout, "libtorch 2.10", "train on cuda:0", torch.__version__, "train on cuda:0")
 
-    def test_a_driver_that_is_too_old_for_the_users_pytorch_is_named(self):
+    @pytest.mark.parametrize(
+        ("quirk", "words"),
+        [(quirks.OLD_DRIVER, ["too old", torch.__version__]), (quirks.UNCAUGHT_ERROR, ["ECC error"])],
+        ids=["old driver", "crash"],
+    )
+    def test_the_reason_why_the_users_pytorch_fails_is_named(self, quirk, words):
         python = pathlib.Path("python").absolute()
-        preloaded = quirks.install(quirks.OLD_DRIVER)["LD_PRELOAD"]
+        preloaded = quirks.install(quirk)["LD_PRELOAD"]
         python.write_text(f'#!/bin/sh\nLD_PRELOAD={preloaded} exec {sys.executable} "$@"\n')
         python.chmod(0o755)
         end = call("devices", "--here", "--output=json", DIVCO_PYTHON=str(python))
@@ -62,7 +67,7 @@ class TestReport:
         (gpu,) = report["gpus"]
         assert (end.returncode, gpu["trains_built_in_tasks"], gpu["trains_steps"]) == (1, True, False)
         assert report["python"]["pytorch"] == torch.__version__
-        assert_mentions("\n".join(report["obstacles"]), "cuda:0", "too old", torch.__version__)
+        assert_mentions("\n".join(report["obstacles"]), "cuda:0", *words)
 
 
 class TestBuiltInTask:

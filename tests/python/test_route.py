@@ -6,6 +6,7 @@ import os
 import pathlib
 import socket
 import sys
+import threading
 import time
 import uuid
 
@@ -94,6 +95,20 @@ class TestRoutes:
         with connecting(device, [1, 1], [0, 1]):
             assert not torch.distributed.is_initialized()
             assert {host for host, _ in list_listeners()} == {"127.0.0.1"}
+
+
+def test_a_fault_is_known_even_if_its_abort_hangs(monkeypatch):
+    aborts, may_end = threading.Event(), threading.Event()
+    monkeypatch.setattr(route_libraries.Gloo, "invite", lambda _: 1 / 0)
+    monkeypatch.setattr(route_libraries.Gloo, "abort", lambda _: (aborts.set(), may_end.wait(PATIENCE_SECONDS)))
+    route = direct_route.Route(Device("cpu"), describe_member(0, [1, 1], [0, 1]))
+    assert aborts.wait(PATIENCE_SECONDS)
+    task = route.poll_route(seconds=0)
+    may_end.set()
+    route.close()
+    join_route_threads()
+    assert not task["is_done"]
+    assert "division by zero" in task["fault"]
 
 
 @pytest.mark.parametrize("start", ["\0", "/"], ids=["abstract", "file"])

@@ -2,12 +2,14 @@
 
 import contextlib
 import itertools
+import pathlib
 import random
 
 import divco
 import pytest
 import stand_in
 import torch
+from divco._child.data.observing import describe_rows
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
 from stand_in import send
@@ -170,6 +172,56 @@ class TestSessions:
             with sampling(trial, save(trial)) as messages:
                 expected = [{"text": row, "side": side, "kept": 1} for row, side in enumerate(sides)]
                 assert messages.sample()[1] == expected
+
+    @pytest.mark.parametrize("sampler_rows", [None, 2, 5])
+    def test_a_collate_fn_only_gets_whole_batches(self, sampler_rows):
+        """This one changes its rows, and packs them into a form that only the step can split."""
+        whole = sampler_rows or stand_in.ROWS
+
+        def pack(rows):
+            if len(rows) != whole:
+                pathlib.Path(f"{len(rows)} rows").touch()  # checks run in other processes, and forgive errors
+            images = [row.pop("image").mul_(2) for row in rows]
+            return {"image": torch.stack(images), "packed": torch.cat([image.flatten() for image in images])}
+
+        class Images(torch.utils.data.Dataset):
+            def __init__(self, count):
+                self.count = count
+
+            def __len__(self):
+                return self.count
+
+            def __getitem__(self, index):
+                return {"image": torch.full((3, 4, 4), float(index))}
+
+        class Packing(Plain):
+            def load_data(self):
+                sampler = sampler_rows and torch.utils.data.BatchSampler(range(20), sampler_rows, drop_last=True)
+                return divco.Data(Images(20), validation=Images(3), collate_fn=pack, batch_sampler=sampler)
+
+            def sample(self, batch):
+                return {"image": batch["packed"].view_as(batch["image"])}
+
+            def measure(self, batch, sample):
+                return {"error": (batch["image"] - sample["image"]).abs().sum()}
+
+        trial = stand_in.Trial(Packing)
+        worker = trial.children[0].worker
+        assert describe_rows(worker.dataset.rows)[1] == 20 + 3
+        survey = send(worker.dataset.survey_rows, rows=100, seconds=60)
+        assert survey["held_out"]["tensors"][0]["max"] == 4
+        with sampling(trial, save(trial)) as messages:
+            assert messages.probe()["rows"] == 3
+            samples, measures = messages.sample()
+            assert [sample.mean() for sample in samples] == [0, 2, 4]
+            assert measures == [{"error": 0}] * 3
+
+            file = messages.files[1]
+            rows = send(
+                worker.dataset.read_rows, results_file=file, indexes=[2, 0, 1], is_held_out=True, names=["image"]
+            )
+            assert [tensors.read(file, row["tensors"][0]).mean() for row in rows] == [4, 0, 2]
+        assert list(pathlib.Path().glob("* rows")) == []
 
     def test_large_frozen_tensors_must_be_those_of_the_training_and_stay_so(self, monkeypatch):
         monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)

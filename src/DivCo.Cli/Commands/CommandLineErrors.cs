@@ -174,7 +174,7 @@ internal static class CommandLineErrors
             text = $"{group}: {{{text}}}";
         }
 
-        var option = command.Options.Contains(Arguments.Set)
+        var option = command.Options.Any(one => one.Name == Arguments.Set.Name)
             ? $", or add --set {field}={(isValue ? value : "...")}"
             : "";
         return $"set {field} in the sweep file: {text}{option}";

@@ -12,6 +12,8 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco extend</c>: continues a sweep with more trials, other limits or a changed sweep file.</summary>
 internal static class ExtendCommand
 {
+    private const string PriorityField = "resources.priority";
+
     public static readonly Argument<string?> File = new("file")
     {
         Description = "Changed sweep file (default: the sweep's current spec)",
@@ -27,47 +29,25 @@ internal static class ExtendCommand
     {
         Description = "Train the best settings again with other seeds, to see whether the winner's lead is real",
     };
-    public static readonly Option<int> Concurrent = Arguments.Count(
-        "--concurrent",
-        "New limit on trials that train at the same time",
-        SweepLimits.MaxConcurrent
-    );
-    public static readonly Option<double?> Hours = Arguments.Number<double>(
-        "--hours",
-        "New limit on the sweep's total hours",
-        "hours",
-        0,
-        SweepLimits.MaxHours
-    );
-    public static readonly Option<double?> TrialHours = Arguments.Number<double>(
-        "--trial-hours",
-        "New limit on each trial's total hours",
-        "hours",
-        0,
-        SweepLimits.MaxHours
-    );
-    public static readonly Option<int?> Priority = Arguments.Number(
-        "--priority",
-        "Priority of the sweep; trials with a lower one pause for it (default: 0)",
-        "number",
-        -SweepLimits.MaxPriority,
-        SweepLimits.MaxPriority
+    public static readonly Option<string[]> Set = Arguments.Assignments(
+        "Change a limit or the priority, such as limits.max_hours=8 or resources.priority=1; can be repeated"
     );
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
+        var changed = ReadChanges(arguments.GetValue(Set) ?? []);
         var request = new ExtendRequest
         {
             Id = arguments.GetValue(Arguments.Sweep),
             MoreTrials = arguments.GetValue(Trials),
             Confirm = arguments.GetValue(Confirm),
+            Limits = changed.Limits,
         };
-        if (arguments.GetValue(Priority) is { } priority)
+        if (changed.Resources is { HasPriority: true } resources)
         {
-            request.Priority = priority;
+            request.Priority = resources.Priority;
         }
 
-        request.Limits = ReadLimits(arguments);
         if (arguments.GetValue(File) is { } path)
         {
             var file = await CodePacker.ReadAsync(path, arguments, terminal, cancel);
@@ -77,7 +57,7 @@ internal static class ExtendCommand
         {
             throw new CommandException(
                 ExitCode.Usage,
-                "nothing to change; give --trials 50, another limit or a changed sweep file"
+                "nothing to change; give --trials 50, --set limits.max_hours=8 or a changed sweep file"
             );
         }
 
@@ -137,25 +117,32 @@ internal static class ExtendCommand
         return planned;
     }
 
-    /// <returns>Null if the command line changes no limit.</returns>
-    private static Limits? ReadLimits(ParseResult arguments)
+    /// <summary>Returns a spec that has only the fields of <c>--set</c>. The server checks their ranges.</summary>
+    /// <exception cref="CommandException">A field is unknown or needs a sweep file, or its value has the wrong type.</exception>
+    private static SweepSpec ReadChanges(string[] assignments)
     {
-        var limits = new Limits();
-        if (arguments.GetValue(Concurrent) is > 0 and var concurrent)
+        var spec = new SweepSpec();
+        List<string> errors = [];
+        foreach (var assignment in assignments)
         {
-            limits.MaxConcurrent = concurrent;
+            var field = assignment.Split('=')[0];
+            var start = $"--set {Violation.Shorten(assignment)}";
+            if (field is not ("limits" or PriorityField) && !field.StartsWith("limits.", StringComparison.Ordinal))
+            {
+                errors.Add(
+                    $"{start}: extend only sets the fields of limits, and {PriorityField}; for another search, give a changed sweep file; "
+                        + "for more steps, run the sweep again with --resume"
+                );
+                continue;
+            }
+
+            List<Finding> findings = [];
+            var part = new SweepSpec();
+            new SpecReader(findings).Read(part, FieldChanges.Parse([assignment]).At("spec")!, "");
+            errors.AddRange(findings.Select(finding => $"{start}: {finding.Description}"));
+            spec.MergeFrom(part);
         }
 
-        if (arguments.GetValue(Hours) is { } hours)
-        {
-            limits.MaxHours = hours;
-        }
-
-        if (arguments.GetValue(TrialHours) is { } trialHours)
-        {
-            limits.MaxTrialHours = trialHours;
-        }
-
-        return limits.Equals(new Limits()) ? null : limits;
+        return errors.Count == 0 ? spec : throw new CommandException(ExitCode.Usage, [.. errors]);
     }
 }

@@ -167,7 +167,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             throw new CommandException(
                 ExitCode.Usage,
                 $"resources.workers: a trial needs {needed} {unit}, but {source} gives {available}; "
-                    + "use more devices or processes, or fewer --workers"
+                    + "use more devices or processes, or lower that field"
             );
         }
     }

@@ -51,12 +51,9 @@ internal static class Arguments
             "Sweep file (YAML); or a folder of images or a pack, with the settings of divco init; or fields in braces, such as '{dataset: {name: modes}}'",
     };
 
-    public static readonly Option<string[]> Set = new Option<string[]>("--set")
-    {
-        Description =
-            "Change a field, such as steps=2000 or 'parameters.tau=[0.1, 1]'; the value is YAML, and null removes the field; can be repeated",
-        HelpName = "field=value",
-    }.Must(text => text.IndexOf('=', StringComparison.Ordinal) > 0, "must be FIELD=VALUE, such as steps=2000");
+    public static readonly Option<string[]> Set = Assignments(
+        "Change a field, such as steps=2000, resources.workers=2 or 'parameters.tau=[0.1, 1]'; the value is YAML, and null removes the field; can be repeated"
+    );
 
     public static readonly Argument<string?> Field = new("field")
     {
@@ -105,11 +102,6 @@ internal static class Arguments
     };
 
     public static readonly Option<int> Processes = Count("--processes", "Server processes to start", 64, 1);
-    public static readonly Option<int> Workers = Count(
-        "--workers",
-        "Fixed number of devices per trial; overrides resources.workers (without either, the trials of 'divco run' share all devices)",
-        SweepLimits.MaxWorkers
-    );
     public static readonly Option<DeviceChoice?> Devices = new("--devices")
     {
         Description =
@@ -285,6 +277,12 @@ internal static class Arguments
             CustomParser = result => Parse(result, name, min, max),
             DefaultValueFactory = fallback == 0 ? null : _ => fallback,
         };
+
+    internal static Option<string[]> Assignments(string description) =>
+        new Option<string[]>("--set") { Description = description, HelpName = "field=value" }.Must(
+            text => text.IndexOf('=', StringComparison.Ordinal) > 0,
+            "must be FIELD=VALUE, such as steps=2000"
+        );
 
     internal static Option<T?> Number<T>(string name, string description, string helpName, T min, T max)
         where T : struct, INumber<T> =>

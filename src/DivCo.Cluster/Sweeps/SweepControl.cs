@@ -113,7 +113,7 @@ internal static class SweepControl
 
             if (TimeLimits.IsOver(state, trial))
             {
-                return $"trial {one} has reached limits.max_trial_hours ({limits.MaxTrialHours}); to raise the limit, run divco extend SWEEP --trial-hours {Math.Ceiling(limits.MaxTrialHours * 2)}";
+                return $"trial {one} has reached limits.max_trial_hours ({limits.MaxTrialHours}); to raise the limit, run divco extend SWEEP --set limits.max_trial_hours={Math.Ceiling(limits.MaxTrialHours * 2)}";
             }
 
             return trial.Phase is TrialPhase.Stopped or TrialPhase.Failed or TrialPhase.Paused
@@ -127,7 +127,7 @@ internal static class SweepControl
         }
 
         return TimeLimits.IsOver(state)
-            ? $"the sweep has reached limits.max_hours ({limits.MaxHours}); to raise the limit, run divco extend SWEEP --hours {Math.Ceiling(limits.MaxHours * 2)}"
+            ? $"the sweep has reached limits.max_hours ({limits.MaxHours}); to raise the limit, run divco extend SWEEP --set limits.max_hours={Math.Ceiling(limits.MaxHours * 2)}"
             : null;
     }
 

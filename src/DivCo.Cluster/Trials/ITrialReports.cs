@@ -36,7 +36,8 @@ public interface ITrialReports : ILeaseHolder
     /// <summary>
     /// Records that a worker's device has run out of memory. Returns after the trial has polled its workers, so it knows if that worker is leaving.
     /// </summary>
-    Task ReportShortage(uint epoch, string cause, StepForm form = StepForm.Unknown);
+    /// <param name="updates">The updates that the worker's state had.</param>
+    Task ReportShortage(uint epoch, string cause, long updates, StepForm form = StepForm.Unknown);
 
     /// <summary>Records a failure of a step's Python. A call can be repeated.</summary>
     Task ReportFailure(ChildFailure failure);

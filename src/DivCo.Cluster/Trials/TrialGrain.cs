@@ -163,9 +163,9 @@ internal sealed class TrialGrain(
 
     public Task ReportRouteFault(string cause) => Write(RouteFallback.Record(State, cause));
 
-    public async Task ReportShortage(uint epoch, string cause, StepForm form = StepForm.Unknown)
+    public async Task ReportShortage(uint epoch, string cause, long updates, StepForm form = StepForm.Unknown)
     {
-        await Write(ShortageLimit.Count(State, epoch, cause, form));
+        await Write(ShortageLimit.Count(State, epoch, cause, updates, form));
         await Notify();
     }
 

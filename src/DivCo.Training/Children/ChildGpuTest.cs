@@ -5,10 +5,10 @@ public static class ChildGpuTest
 {
     /// <summary>Starts a child without a GPU, and asks it for its versions.</summary>
     /// <exception cref="ChildException">There is no Python, or it has no suitable PyTorch.</exception>
-    public static StepPython DescribePython(CancellationToken cancel)
+    public static StepPython DescribePython(int gpus, CancellationToken cancel)
     {
         using var child = PythonChild.Start(new ChildHost(HardwareClass: "") { Kill = cancel }, cancel);
-        return child.Call(new SetupRole.DescribePython());
+        return child.Call(new SetupRole.DescribePython(gpus));
     }
 
     /// <summary>Starts a child that trains a tiny network on a GPU, and waits for its end.</summary>

@@ -149,7 +149,7 @@ internal sealed class DirectRoute(
         }
 
         var seconds = Stopwatch.GetElapsedTime(start).TotalSeconds;
-        var fault = task.IsDone ? task.Fault : DescribeHang();
+        var fault = task.Fault ?? (task.IsDone ? null : DescribeHang());
         if (fault is null)
         {
             return new(Fault: null, task.Invitation, seconds);

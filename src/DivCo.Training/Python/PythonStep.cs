@@ -138,6 +138,7 @@ internal sealed class PythonStep : IDisposable
             config.Seed,
             config.DataShards,
             config.Accumulation,
+            config.MicroBatchRows,
             config.Threads,
             config.Precision,
             config.Step.IsExact,

@@ -25,7 +25,7 @@ class Data:
             `set_epoch`, if it has them.
         validation: The rows for pictures and metrics. By default, training rows.
         collate_fn: Turns the list of a shard's rows into a batch. By default, the Dataset's attribute of this name,
-            or else PyTorch's `default_collate`.
+            or else PyTorch's `default_collate`. It only gets whole batches: for fewer rows, divco adds copies of one.
         batch_sampler: Yields the indexes of each batch, as for a DataLoader in a single process. Each of its batches
             is one shard, whatever `batch_size` says. By default, divco shuffles the rows in each epoch.
         files: The files and folders from which the rows come. divco compares all their bytes with those of an earlier

@@ -30,9 +30,13 @@ public sealed class TimeLimitsTests
         Assert.StartsWith("reached limits.max_hours (2)", state.Reason, StringComparison.Ordinal);
 
         // The sweep can only continue with a higher time limit. Its trials then continue from their checkpoints.
-        Assert.Contains("--hours 4", SweepControl.FindResumeRefusal(state, null), StringComparison.Ordinal);
         Assert.Contains(
-            "--hours 4",
+            "--set limits.max_hours=4",
+            SweepControl.FindResumeRefusal(state, null),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "--set limits.max_hours=4",
             SweepExtension.Extend(state, null, moreTrials: 1).Refusal,
             StringComparison.Ordinal
         );

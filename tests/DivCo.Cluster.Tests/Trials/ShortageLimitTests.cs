@@ -47,6 +47,40 @@ public sealed class ShortageLimitTests
     }
 
     [Theory]
+    [InlineData(false, "all_shards", 1, 2)]
+    [InlineData(false, "one_shard", 1, 1)]
+    [InlineData(true, "all_shards", 0, 1)]
+    [InlineData(true, "all_shards", 1, 1)]
+    [InlineData(true, "all_shards", 2, 3)]
+    public void In_its_first_steps_a_trial_only_gets_tries_that_change_something(
+        bool hasStep,
+        string activations,
+        int steps,
+        int tries
+    )
+    {
+        var order = Order(run: 1);
+        order.Resources.ActivationMemory = activations;
+        if (hasStep)
+        {
+            order.Trial.Step = "train.py:Step";
+        }
+
+        var state = TrialLifecycle.ApplyOrder(new TrialState(), order);
+        var epoch = 0u;
+        while (!state.Phase.HasEnded())
+        {
+            state = Next(
+                ShortageLimit.Count(state, ++epoch, "needed 2 GiB", steps * Tasks.UpdatesPerStep(order.Trial))
+            );
+        }
+
+        Assert.Equal(tries, (int)epoch);
+        Assert.Mentions(state.Reason, tries < 3 ? "first steps" : "3 times", "needed 2 GiB");
+    }
+
+    [Theory]
+    [InlineData(8, 8, 0, true, "1 1 2 4 8", 0L)]
     [InlineData(8, 8, 0, true, "1 1 2 4 8 8")]
     [InlineData(8, 3, 0, true, "1 1 2 3 3")]
     [InlineData(4, 3, 0, true, "1 1 2 2")]
@@ -58,7 +92,8 @@ public sealed class ShortageLimitTests
         int devices,
         int cores,
         bool grows,
-        string tries
+        string tries,
+        long? updates = null
     )
     {
         var order = Order(run: 1) with { Resources = grows ? WorkerCount.OpenIfAbsent(new()) : new() };
@@ -73,7 +108,7 @@ public sealed class ShortageLimitTests
             {
                 Quorum = new() { Epoch = epoch, Members = [.. view.Announced.Take(state.Size.Min)] },
             };
-            state = ShortageLimit.Count(state, epoch, "needed 2 GiB");
+            state = ShortageLimit.Count(state, epoch, "needed 2 GiB", updates);
             var decision = ShortageLimit.Check(state, view);
             state = decision?.Done ?? decision?.State ?? state;
         }

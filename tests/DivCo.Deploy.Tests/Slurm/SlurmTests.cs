@@ -262,7 +262,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
         WriteSweep(steps: -1);
         await AssertRefused("sweep.yaml", "trial.steps");
         WriteSweep(steps: 4);
-        await AssertRefused("sweep.yaml --devices cpu:1 --workers 4", "resources.workers");
+        await AssertRefused("sweep.yaml --devices cpu:1 --set resources.workers=4", "resources.workers");
         await AssertRefused("sweep.yaml --processes 2", "--ntasks-per-node");
 
         // Only the second node lacks the network.
@@ -427,7 +427,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
         // A job uses AVX2, which all nodes have. Outside a job, divco run would use the best instructions of this processor.
         await _slurm.AsUser(
             $"env -u DOTNET_SYSTEM_IO_DISABLEFILELOCKING DIVCO_CPU_INSTRUCTIONS=avx2 DIVCO_PYTHON={_python} "
-                + "divco run sweep.yaml --workers 1 --devices cpu:1 --id tiny --results undisturbed"
+                + "divco run sweep.yaml --set resources.workers=1 --devices cpu:1 --id tiny --results undisturbed"
         );
         Assert.Equal(ReadNewest("undisturbed"), ReadNewest("results"));
     }

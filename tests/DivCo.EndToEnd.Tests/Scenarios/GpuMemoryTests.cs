@@ -51,7 +51,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task A_trial_that_never_fits_fails_after_three_restarts_and_its_neighbour_loses_nothing()
+    public async Task A_trial_that_never_fits_fails_after_a_frugal_try_and_its_neighbour_loses_nothing()
     {
         await using var scenario = CreateScenario();
         scenario.Environment["NULLGPU_MIB"] = "200";
@@ -60,13 +60,13 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         var reached = (await neighbour.WaitForStep(2)).Status.Trials[0].Step;
 
         var large = await scenario.Submit(Wide(workers: 1, batchSize: 512));
-        for (var restart = 0; restart < 3; restart++)
+        for (var restart = 0; restart < 2; restart++)
         {
             await Restart(server);
         }
 
         var reason = (await large.WaitForEnd(State.Failed)).Status.Trials[0].Reason;
-        Assert.Mentions(reason, "3 times", "out of GPU memory", "trial.shards", "divco resume");
+        Assert.Mentions(reason, "first steps", "out of GPU memory", "trial.shards", "divco resume");
         await neighbour.WaitForCheckpoint(reached);
         await neighbour.Stop();
 

@@ -92,8 +92,8 @@ public sealed partial class OneHashTests
         scenario.Run(
             "run",
             spec,
-            "--workers",
-            $"{workers}",
+            "--set",
+            $"resources.workers={workers}",
             "--processes",
             $"{processes}",
             "--devices",

@@ -77,7 +77,7 @@ public sealed class RunningAgainTests
         asked.MustEndWith(2);
         Assert.Mentions(asked.Errors, id, "steps", "12", "10", "--resume", "--no-resume");
 
-        var continued = await scenario.Run([.. run, "--workers", "2"]);
+        var continued = await scenario.Run([.. run, "--set", "resources.workers=2"]);
         var anew = await scenario.Run(run);
         Assert.Equal((id, $"{id}-2"), (GetId(continued), GetId(anew)));
         Assert.Mentions(anew.Errors, $"--resume --id {id}");

@@ -18,7 +18,7 @@ public sealed class SharedFolderTests
         await second.WaitForLine("/0 checkpoint ", Deadline.Training);
         Assert.Mentions((await scenario.Run("list")).Output, "a ", "running", "b ", "running");
         (await scenario.Run(Run(scenario, "a", Endless))).MustEndWith(2);
-        (await scenario.Run("extend", "b", "--hours", "5")).MustSucceed();
+        (await scenario.Run("extend", "b", "--set", "limits.max_hours=5")).MustSucceed();
 
         // A run's server shows the other sweep, but never changes it.
         var address = (await first.WaitForLine("board --server")).Split(' ')[^1].TrimEnd(')');

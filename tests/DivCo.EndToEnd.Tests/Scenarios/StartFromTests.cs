@@ -45,7 +45,7 @@ public sealed class StartFromTests
         Assert.Mentions(alone.Errors, "parent/0", "step 4", "discs, rings", "moons");
 
         scenario.Environment["DIVCO_SERVER_STOP_AFTER_STEP"] = "6";
-        string[] child = [.. run, "--id", "child", "--workers", "2"];
+        string[] child = [.. run, "--id", "child", "--set", "resources.workers=2"];
         await scenario.Run(child);
         scenario.Environment.Clear();
         (await scenario.Run("delete", "parent/0", "--yes")).MustSucceed();

@@ -96,7 +96,7 @@ public sealed class StepGpuTests
     }
 
     [Fact]
-    public async Task A_step_that_never_fits_fails_after_three_children()
+    public async Task A_step_that_never_fits_fails_at_its_first_try()
     {
         await using var scenario = CreateScenario(gpus: 1);
         scenario.Environment["NULLGPU_MIB"] = "1200";
@@ -105,7 +105,7 @@ public sealed class StepGpuTests
         result.MustEndWith(1);
         Assert.Mentions(
             result.Output + result.Errors,
-            "3 times",
+            "first steps",
             "1.95 GiB",
             "train.py",
             "trial.gradient_accumulation"

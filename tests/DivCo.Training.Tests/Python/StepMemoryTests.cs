@@ -38,15 +38,17 @@ public sealed class StepMemoryTests
         Assert.Mentions(memory.FindShortage(24 * Gib, here, usesGrpc: false)!, $"{shards} shards", "at most 1 ");
     }
 
-    /// <summary><c>test_nccl.py</c> compares the first three with NVIDIA's library.</summary>
+    /// <summary><c>test_nccl.py</c> compares the first five with NVIDIA's library.</summary>
     [Theory]
-    [InlineData(2, null, 145)]
-    [InlineData(8, null, 481)]
-    [InlineData(8, "2", 121)]
-    [InlineData(8, "many", 481)]
-    [InlineData(8, "1000", 1921)]
-    public void NCCL_has_buffers_for_each_channel_and_peer(int gpus, string? channels, long mebibytes) =>
-        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, name => name == "NCCL_MAX_CTAS" ? channels : null));
+    [InlineData(2, "", "", 145)]
+    [InlineData(8, "", "", 481)]
+    [InlineData(8, "NCCL_MAX_CTAS", "2", 121)]
+    [InlineData(2, "NCCL_MIN_NCHANNELS", "16", 289)]
+    [InlineData(2, "NCCL_BUFFSIZE", "8388608", 289)]
+    [InlineData(8, "NCCL_MAX_CTAS", "many", 481)]
+    [InlineData(8, "NCCL_MAX_CTAS", "1000", 1921)]
+    public void NCCL_has_buffers_for_each_channel_and_peer(int gpus, string variable, string value, long mebibytes) =>
+        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, name => name == variable ? value : null));
 
     [Theory]
     [InlineData(true, 1, 8, false, true)]

@@ -112,7 +112,7 @@ internal static class MachineReport
         StepPython python;
         try
         {
-            python = await Task.Run(() => ChildGpuTest.DescribePython(deadline.Token), cancel);
+            python = await Task.Run(() => ChildGpuTest.DescribePython(driver.Gpus.Count, deadline.Token), cancel);
         }
         catch (Exception e) when (e is ChildException or OperationCanceledException && !cancel.IsCancellationRequested)
         {
@@ -122,7 +122,16 @@ internal static class MachineReport
 
         var report = WayReport.ForInstalled(python, python.Cuda);
         var runtime = new LocalPython();
-        return (python, await report.TestAsync(driver.Gpus, gpu => runtime.TestAsync(gpu, _timeout, cancel)));
+        report = await report.TestAsync(driver.Gpus, gpu => runtime.TestAsync(gpu, _timeout, cancel));
+        if (report.Working.Count > 1 && python.NcclProblem is { } problem)
+        {
+            report = report with
+            {
+                Obstacles = [.. report.Obstacles, $"{problem}; until then, GPUs use the slower gRPC"],
+            };
+        }
+
+        return (python, report);
     }
 
     private static void WriteDevices(GpuDriver driver, long?[] usedBytes, TextWriter output)

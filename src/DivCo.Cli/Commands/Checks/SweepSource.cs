@@ -11,8 +11,7 @@ using DivCo.Training.Settings;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// The sweep that a command line describes: a sweep file, a folder of images, a pack or fields in braces, with the changes of <c>--set</c> and
-/// <c>--workers</c>.
+/// The sweep that a command line describes: a sweep file, a folder of images, a pack or fields in braces, with the changes of <c>--set</c>.
 /// </summary>
 /// <param name="Proposal">The settings for a folder or a pack. Null for other sources.</param>
 internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
@@ -51,12 +50,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     }
 
     /// <summary>Returns the fields that a command line changes, each as FIELD=VALUE.</summary>
-    public static IEnumerable<string> ListChanges(ParseResult arguments)
-    {
-        var changes = arguments.GetValue(Arguments.Set) ?? [];
-        var workers = arguments.GetValue(Arguments.Workers);
-        return workers == 0 ? changes : [.. changes, $"resources.workers={workers}"];
-    }
+    public static IEnumerable<string> ListChanges(ParseResult arguments) => arguments.GetValue(Arguments.Set) ?? [];
 
     /// <param name="foundStep">Called before any slow work if the sweep has a Python step.</param>
     /// <exception cref="CommandException">The source doesn't exist or can't be read, or a value of <c>--set</c> isn't YAML.</exception>

@@ -108,7 +108,7 @@ internal sealed class BuiltInTrial(
         // A GPU's shortage is reported with its request for a new process. A CPU's kernels don't depend on free memory, so it just retries.
         if (device.NoteShortage(failure) is { } shortage && !MustRetire)
         {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage));
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage, Updates));
         }
 
         return DeviceFailure.Classify(failure);
@@ -179,7 +179,7 @@ internal sealed class BuiltInTrial(
         var taken = Owner.ReadTakenBytes();
         if (taken == 0)
         {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, device.Shortage!));
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, device.Shortage!, Updates));
             return;
         }
 

@@ -253,8 +253,9 @@ internal sealed class PythonTrial(
             case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, Explain(failure));
             case ChildException { Fault: ChildFault.Shortage }:
+                var updates = Updates;
                 Dispose();
-                return (QuorumExit.Interrupted, ReportShortage(failure.Message));
+                return (QuorumExit.Interrupted, ReportShortage(failure.Message, updates));
             case ChildException { Fault: ChildFault.Device } when Owner.Gpu is not null:
                 return Retire(DeviceFaultKind.Error, Describe(failure, $"{Place} failed ({failure.Message})"));
             case ChildException:
@@ -346,12 +347,12 @@ internal sealed class PythonTrial(
     }
 
     /// <summary>Counts a shortage for the trial, or leaves a GPU that other programs use. The child must have ended. Returns the cause.</summary>
-    private string ReportShortage(string shortage)
+    private string ReportShortage(string shortage, long updates)
     {
         var taken = Owner.ReadTakenBytes();
         if (taken == 0)
         {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage, _form));
+            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage, updates, _form));
             return shortage;
         }
 
@@ -359,7 +360,7 @@ internal sealed class PythonTrial(
         var cause = $"{Place} ran out of memory while other programs held {taken >> 20} MiB of it";
         _fault = new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
         {
-            InChild = new(Assignment.Epoch, Updates, cause),
+            InChild = new(Assignment.Epoch, updates, cause),
             WasFrugal = true,
         };
         return cause;

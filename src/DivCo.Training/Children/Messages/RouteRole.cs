@@ -34,6 +34,6 @@ internal sealed record RouteMembership(
     double Seconds
 );
 
-/// <param name="Fault">Null unless the task has failed.</param>
+/// <param name="Fault">Null unless the task has failed. It's only done once it has aborted the group.</param>
 /// <param name="Invitation">NCCL's secret id or gloo's port, after the first task of rank 0. Otherwise null.</param>
 internal sealed record RouteTask(bool IsDone, string? Fault, string? Invitation);

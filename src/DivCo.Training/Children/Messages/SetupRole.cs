@@ -29,6 +29,7 @@ internal static class SetupRole
     /// <param name="Arguments">The arguments of the step's constructor.</param>
     /// <param name="Numbers">The trial's values for <c>divco.number</c>.</param>
     /// <param name="Accumulation">Number of micro-batches in each shard.</param>
+    /// <param name="BatchRows">Number of rows in a micro-batch.</param>
     /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
@@ -37,6 +38,7 @@ internal static class SetupRole
         ulong Seed,
         int Shards,
         int Accumulation,
+        int BatchRows,
         int Threads,
         Precision Precision,
         bool IsExact,
@@ -106,7 +108,8 @@ internal static class SetupRole
     public sealed record OpenMetric(SafeFileHandle? File, bool IsCode, string Name) : ChildRequest;
 
     /// <summary>Returns the child's Python and its PyTorch.</summary>
-    public sealed record DescribePython : ChildRequest<StepPython>;
+    /// <param name="Gpus">The number of GPUs that one trial could have.</param>
+    public sealed record DescribePython(int Gpus) : ChildRequest<StepPython>;
 
     /// <summary>Fails unless the GPU trains a tiny network. Such a child gets no other message.</summary>
     public sealed record TestGpu : ChildRequest;

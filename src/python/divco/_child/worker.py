@@ -30,7 +30,7 @@ from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
 from divco._child.training import construction
-from divco._child.training.exchange import process_group
+from divco._child.training.exchange import nccl_faults, process_group
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.gradient_sums import Slots
@@ -169,6 +169,7 @@ class Worker(messages.Child):
         seed: int,
         shards: int,
         accumulation: int,
+        batch_rows: int,
         threads: int,
         precision: messages.Precision,
         is_exact: bool,
@@ -196,7 +197,7 @@ class Worker(messages.Child):
         if dataloader_workers is not None:
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
-                rows, fingerprint = self._open_rows(data, dataloader_workers, is_exact, copies)
+                rows, fingerprint = self._open_rows(data, dataloader_workers, batch_rows, is_exact, copies)
                 self._dataset = OwnDataset(rows, seed, self.device)
                 if is_exact and self.device.is_gpu:
                     rows.keep_witness()
@@ -336,8 +337,13 @@ class Worker(messages.Child):
     def open_metric(self, *, file: int | None, is_code: bool, name: str) -> None:
         self._metric = Metric(file, is_code, name)
 
-    def describe_python(self) -> messages.StepPython:
-        return {"program": sys.executable, "pytorch": str(torch.__version__), "cuda": torch.version.cuda}
+    def describe_python(self, *, gpus: int) -> messages.StepPython:
+        return {
+            "program": sys.executable,
+            "pytorch": str(torch.__version__),
+            "cuda": torch.version.cuda,
+            "nccl_problem": nccl_faults.explain_shared_memory(gpus) if gpus > 1 else None,
+        }
 
     def test_gpu(self) -> None:
         self.device = self._create_device("cuda")
@@ -403,9 +409,11 @@ class Worker(messages.Child):
     def _load_bundle(self, file: int) -> bundle.Bundle:
         return bundle.load(open(f"/proc/self/fd/{file}", "rb"))  # other children read it too, at other positions
 
-    def _open_rows(self, data: Any, loaders: int, is_exact: bool, copies: HostCopies | None) -> tuple[Rows, str]:
+    def _open_rows(
+        self, data: Any, loaders: int, batch_rows: int, is_exact: bool, copies: HostCopies | None
+    ) -> tuple[Rows, str]:
         """Returns the rows of the step's own Dataset, and their fingerprint."""
-        rows = Rows(data, loaders, copies=copies)
+        rows = Rows(data, loaders, copies=copies, batch_rows=batch_rows)
         try:
             return rows, rows.fingerprint(is_exact)
         except RowError as error:

@@ -189,7 +189,8 @@ class Sweep:
 
         With `confirm`, it trains the best settings again with other seeds; see `verdict`.
         """
-        limits = to_options(trials=trials or None, hours=hours, confirm=confirm)
+        limit = None if hours is None else f"limits.max_hours={hours}"
+        limits = to_options(trials=trials or None, set=limit, confirm=confirm)
         if self._server is None:
             return self._train("extend", *limits, *to_options(trust_code=trust_code))
         self._call("extend", self.id, *limits)

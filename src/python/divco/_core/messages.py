@@ -483,6 +483,7 @@ class StepPython(TypedDict):
     program: str
     pytorch: str
     cuda: str | None
+    nccl_problem: str | None
 
 
 class EndedSampling(TypedDict):
@@ -591,7 +592,7 @@ class SetupRole(Protocol):
         steps_per_epoch: int | None,
     ) -> None: ...
 
-    def describe_python(self) -> StepPython: ...
+    def describe_python(self, *, gpus: int) -> StepPython: ...
 
     def end_sampling(self) -> EndedSampling: ...
 
@@ -612,6 +613,7 @@ class SetupRole(Protocol):
         seed: int,
         shards: int,
         accumulation: int,
+        batch_rows: int,
         threads: int,
         precision: Precision,
         is_exact: bool,

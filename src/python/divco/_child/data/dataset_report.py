@@ -156,7 +156,7 @@ def _collate(source: Rows, request: Request, fetched: Any) -> Mapping[str, Any]:
     except Exception:
         if source.get_collate_fn(request.is_held_out) is None:
             raise
-        return {}  # the user's function may need several rows
+        return {}  # the user's function may need different rows
 
 
 def _name(source: Rows, request: Request, batch: Mapping[str, Any] | None = None) -> str:

@@ -20,8 +20,10 @@ def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
     if rows.has_sampler:
         parts["the batches of batch_sampler"] = checksum_batch(rows.first_batches)
     samples = {
-        "the rows of the data": _choose(rows.first_drawn or range(rows.count), _TRAINING_ROWS, is_held_out=False),
-        "the validation rows": _choose(range(rows.held_out_count), _HELD_OUT_ROWS, is_held_out=True),
+        "the rows of the data": rows.create_requests(_choose(rows.first_drawn or range(rows.count), _TRAINING_ROWS)),
+        "the validation rows": rows.create_requests(
+            _choose(range(rows.held_out_count), _HELD_OUT_ROWS), is_held_out=True
+        ),
     }
     covered = 0
     for name, requests in samples.items():
@@ -30,15 +32,15 @@ def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
         # With exact: false, rows may differ each time. They would then make every call differ.
         if all(_read(rows, request) == checksum for request, checksum in zip(requests[:4], found)):
             parts[name] = digests.hash_value(found)
-            covered += len(requests)
+            covered += sum(len(request.rows) for request in requests)
     return parts, covered
 
 
-def _choose(indexes: Sequence[int], most: int, is_held_out: bool) -> list[Request]:
+def _choose(indexes: Sequence[int], most: int) -> Sequence[int]:
     """Spreads the rows evenly, from the first to the last one."""
-    if len(indexes) > most:
-        indexes = [indexes[part * (len(indexes) - 1) // (most - 1)] for part in range(most)]
-    return [Request(((index, 0),), is_held_out=is_held_out) for index in indexes]
+    if len(indexes) <= most:
+        return indexes
+    return [indexes[part * (len(indexes) - 1) // (most - 1)] for part in range(most)]
 
 
 def _read(rows: Rows, request: Request) -> str | None:

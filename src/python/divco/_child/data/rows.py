@@ -22,6 +22,7 @@ from torch.utils.data import (
 
 from divco._bundle import digests, environment
 from divco._child.data import epochs
+from divco._child.data.batch_parts import copy_row, take_rows
 from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.loaders import Loaders, note_row
@@ -59,16 +60,20 @@ class Request:
         rows: Each row's index, and the number of its draw, such as the epoch. Together with the seed, they select the
             random numbers of its transforms. Only a `batch_sampler` can give other indexes than numbers.
         epoch: For the Dataset's `set_epoch`. Pictures and metrics always get the rows of the first epoch.
+        is_trained: True for a batch of the training, which is whole at any size. Checks and pictures ask for fewer
+            rows than a `collate_fn` may expect, so it gets copies of them too.
     """
 
     rows: tuple[tuple[Any, int], ...]
     seed: int = 0
     is_held_out: bool = False
     epoch: int = 0
+    is_trained: bool = False
 
-    def split(self) -> list["Request"]:
-        """Returns a request for each row."""
-        return [Request((row,), self.seed, self.is_held_out, self.epoch) for row in self.rows]
+    def split(self, size: int = 1) -> list["Request"]:
+        """Returns a request for each `size` rows."""
+        starts = range(0, len(self.rows), size)
+        return [dataclasses.replace(self, rows=self.rows[start : start + size]) for start in starts]
 
     def __str__(self) -> str:
         return f"the {'validation ' * self.is_held_out}rows {format_names(str(row) for row, _ in self.rows)}"
@@ -80,6 +85,7 @@ class Rows:
     Args:
         may_fork: False to do everything in this process, which then can't return to an earlier epoch.
         copies: None if the data can't have been written for a GPU.
+        batch_rows: The rows of a micro-batch, unless a `batch_sampler` decides.
 
     Attributes:
         count, held_out_count: The numbers of rows.
@@ -87,7 +93,9 @@ class Rows:
             there is none.
     """
 
-    def __init__(self, source: Any, loaders: int, may_fork: bool = True, copies: HostCopies | None = None):
+    def __init__(
+        self, source: Any, loaders: int, may_fork: bool = True, copies: HostCopies | None = None, batch_rows: int = 1
+    ):
         self._data = data = source if isinstance(source, Data) else Data(source)
         _check_kind(data.train, "train")
         if data.validation is not None:
@@ -107,6 +115,7 @@ class Rows:
             self.held_out_count = 0 if data.validation is None else _count(data.validation, "validation")
 
         self.first_batches = self._list_first_batches() if self.has_sampler and may_fork else []
+        self._batch_rows = len(self.first_batches[0]) if self.first_batches else batch_rows
         drawn = list(dict.fromkeys(itertools.chain(*self.first_batches)))
         numbers = [index for index in drawn if isinstance(index, int)]
         self._keys = [] if numbers else drawn
@@ -149,10 +158,10 @@ class Rows:
         """
         choice = self.first_drawn or range(self.count)
         indexes = sorted({choice[len(choice) * part // _FIXED_ROWS] for part in range(_FIXED_ROWS)})
-        fixed = [Request(((index, 0),)) for index in indexes]
+        fixed = self.create_requests(indexes)
         found = self._read_in_new_process(fixed)
         if is_exact:
-            later = [Request(((index, 1),)) for index in indexes]
+            later = self.create_requests(indexes, draw=1)
             if found != self._read_in_new_process([*later, *reversed(fixed)])[: -len(fixed) - 1 : -1]:
                 raise self._refuse_state(later)
         if is_exact and self.has_sampler:
@@ -212,6 +221,15 @@ class Rows:
         """Returns the user's own function. None if PyTorch's stacks the rows."""
         return self._data.collate_fn or getattr(self.get_dataset(is_held_out), "collate_fn", None)
 
+    def count_collated(self, is_held_out: bool) -> int:
+        """Returns the number of rows that the user's `collate_fn` gets outside the training. 1 if there is none."""
+        return 1 if self.get_collate_fn(is_held_out) is None else self._batch_rows
+
+    def create_requests(self, indexes: Sequence[int], is_held_out: bool = False, draw: int = 0) -> list[Request]:
+        """Returns requests for a check. Rows that could meet in the training share one, which saves copies."""
+        size = 1 if is_held_out or self.has_sampler else self.count_collated(is_held_out)
+        return Request(tuple((index, draw) for index in indexes), is_held_out=is_held_out).split(size)
+
     def list_indexes(self, request: Request) -> list[Any]:
         """The server counts rows for pictures and metrics. A Dataset that takes no numbers gets its sampler's keys."""
         keys = [] if request.is_held_out else self._keys
@@ -226,9 +244,10 @@ class Rows:
         self._enter_epoch(request.epoch)
         dataset = self.get_dataset(request.is_held_out)
         indexes = self.list_indexes(request)
+        fillers = self._count_fillers(request)
         if _reads_batches(dataset):
             self._generators.seed(request.seed, "rows", request.rows)
-            return dataset.__getitems__(indexes)
+            return dataset.__getitems__(indexes + indexes[-1:] * fillers)
 
         may_draw = not _only_looks_up(dataset)
         rows = []
@@ -237,12 +256,19 @@ class Rows:
             if may_draw:
                 self._generators.seed(request.seed, "row", index, draw)
             rows.append(dataset[index])
-        return rows
+        return rows + [copy_row(rows[-1]) for _ in range(fillers)]
 
     def collate(self, request: Request, rows: Any) -> dict[str, Any]:
+        """Returns the batch of a request, without the copies that `fetch` has added."""
         self._generators.seed(request.seed, "collate", request.rows)
         collate = self.get_collate_fn(request.is_held_out) or _collate
-        return _name(collate(rows))
+        batch = _name(collate(rows))
+        if fillers := self._count_fillers(request):
+            batch = take_rows(batch, slice(len(request.rows)), len(request.rows) + fillers)
+        return batch
+
+    def _count_fillers(self, request: Request) -> int:
+        return 0 if request.is_trained else max(0, self.count_collated(request.is_held_out) - len(request.rows))
 
     def _start_loaders(self, count: int) -> Loaders:
         if not self._epochs.followers:

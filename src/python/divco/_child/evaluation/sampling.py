@@ -14,6 +14,7 @@ import torch
 from torch import Tensor
 from torch.utils import _pytree as pytree
 
+from divco._child.data.batch_parts import take_rows
 from divco._child.data.loaders import Loaders
 from divco._child.data.rows import Request, Rows
 from divco._child.evaluation import image_features
@@ -134,6 +135,7 @@ class Session(messages.SamplingRole):
         self._device = device
         self._number = number
         self._last_cut: tuple[Request, dict[str, Any]] | None = None
+        self._takes_single_rows = False
         self._call = functools.partial(_call_method, step, switches)
         self._optimizer: StoredFile | None = None
         with contextlib.ExitStack() as undo:
@@ -191,7 +193,8 @@ class Session(messages.SamplingRole):
                 self._load_checkpoint()
             if self._is_larger_than_training(batch, data):
                 count = 1
-            copies = min(count, _PROBED_ROWS)
+            self._takes_single_rows = count == 1
+            copies = self._count_collated(batch) or min(count, _PROBED_ROWS)
             watched = _WatchedBatch(create_batch(self._read(rows_file, batch, copies), self._number), self._step)
             self._generators.seed("probe")
             before = object_graph.Snapshot({"generators": list(self._generators.by_path.values())})
@@ -200,6 +203,7 @@ class Session(messages.SamplingRole):
             is_random = bool(before.list_changes())
             if results and all(_find_shape(value)[:1] == [1] for value in results.values()):
                 count = copies = 1
+                self._takes_single_rows = True
             sample = self._split_samples(results, copies)[0]
             fps = getattr(self._step.module, "fps", None)
             sample_rate, sample_rates = _read_sample_rate(self._step)
@@ -236,7 +240,7 @@ class Session(messages.SamplingRole):
             rows: list[Row] = []
             for part, size in self._read_parts(rows_file, batch, count):
                 start = len(rows)
-                unchanged = [_take_row(part, row, size) for row in range(min(size, measured - start))]
+                unchanged = [take_rows(part, slice(row, row + 1), size) for row in range(min(size, measured - start))]
                 self._generators.seed(seed, "sample", series, first + start)
                 prompts = _split_strings(part, size)
                 needed = None if unchanged else names  # measure may read any result
@@ -309,19 +313,34 @@ class Session(messages.SamplingRole):
                 part = torch.view_as_complex(part)
             if part.shape != whole.shape:
                 row[entry["name"]] = part.to(whole)
-        return _take_row(row, 0, 1)
+        return take_rows(row, slice(1), 1)
 
     def _read_parts(self, file: int, batch: messages.SampledRows, count: int) -> list[tuple[dict[str, Any], int]]:
-        """Returns a batch and its number of rows. If its rows can't be collated, returns each of the first `count`."""
+        """Returns batches and their numbers of rows. If rows can't be collated, returns each of the first `count`."""
         if "tensors" in batch:
             return [(self._read(file, batch), batch["count"])]
         if batch["parts"]:
             return [(self._read(file, batch), 1)]
-        for later in [batch["indexes"], *batch["later"]]:
-            self._loaders.prefetch(_to_request(later, batch["is_held_out"]))
+        for indexes in [batch["indexes"], *batch["later"]]:
+            for request in self._create_requests(batch, indexes):
+                self._loaders.prefetch(request)
         with contextlib.suppress(CollateError):
-            return [(self._read(file, batch), len(batch["indexes"]))]
+            requests = self._create_requests(batch, batch["indexes"])
+            return [(self._load(request), len(request.rows)) for request in requests]
         return [(self._load(_to_request([index], batch["is_held_out"])), 1) for index in batch["indexes"][:count]]
+
+    def _create_requests(self, batch: messages.LoadedRows, indexes: list[int]) -> list[Request]:
+        """Repeats the last row until the batches are whole: only the user's code knows what else is in them."""
+        size = self._count_collated(batch) or len(indexes)
+        fillers = indexes[-1:] * (-len(indexes) % size)
+        return _to_request(indexes + fillers, batch["is_held_out"]).split(size)
+
+    def _count_collated(self, batch: messages.SampledRows) -> int | None:
+        """Returns the rows of a whole batch, if `sample` gets those of the user's `collate_fn`. Otherwise None."""
+        if "tensors" in batch or self._takes_single_rows:
+            return None
+        count = require(self._rows, after="open").count_collated(batch["is_held_out"])
+        return count if count > 1 else None
 
     def _is_larger_than_training(self, batch: messages.SampledRows, data: Mapping[str, Tensor]) -> bool:
         """A training on small crops may be judged on whole images, of which a shard's rows wouldn't fit into memory."""
@@ -562,22 +581,6 @@ def _describe_string(name: str, value: str, is_sample: bool) -> messages.RowStri
     short = value if len(value) <= _LONGEST_STRING else f"{value[: _LONGEST_STRING - 3]}..."
     valid = short.encode(errors="replace").decode()  # the server refuses a lone surrogate
     return {"name": name, "value": valid, "is_sample": is_sample}
-
-
-def _take_row(value: Any, row: int, count: int) -> Any:
-    """Returns a copy of one row of a batch with `count` rows, as a batch of its own."""
-    if isinstance(value, Tensor):
-        return (value[row : row + 1] if value.shape[:1] == (count,) else value).clone()
-    if isinstance(value, Mapping):
-        return {name: _take_row(part, row, count) for name, part in value.items()}
-    if not isinstance(value, (list, tuple)):
-        return value
-
-    # PyTorch collates rows that are lists into a list of batches, but leaves texts in a list of rows.
-    has_batches = all(isinstance(part, Tensor) and part.shape[:1] == (count,) for part in value)
-    if len(value) == count and not has_batches:
-        return value[row : row + 1]
-    return [_take_row(part, row, count) for part in value]
 
 
 def _copy_arguments(row: Mapping[str, Any], sample: Row, number: int) -> tuple[Batch, dict[str, Any]]:

@@ -13,6 +13,7 @@ from divco._child.data.rows import Request, Rows
 from divco._child.evaluation.sampling import Row, split_rows, write_rows
 from divco._child.process.device import Device
 from divco._core import messages
+from divco._core.errors import CollateError
 
 
 @dataclasses.dataclass
@@ -49,16 +50,11 @@ class OwnDataset(messages.DatasetRole):
     def read_rows(
         self, *, results_file: int, indexes: list[int], is_held_out: bool, names: list[str] | None
     ) -> list[messages.WrittenRow]:
-        loaders = self.rows.loaders
-        requests = [Request(((index, 0),), is_held_out=is_held_out) for index in indexes]
+        request = Request(tuple((index, 0) for index in indexes), is_held_out=is_held_out)
         try:
-            for request in requests:
-                loaders.prefetch(request)
-            batches = (loaders.get(request, Device("cpu")) for request in requests)
-            return write_rows(results_file, (Row(split_rows(batch, 1)[0]) for batch in batches), names)
-        finally:
-            for request in requests:
-                loaders.forget(request)
+            return self._write_rows(results_file, request.split(self.rows.count_collated(is_held_out)), names)
+        except CollateError:  # rows of several sizes
+            return self._write_rows(results_file, request.split(), names)
 
     def read(self, batch: messages.DatasetBatch) -> dict[str, Any]:
         """Waits for a batch, and returns a copy on the device."""
@@ -68,4 +64,15 @@ class OwnDataset(messages.DatasetRole):
         indexes = batch["indexes"]
         has_only_numbers = set(map(type, indexes)) == {int}
         rows = zip(indexes if has_only_numbers else map(to_index, indexes), batch["draws"])
-        return Request(tuple(rows), self.seed, epoch=batch["epoch"])
+        return Request(tuple(rows), self.seed, epoch=batch["epoch"], is_trained=True)
+
+    def _write_rows(self, file: int, requests: list[Request], names: list[str] | None) -> list[messages.WrittenRow]:
+        loaders = self.rows.loaders
+        try:
+            for request in requests:
+                loaders.prefetch(request)
+            parts = (split_rows(loaders.get(request, Device("cpu")), len(request.rows)) for request in requests)
+            return write_rows(file, (Row(row) for part in parts for row in part), names)
+        finally:
+            for request in requests:
+                loaders.forget(request)

@@ -37,6 +37,7 @@ class Route(messages.RouteRole):
         self._thread = concurrent.futures.ThreadPoolExecutor(1, "route")
         self._is_closed = False
         self._has_lent_sums = False
+        self._fault: str | None = None
         self._writing = threading.Lock()
         self._start(self._open)
 
@@ -68,7 +69,7 @@ class Route(messages.RouteRole):
 
     def poll_route(self, *, seconds: float) -> messages.RouteTask:
         if not concurrent.futures.wait([self._task], seconds).done:
-            return {"is_done": False, "fault": None, "invitation": None}
+            return {"is_done": False, "fault": self._fault, "invitation": None}
         return self._task.result()
 
     def explain(self, error: Exception) -> str:
@@ -97,13 +98,13 @@ class Route(messages.RouteRole):
                     torch.cuda.set_stream(stream)
                 return {"is_done": True, "fault": None, "invitation": task()}
             except Exception as error:
-                fault = self.explain(error)  # the abort has warnings of its own
+                self._fault = self.explain(error)  # the abort has warnings of its own, and may hang
 
                 # No stream waits for a collective that has raised an error, but its kernel may still use the buffers.
                 self._library.abort()
                 if self._device.is_gpu:
                     torch.cuda.synchronize()
-                return {"is_done": True, "fault": fault, "invitation": None}
+                return {"is_done": True, "fault": self._fault, "invitation": None}
 
         self._task = self._thread.submit(run)
 

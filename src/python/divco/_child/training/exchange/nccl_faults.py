@@ -28,10 +28,17 @@ class SharedMemoryError(Exception):
 
 
 def check_shared_memory(local_ranks: int) -> None:
+    if reason := explain_shared_memory(local_ranks):
+        raise SharedMemoryError(reason)
+
+
+def explain_shared_memory(local_ranks: int) -> str | None:
+    """Returns the size of /dev/shm and its fix, if no group of this size can connect. Otherwise None."""
     usage = shutil.disk_usage(shared_memory.FOLDER)
     has_limit = usage.total > 0
     if has_limit and usage.free <= local_ranks * _LEAST_SHARED_BYTES:
-        raise SharedMemoryError(f"NCCL needs more shared memory: {_advise_shared_memory(local_ranks)}")
+        return f"NCCL needs more shared memory: {_advise_shared_memory(local_ranks)}"
+    return None
 
 
 def complete(reason: str, local_ranks: int) -> str:
