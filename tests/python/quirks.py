@@ -46,6 +46,7 @@ UNCAUGHT_ERROR = """
 int cudaMalloc() {
     const char text[] = "terminate called after throwing\\n  what():  CUDA error: uncorrectable ECC error\\n";
     (void)!write(2, text, strlen(text));
+    for (int frame = 0; frame < 40; frame++) (void)!write(2, "frame\\n", 6);
     abort();
 }
 """

@@ -1,11 +1,14 @@
+using System.Text.RegularExpressions;
+
 namespace DivCo.Training.Children;
 
 /// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
 /// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
-public sealed class ChildException(ChildFault fault, string message, Exception? inner = null)
+public sealed partial class ChildException(ChildFault fault, string message, Exception? inner = null)
     : Exception(message, inner)
 {
     private const int MaxLength = 8000;
+    private const int ShownLines = 30;
 
     public ChildFault Fault => fault;
 
@@ -34,11 +37,13 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     public static ChildException Missing(string message, Exception? inner = null) =>
         new(ChildFault.Refused, message, inner) { IsMissing = true };
 
-    /// <summary>Returns the crash of a process, with its last lines.</summary>
+    /// <summary>Returns the crash of a process, with its last lines. If an error of CUDA has ended it, that's a fault of the GPU.</summary>
     /// <param name="exitCode">Null if it's unknown.</param>
     internal static ChildException Ended(string title, int? exitCode, IReadOnlyList<string> printed, Exception? inner)
     {
+        const int Aborted = ForkedProcess.Signalled + 6;
         const int Killed = ForkedProcess.Signalled + 9;
+        var uncaught = exitCode == Aborted ? FindUncaught(printed) : null;
         var cause = exitCode switch
         {
             null => "doesn't answer",
@@ -46,8 +51,10 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
             > ForkedProcess.Signalled => $"has crashed with signal {exitCode - ForkedProcess.Signalled}",
             _ => $"has ended with exit code {exitCode}",
         };
-        string[] lines = [$"{title} {cause}", .. exitCode == Killed ? [] : printed];
-        return new(ChildFault.Crash, Shorten(string.Join('\n', lines)), inner);
+        var headline = uncaught is null ? $"{title} {cause}" : $"{title} {cause}: {uncaught}";
+        string[] lines = [headline, .. exitCode == Killed ? [] : printed.TakeLast(ShownLines)];
+        var fault = uncaught is not null && GpuError().IsMatch(uncaught) ? ChildFault.Device : ChildFault.Crash;
+        return new(fault, Shorten(string.Join('\n', lines)), inner);
     }
 
     /// <summary>Returns this exception with the name of the shard that it comes from.</summary>
@@ -62,4 +69,12 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>Keeps the start of a message, and the end of its traceback.</summary>
     internal static string Shorten(string message) =>
         message.Length <= MaxLength ? message : $"{message[..(MaxLength / 2)]}\n...\n{message[^(MaxLength / 2)..]}";
+
+    /// <summary>Returns the message of an exception of C++ that nothing has caught. After a GPU's fault, PyTorch's destructors throw those.</summary>
+    private static string? FindUncaught(IReadOnlyList<string> printed) =>
+        printed.Select(line => line.Split("what():", 2)).LastOrDefault(parts => parts.Length == 2)?[1].Trim();
+
+    /// <summary>Leaves out the two errors that the user's code causes most often.</summary>
+    [GeneratedRegex("CUDA error: (?!device-side assert|out of memory)")]
+    private static partial Regex GpuError();
 }

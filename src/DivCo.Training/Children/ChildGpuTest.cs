@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Training.Children;
 
 /// <summary>The test of one GPU with the Python that runs users' steps. It needs no libtorch.</summary>
@@ -25,11 +27,7 @@ public static class ChildGpuTest
         catch (ChildException e)
         {
             cancel.ThrowIfCancellationRequested();
-
-            // After a crash in C++, only the output has CUDA's error.
-            var lines = e.Message.Split('\n');
-            var cause = lines.Skip(1).FirstOrDefault(line => line.Contains("what():", StringComparison.Ordinal));
-            return cause is null ? lines[0] : $"{lines[0]}: {cause.Trim()}";
+            return States.Headline(e.Message);
         }
     }
 }

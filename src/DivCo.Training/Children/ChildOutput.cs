@@ -7,7 +7,6 @@ internal sealed class ChildOutput
 {
     private const int MaxLineLength = 4000;
     private const int KeptLines = 1000;
-    private const int ShownLines = 30;
 
     private static readonly TimeSpan _endDeadline = TimeSpan.FromSeconds(2);
 
@@ -26,10 +25,7 @@ internal sealed class ChildOutput
     }
 
     /// <summary>Waits a moment for the output to end, and returns its last lines.</summary>
-    public IReadOnlyList<string> Finish() => [.. WaitForLines().TakeLast(ShownLines)];
-
-    /// <summary>Like <see cref="Finish"/>, but returns more lines than a message could show.</summary>
-    public IReadOnlyList<string> WaitForLines()
+    public IReadOnlyList<string> Finish()
     {
         _thread.Join(_endDeadline);
         lock (_last)

@@ -79,7 +79,7 @@ internal sealed class PythonChild : IDisposable
     {
         _onKill.Dispose();
         _released.Cancel();
-        var printed = _output.WaitForLines();
+        var printed = _output.Finish();
         if (_process.Output.CanRead) // otherwise, the child has just ended
         {
             send(_process, printed);
