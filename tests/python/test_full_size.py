@@ -7,6 +7,7 @@ import re
 import divco
 import numpy as np
 import PIL.Image
+import PIL.ImageOps
 import pytest
 import torch
 from divco import _program, models, recipes
@@ -131,6 +132,16 @@ def write_photos(folder, scale=2, change=lambda image: image):
     return folder
 
 
+def join_pairs(folder, joined):
+    """Writes the pairs of `write_photos` into files of one size, with A on the left. Returns the new folder."""
+    for file in pathlib.Path(folder).glob("*A/*"):
+        split = file.parent.name.removesuffix("A")
+        halves = [PIL.Image.open(f"{folder}/{split}{side}/{file.name}").resize((48, 40)) for side in "AB"]
+        pathlib.Path(joined, split).mkdir(parents=True, exist_ok=True)
+        PIL.Image.fromarray(np.hstack(halves)).save(f"{joined}/{split}/{file.name}")
+    return joined
+
+
 def create_upscaler():
     generator = models.Upscaler(scale=2, width=4, blocks=1)
     nn.init.normal_(generator.detail.weight, std=0.1)
@@ -196,6 +207,23 @@ class TestImages:
 
         cropped = run("photos", step, validation_megapixels=0, **ONCE | PATCHES).best
         assert cropped.metrics["fit_gap"] < 1e-4
+
+    @pytest.mark.parametrize("layout", ["two scales", "side by side", "side by side, from B to A"])
+    def test_generate_gives_a_step_the_inputs_that_its_validation_got(self, layout):
+        inputs = "photos/testA"
+        write_photos("photos", scale=2 if layout == "two scales" else 1, change=PIL.ImageOps.invert)
+        if layout != "two scales":
+            inputs = f"{join_pairs('photos', 'joined')}/test"
+        dataset = {"crop": "center", "direction": "BtoA" if "B to A" in layout else "AtoB"}
+        settings = ONCE | {"task": "paired", "dataset": dataset, "model": {"image_size": 32}}
+        best = run(inputs.partition("/")[0], Copying({"seen": "input"}), **settings).best
+        best.generate("given", input=inputs)
+        best.generate("held_out", condition="all")
+        given, held_out = (sorted(pathlib.Path(folder, "seen").iterdir()) for folder in ("given", "held_out"))
+        assert len(given) == 5
+        for one, other in zip(given, held_out, strict=True):
+            assert read_image(one).shape[-1] == (16 if layout == "two scales" else 32)
+            torch.testing.assert_close(read_image(one), read_image(other))
 
     def test_two_domains_keep_their_own_sizes(self):
         best = run(write_photos("photos"), Copying({"b": "a", "a": "b"}), task="unpaired", **ONCE | PATCHES).best

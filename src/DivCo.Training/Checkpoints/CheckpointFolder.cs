@@ -460,6 +460,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             facts.Preparation?.InputFormat
         )
         {
+            PairSize = facts.Preparation?.PairSize,
             LabelVectors = facts.LabelVectors,
             PixelsSha256 = facts.PixelsSha256,
             Skips = facts.Skips,

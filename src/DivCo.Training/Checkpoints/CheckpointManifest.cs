@@ -82,7 +82,11 @@ public sealed record CheckpointManifest(
     /// </summary>
     [JsonIgnore]
     public ImagePreparation? Preparation =>
-        LoadSize is { } size && Crop is { } crop ? new ImagePreparation(size, crop, Format, InputFormat) : null;
+        LoadSize is { } size && Crop is { } crop ? new(size, crop, Format, InputFormat) { PairSize = PairSize } : null;
+
+    /// <inheritdoc cref="ImagePreparation.PairSize"/>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? PairSize { get; init; }
 
     /// <summary>The vectors of attributes that sample pictures show. Absent if <see cref="ClassNames"/> doesn't name attributes.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

@@ -15,6 +15,9 @@ public sealed record InputImage(string Path, string Name, (int Width, int Height
 {
     /// <summary>Reads the image from the pack at <see cref="Path"/>. Null for an image file.</summary>
     internal Func<Pixels>? ReadPacked { get; init; }
+
+    /// <summary>0 for the left half of the file, 1 for the right one; <see cref="Size"/> is then the half's. Null for the whole file.</summary>
+    public int? Half { get; init; }
 }
 
 /// <summary>The files that a user wants a trained model to translate. Only their headers are read in advance.</summary>
@@ -23,8 +26,14 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 {
     /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too.</summary>
     /// <param name="side">0 for A, 1 for B. Of a pack with pairs or domains, only these images are listed.</param>
+    /// <param name="pairSize">The training's <see cref="ImagePreparation.PairSize"/>. Of a file with this size, only the half of the side is used.</param>
     /// <exception cref="DatasetException">A path doesn't exist, a pack is damaged, or two results would have the same name.</exception>
-    public static InputImages Find(IReadOnlyList<string> paths, BatchRunner runner, int side = 0)
+    public static InputImages Find(
+        IReadOnlyList<string> paths,
+        BatchRunner runner,
+        int side = 0,
+        string? pairSize = null
+    )
     {
         List<InputImage> packed = [];
         List<(string Path, string Name)> files = [];
@@ -69,7 +78,14 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             {
                 var (path, name) = files[(int)number];
                 var stem = Path.ChangeExtension(name, null);
-                return new InputImage(path, uses[stem] > 1 ? name : stem, ReadSize(path));
+                var image = new InputImage(path, uses[stem] > 1 ? name : stem, ReadSize(path));
+                return image.Size is var (width, height) && $"{new ImageSize(height, width)}" == pairSize
+                    ? image with
+                    {
+                        Size = (width / 2, height),
+                        Half = side,
+                    }
+                    : image;
             }), .. packed];
         return
             images.GroupBy(image => image.Name).FirstOrDefault(same => same.Count() > 1)?.ToList()
@@ -137,6 +153,12 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             dataset.Crop ?? true
         );
         var image = input.ReadPacked?.Invoke() ?? ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format);
+        if (input.Half is { } half)
+        {
+            var width = image.Width / 2;
+            image = image.Window(new(half * width, 0, width, image.Height));
+        }
+
         image = form.Prepare(image, part: 0).Extend(isScaled ? size : default);
         return isScaled ? image.Window(Augmentation.None.Window(image.Size, size)) : image;
     }

@@ -57,7 +57,8 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
             let term = given.Path[Group.Length..]
             where !plain.Contains(term) && !full.Contains(term)
             select $"trial.{given.Field}: '{term}' is no term that an update returns for divco to backpropagate; {advice}. "
-                + "If the term only appears in later steps, list it in the step's attribute loss_weights."
+                + "A recipe's options add terms, as contrastive=losses.Contrastive() adds contra. "
+                + "If your own term only appears in later steps, list it in the step's attribute loss_weights."
         );
     }
 

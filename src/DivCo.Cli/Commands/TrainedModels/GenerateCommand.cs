@@ -168,7 +168,7 @@ internal static class GenerateCommand
         var scales = ScalesInputs(arguments, config);
         var side = arguments.GetValue(From) == "B" || config.Dataset.IsReversed ? 1 : 0;
         var inputs = arguments.GetValue(Input) is { Length: > 0 } paths
-            ? FindInputs(paths, side, inference.Runner)
+            ? FindInputs(paths, side, checkpoint, inference.Runner, terminal)
             : null;
         var dataset = inputs is null
             ? Data(checkpoint, arguments.GetValue(Part)!, arguments.GetValue(Condition) ?? [])
@@ -315,9 +315,22 @@ internal static class GenerateCommand
         );
     }
 
-    internal static InputImages FindInputs(string[] paths, int side, BatchRunner runner)
+    internal static InputImages FindInputs(
+        string[] paths,
+        int side,
+        OfflineCheckpoint checkpoint,
+        BatchRunner runner,
+        Terminal terminal
+    )
     {
-        var inputs = InputImages.Find(paths, runner, side);
+        var inputs = InputImages.Find(paths, runner, side, checkpoint.Manifest.PairSize);
+        if (inputs.Images.Count(image => image.Half is not null) is > 0 and var pairs)
+        {
+            terminal.WriteRemark(
+                $"using the {(side == 0 ? "left" : "right")} half of {CountText.Format(pairs, "file")} with the size of the training's pairs"
+            );
+        }
+
         return inputs.Images.Count > 0
             ? inputs
             : throw new CommandException(

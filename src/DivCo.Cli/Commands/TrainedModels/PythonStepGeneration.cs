@@ -58,6 +58,12 @@ internal sealed class PythonStepGeneration(
     private static DataRow ChooseExample(PythonStepInference inference, ParseResult arguments)
     {
         var checkpoint = inference.Checkpoint;
+        if (checkpoint.Config.Task == Tasks.Paired)
+        {
+            // The settings only have the target's size. The input can have another.
+            return DataRow.CreateBlank(inference.TrainingFields);
+        }
+
         if (checkpoint.Config.Task != Tasks.Tensors)
         {
             return DataRow.CreateBlank(
@@ -314,7 +320,8 @@ internal sealed class PythonStepGeneration(
     private List<DataRow> ReadImages(string[] paths)
     {
         var isSecond = arguments.GetValue(From) == "B" || Data is ["b" or "target"];
-        var inputs = FindInputs(paths, side: isSecond == Config.Dataset.IsReversed ? 0 : 1, inference.CreateRunner());
+        var side = isSecond == Config.Dataset.IsReversed ? 0 : 1;
+        var inputs = FindInputs(paths, side, inference.Checkpoint, inference.CreateRunner(), terminal);
         var width = (int)Images[0].Shape[2];
         var height = (int)Images[0].Shape[1];
         var others = inputs.Images.Count(image => image.Size is { } own && own != (width, height));

@@ -53,6 +53,12 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             return Create(root, asPairs) with { AreHalves = domains is null && !hasResolutions };
         }
 
+        var sides = domains is null ? [] : FolderLayout.Read(root, request with { Kind = domains.Kind }).Parts;
+        if (sides is [var a, _])
+        {
+            SuspectFolders.CheckLetters(root, a);
+        }
+
         if (domains is null && TableLayout.Guess(root) is { } labels)
         {
             return Create(root, request with { Kind = DatasetKind.LabelledImages, Labels = labels }) with
@@ -66,7 +72,13 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             return pairs with { AreHalves = domains is null };
         }
 
-        return domains ?? ReadClasses(root, request with { Kind = DatasetKind.LabelledImages }, areChosen: areClasses);
+        if (domains is null)
+        {
+            return ReadClasses(root, request with { Kind = DatasetKind.LabelledImages }, areChosen: areClasses);
+        }
+
+        SuspectFolders.CheckDomains(root, sides);
+        return domains;
     }
 
     /// <summary>
@@ -112,7 +124,7 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
         var layout = FolderLayout.Read(root, request);
         if (!areChosen)
         {
-            SuspectClasses.Check(root, layout.Parts);
+            SuspectFolders.CheckClasses(root, layout.Parts);
         }
 
         return Create(root, request);

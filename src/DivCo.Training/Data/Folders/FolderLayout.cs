@@ -82,7 +82,8 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         if (train != root && !ClassFoldersIn(train).Any() && ClassFoldersIn(root).FirstOrDefault() is { } other)
         {
             throw Refusal(
-                $"{root.Path} has a folder {train.Name} without classes, and images in {other.Name}; put the folders of all classes into a folder named train."
+                $"{root.Path} has a folder {train.Name} without classes, and images in {other.Name}. If these are classes, put them all into a folder named train. "
+                    + SuspectFolders.AdviseNames(root)
             );
         }
 
@@ -198,7 +199,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             ? found.FirstOrDefault()
             : throw Refusal(
                 $"{root.Path} has several folders of {side} images: {string.Join(", ", found.Select(PlaceOf))}; choose with two links in it, "
-                    + $"{UsualSplitName}A to the {PairNames.Low} images and {UsualSplitName}B to the {PairNames.High} images: ln -s FOLDER {root.Path}/{UsualSplitName}A."
+                    + $"{UsualSplitName}A to the {PairNames.Low} images and {UsualSplitName}B to the {PairNames.High} images: ln -sr FOLDER {root.Path}/{UsualSplitName}A."
             );
     }
 

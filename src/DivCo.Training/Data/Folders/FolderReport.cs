@@ -50,6 +50,9 @@ public sealed record FolderReport(
     /// <summary>Number of files that should hold two images side by side, but are not wider than high.</summary>
     public int Narrow { get; init; }
 
+    /// <inheritdoc cref="ImagePreparation.PairSize"/>
+    public string? PairSize { get; init; }
+
     /// <summary>The table and the columns that the labels come from. Null if the folders are the classes.</summary>
     public string? Labels { get; init; }
 

@@ -230,6 +230,9 @@ internal sealed class FolderSource : CachedSource
 
     private static string Hash(UInt128[] stamps) => $"{Digest.Of(MemoryMarshal.AsBytes(stamps.AsSpan()))}";
 
+    private static string? FindUsualSize(List<ScannedImage> images) =>
+        images.Count > 0 ? images.CountBy(image => $"{image.Size}").MaxBy(size => size.Value).Key : null;
+
     private static string Named(List<SkippedFile> faulty)
     {
         const int MostNamed = 100;
@@ -307,6 +310,7 @@ internal sealed class FolderSource : CachedSource
             ),
             Unseen = images.Select(image => form.MeasureUnseen(SizeOfPart(image.Size))).DefaultIfEmpty().Average(),
             Narrow = form.IsSideBySide ? images.Count(image => image.Size.Width <= image.Size.Height) : 0,
+            PairSize = form.IsSideBySide ? FindUsualSize(images) : null,
             Values = Request.Split == Split.Train ? Survey() : [],
         };
 

@@ -43,7 +43,9 @@ internal sealed class PackedImages(
             var formats = Form.Formats.Select(format => format.IsPhoto ? null : format).ToList();
             var (input, image) = request.IsReversed ? (formats[^1], formats[0]) : (formats[0], formats[^1]);
             var height = (Form.Size?.Multiply(Form.ScaleOf(1 - InputPart)) ?? request.ImageSize).Height;
-            return facts.Report is null ? null : new(height, Form.Crop, image, formats.Count == 2 ? input : null);
+            return facts.Report is { } report
+                ? new(height, Form.Crop, image, formats.Count == 2 ? input : null) { PairSize = report.PairSize }
+                : null;
         }
     }
 

@@ -44,7 +44,8 @@ public static class UploadedImages
                     facts.Sha256,
                     facts.ReversedSha256,
                     crop,
-                    facts.Report!.Skipped
+                    facts.Report!.Skipped,
+                    PairSize: facts.Report.PairSize
                 );
                 packs[entry.Pack] = images.PackPath
                     ?? throw new DatasetException($"dataset.path: images are sent as packs, but {images.Warning}");
@@ -175,6 +176,7 @@ public static class UploadedImages
     /// <param name="Sha256">See <see cref="SourceFacts.Sha256"/>.</param>
     /// <param name="Skipped">See <see cref="FolderReport.Skipped"/>.</param>
     /// <param name="RowNames">The file of each sample. Null if another entry has them, or if they are too many.</param>
+    /// <param name="PairSize">See <see cref="FolderReport.PairSize"/>.</param>
     private sealed record Entry(
         [property: JsonPropertyName("pack")] string Pack,
         [property: JsonPropertyName("sha256")] string Sha256,
@@ -182,7 +184,9 @@ public static class UploadedImages
         [property: JsonPropertyName("crop")] bool Crop,
         [property: JsonPropertyName("skipped")] IReadOnlyList<string> Skipped,
         [property: JsonPropertyName("row_names"), JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-            List<string>? RowNames = null
+            List<string>? RowNames = null,
+        [property: JsonPropertyName("pair_size"), JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+            string? PairSize = null
     )
     {
         public bool HasHashes() =>
@@ -198,7 +202,10 @@ public static class UploadedImages
                     Converted: 0,
                     Crop,
                     Skipped
-                ),
+                )
+                {
+                    PairSize = PairSize,
+                },
             };
     }
 

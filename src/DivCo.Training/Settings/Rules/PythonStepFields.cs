@@ -89,7 +89,8 @@ public static class PythonStepFields
             return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset";
         }
 
-        return "belongs to DivCo's step, but this trial has its own; remove it. A step's own settings are below arguments, weights, numbers and optimizers";
+        return "belongs to DivCo's step, but this trial has its own; remove it. A step's own settings are below arguments, loss_weights, numbers and optimizers. "
+            + "A recipe takes options such as adversarial in its constructor; see docs/recipes.md";
     }
 
     /// <summary>Checks the names in the groups of a step.</summary>

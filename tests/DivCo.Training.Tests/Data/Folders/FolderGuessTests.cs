@@ -1,4 +1,5 @@
 using System.Drawing;
+using System.Globalization;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 
@@ -53,6 +54,8 @@ public sealed class FolderGuessTests : IDisposable
     [InlineData("train_img train_label")]
     [InlineData("train2017 val2017")]
     [InlineData("images testImages")]
+    [InlineData("trainset testset")]
+    [InlineData("our485 eval15")]
     public void Folders_that_are_named_like_splits_are_only_classes_if_the_user_says_so(string folders)
     {
         var names = folders.Split(' ');
@@ -70,36 +73,40 @@ public sealed class FolderGuessTests : IDisposable
     }
 
     [Theory]
-    [InlineData("", "", 0)]
-    [InlineData("train/", "_mask", 0)]
-    [InlineData("", "", 100)]
-    public void Equal_names_are_only_refused_as_classes_if_they_show_the_same_scenes(
-        string split,
-        string ending,
-        int otherScenes
+    [InlineData("photos/{0}", "shapes/{0}", 1)]
+    [InlineData("train/photos/{0}", "train/shapes/{0}_mask", 1)]
+    [InlineData("photos/7_{0}", "shapes/7_{0}", 4)]
+    [InlineData("photos/low{0}", "shapes/normal{0:0000}", 1)]
+    [InlineData("photos/{0}_{0}_0.{0}", "shapes/{0}", 1)]
+    public void Similar_names_are_only_refused_as_classes_if_they_show_the_same_scenes(
+        string photos,
+        string shapes,
+        int photosPerShape
     )
     {
-        foreach (var number in Enumerable.Range(0, 12))
-        {
-            _tree.Add($"{split}photos/{number}.png", DrawSquare(number, inside: 40, outside: 200));
-            _tree.Add($"{split}shapes/{number}{ending}.png", DrawSquare(number + otherScenes, inside: 255, outside: 0));
-        }
-
-        if (otherScenes > 0)
-        {
-            Assert.Equal([12, 12], FolderGuess.Create(_tree.Root).Parts);
-            return;
-        }
-
-        var refusal = Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root));
+        AddScenes($"same/{photos}", $"same/{shapes}", photosPerShape, shift: 0);
+        var refusal = Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.File("same")));
         Assert.Mentions(refusal.Message, "photos", "shapes", "trainA", "trainB");
 
-        static byte[] DrawSquare(int scene, int inside, int outside)
-        {
-            var place = new Random(scene * scene * 7919);
-            var square = new Rectangle(place.Next(24), place.Next(24), 16, 16);
-            return ImagePng.Draw(40, 40, 1, 8, (_, x, y) => square.Contains(x, y) ? inside : outside);
-        }
+        AddScenes($"other/{photos}", $"other/{shapes}", photosPerShape, shift: 100);
+        Assert.Equal([12 * photosPerShape, 12], FolderGuess.Create(_tree.File("other")).Parts);
+    }
+
+    [Fact]
+    public void Letters_are_only_sides_if_the_user_says_so()
+    {
+        _tree.Add("train/A/1.png", 1, 8, 8).Add("train/B/1.png", 2, 8, 8).Add("train/C/1.png", 3, 8, 8);
+        Assert.Mentions(Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root)).Message, "--task");
+        Assert.Equal(DatasetKind.ImagePairs, FolderGuess.Create(_tree.Root, "paired").Kind);
+    }
+
+    [Fact]
+    public void Pairs_with_two_names_are_only_domains_if_the_user_says_so()
+    {
+        AddScenes("trainA/{0}_rain", "trainB/{0}_clean", photosPerShape: 1, shift: 0);
+        var refusal = Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root));
+        Assert.Mentions(refusal.Message, "0_rain.png", "0_clean.png", "--task unpaired");
+        Assert.Equal(DatasetKind.ImageDomains, FolderGuess.Create(_tree.Root, "unpaired").Kind);
     }
 
     [Fact]
@@ -127,4 +134,29 @@ public sealed class FolderGuessTests : IDisposable
     [Fact]
     public void A_folder_without_images_is_refused() =>
         Assert.Mentions(Assert.Throws<DatasetException>(() => FolderGuess.Create(_tree.Root)).Message, "no images");
+
+    /// <summary>Adds twelve shapes, and their photos. The formats of the paths take a number.</summary>
+    /// <param name="shift">Unless it's 0, the shapes show other scenes.</param>
+    private void AddScenes(string photos, string shapes, int photosPerShape, int shift)
+    {
+        foreach (var number in Enumerable.Range(0, 12 * photosPerShape))
+        {
+            _tree.Add(Name(photos, number), DrawSquare(number, inside: 40, outside: 200));
+        }
+
+        foreach (var number in Enumerable.Range(0, 12))
+        {
+            _tree.Add(Name(shapes, number), DrawSquare(number + shift, inside: 255, outside: 0));
+        }
+
+        static string Name(string format, int number) =>
+            string.Format(CultureInfo.InvariantCulture, format, number) + ".png";
+
+        static byte[] DrawSquare(int scene, int inside, int outside)
+        {
+            var place = new Random(scene * scene * 7919);
+            var square = new Rectangle(place.Next(24), place.Next(24), 16, 16);
+            return ImagePng.Draw(40, 40, 1, 8, (_, x, y) => square.Contains(x, y) ? inside : outside);
+        }
+    }
 }

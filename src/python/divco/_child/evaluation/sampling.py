@@ -411,7 +411,8 @@ class Session(messages.SamplingRole):
                 raise StepError(
                     f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
                     f"{_find_shape(value)}; return one sample for each row, [{count}, ...]. If a row of your "
-                    "Dataset is a whole batch, return single rows there, and give divco.Data a batch_sampler"
+                    "Dataset is a whole batch, return single rows there, and give divco.Data a batch_sampler. "
+                    "A collate_fn must keep the number of rows"
                 )
         parts = zip(split_rows(results, count), _split_strings(results, count))
         return [Row(own, strings=strings) for own, strings in parts]

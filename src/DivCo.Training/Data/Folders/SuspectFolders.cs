@@ -5,8 +5,8 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 
-/// <summary>Signs that folders aren't classes, although they fit no other layout. They only lead to a question, never to another guess.</summary>
-internal static partial class SuspectClasses
+/// <summary>Signs that folders aren't the classes or the domains that they seem to be. They only lead to a question, never to another guess.</summary>
+internal static partial class SuspectFolders
 {
     /// <summary>Fewer files can match by chance.</summary>
     private const int FewestCompared = 8;
@@ -17,19 +17,55 @@ internal static partial class SuspectClasses
     private static readonly PixelFormat _grey = new(1, PixelFormat.Bytes);
     private static readonly ImageForm _thumbnail = new([_grey], new ImageSize(Side, Side), Crop: false);
 
+    /// <summary>What the names of two partners may share: everything, their numbers, or the first of these.</summary>
+    private static readonly Func<string, string>[] _keys =
+    [
+        name => name,
+        name => string.Join(' ', Number().Matches(name)),
+        name => Number().Match(name).Value,
+    ];
+
     /// <exception cref="DatasetException">The folders look like splits, or like the sides of pairs. The message says how to arrange them.</exception>
-    public static void Check(FolderTree root, IReadOnlyList<FolderPart> classes)
+    public static void CheckClasses(FolderTree root, IReadOnlyList<FolderPart> classes)
     {
         if ((DescribeSplits(classes) ?? DescribeSides(classes)) is { } finding)
         {
             throw new DatasetException(
-                $"dataset.path: in {root.Path}, {finding}, so they may not be classes. "
-                    + "For pairs or two domains, name the inputs trainA and testA, and the targets trainB and testB; "
-                    + $"links will do: ln -s FOLDER {root.Path}/trainA. For other images, name the splits train and test. "
+                $"dataset.path: in {root.Path}, {finding}, so they may not be classes. {AdviseNames(root)} "
                     + "If they are classes, set task: class_conditional (divco init --task class_conditional)."
             );
         }
     }
+
+    /// <exception cref="DatasetException">The domains look like the sides of pairs whose files have other names.</exception>
+    public static void CheckDomains(FolderTree root, IReadOnlyList<FolderPart> domains)
+    {
+        if (DescribeSides(domains) is { } finding)
+        {
+            throw new DatasetException(
+                $"dataset.path: in {root.Path}, {finding}, so they may be pairs. To train on pairs, give both files of each the same name. "
+                    + "To train without pairs, set task: unpaired (divco init --task unpaired)."
+            );
+        }
+    }
+
+    /// <param name="a">The folder with the images A.</param>
+    /// <exception cref="DatasetException">It's the first of several letters, which may be classes.</exception>
+    public static void CheckLetters(FolderTree root, FolderPart a)
+    {
+        if (Path.GetFileName(a.Place) == "A" && Directory.Exists(Path.Join(root.Path, $"{a.Place[..^1]}C")))
+        {
+            throw new DatasetException(
+                $"dataset.path: {root.Path} has folders A, B and C, which may be classes. "
+                    + "Set task to class_conditional, or to paired or unpaired for only A and B (divco init --task TASK)."
+            );
+        }
+    }
+
+    /// <summary>Says how to name folders that aren't classes.</summary>
+    public static string AdviseNames(FolderTree root) =>
+        "For pairs or two domains, name the inputs trainA and testA, and the targets trainB and testB; "
+        + $"links will do: ln -sr FOLDER {root.Path}/trainA. For other images, rename the splits to train and test.";
 
     /// <summary>Inside a folder named train, a name such as bullet_train is a class.</summary>
     private static string? DescribeSplits(IReadOnlyList<FolderPart> classes)
@@ -37,30 +73,35 @@ internal static partial class SuspectClasses
         var names = classes
             .Where(part => classes.Count > 1 && part.Place == part.Name)
             .Select(part => part.Name)
-            .Where(name => WordBreak().Split(name).Any(LayoutReader.IsSplit))
+            .Where(name => WordBreak().Split(name).Any(SplitWord().IsMatch))
             .ToList();
         return names.Count > 0 ? $"some folders are named like splits ({CountText.List(names)})" : null;
     }
 
-    /// <summary>The files of classes are often numbered too, so equal names aren't enough.</summary>
-    private static string? DescribeSides(IReadOnlyList<FolderPart> classes)
+    /// <summary>The files of classes are often numbered too, so similar names aren't enough.</summary>
+    private static string? DescribeSides(IReadOnlyList<FolderPart> parts)
     {
-        var bySize = classes.OrderByDescending(part => part.Files.Count).ToList();
+        var bySize = parts.OrderByDescending(part => part.Files.Count).ToList();
         foreach (var (larger, smaller) in bySize.Zip(bySize.Skip(1)))
         {
-            var pairs = NameFiles(larger)
-                .Join(NameFiles(smaller), one => one.Name, one => one.Name, (a, b) => new ImageFile(a.Path, b.Path))
-                .ToList();
-            if (2 * pairs.Count >= larger.Files.Count)
+            var pairs = _keys.Select(key => Match(larger, smaller, key)).MaxBy(found => found.Count)!;
+            if (2 * pairs.Count >= smaller.Files.Count)
             {
                 return AreAligned(pairs)
-                    ? $"the folders {larger.Place} and {smaller.Place} show the same scenes under the same names"
+                    ? $"the folders {larger.Place} and {smaller.Place} show the same scenes, such as {Path.GetFileName(pairs[0].Path)} and {Path.GetFileName(pairs[0].Target)}"
                     : null;
             }
         }
 
         return null;
     }
+
+    private static List<ImageFile> Match(FolderPart a, FolderPart b, Func<string, string> key) =>
+        [
+            .. from input in NameFiles(a).DistinctBy(file => key(file.Name))
+            join target in NameFiles(b).DistinctBy(file => key(file.Name)) on key(input.Name) equals key(target.Name)
+            select new ImageFile(input.Path, target.Path),
+        ];
 
     /// <summary>Names the files without the ending that all of them have, such as _mask.</summary>
     private static IEnumerable<(string Name, string Path)> NameFiles(FolderPart part)
@@ -69,7 +110,7 @@ internal static partial class SuspectClasses
         var ending = stems.Min(stem =>
             stem.Reverse().Zip(stems[0].Reverse()).TakeWhile(letters => letters.First == letters.Second).Count()
         );
-        return stems.Zip(part.Files, (stem, file) => (Name: stem[..^ending], file.Path)).DistinctBy(one => one.Name);
+        return stems.Zip(part.Files, (stem, file) => (stem[..^ending], file.Path));
     }
 
     /// <summary>Returns true if an image's edges match those of its partner better than those of other images.</summary>
@@ -125,4 +166,14 @@ internal static partial class SuspectClasses
     /// <summary>Splits train_A, trainImages and val2017 into their words.</summary>
     [GeneratedRegex("[^A-Za-z]|(?<=[a-z])(?=[A-Z])")]
     private static partial Regex WordBreak();
+
+    [GeneratedRegex(
+        @"\A(train|test|val|valid|validation|eval|evaluation|dev|holdout|fold|split)(ing|val)?(set|data)?\z",
+        RegexOptions.IgnoreCase
+    )]
+    private static partial Regex SplitWord();
+
+    /// <summary>A number without its leading zeros.</summary>
+    [GeneratedRegex("[1-9][0-9]*|0(?![0-9])")]
+    private static partial Regex Number();
 }
