@@ -85,7 +85,7 @@ class Features:
 
     def train_again(self, sweep):
         """Trains the same sweep from step 0, on one worker."""
-        options = _program.to_options(no_resume=True, workers=1, server=self.server)
+        options = _program.to_options(no_resume=True, set="resources.workers=1", server=self.server)
         id = _program.call("submit", f"results/{sweep.id}/spec.yaml", *options)["id"]
         again = divco.Sweep(id, server=self.server, progress=False).wait()
         assert self.find_first_step(again) == 0
