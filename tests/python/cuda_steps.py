@@ -101,9 +101,7 @@ class OwnGenerator(Fit):
         return x + torch.randn(4, device=x.device, generator=self.noise)
 
 
-class DefaultDevice(Fit):
-    replicated = ("shadow",)
-
+class DefaultDeviceWithoutAfter(Fit):
     def __init__(self):
         self.choose_default()
         super().__init__()
@@ -118,6 +116,10 @@ class DefaultDevice(Fit):
 
     def prepare(self, x):
         return x * self.alphas + torch.randn(4) + self.shadow
+
+
+class DefaultDevice(DefaultDeviceWithoutAfter):
+    replicated = ("shadow",)
 
     @divco.after("fit")
     def follow(self, step):

@@ -230,7 +230,7 @@ class TestOnGpu:
         assert_resumes(step, 1, "cuda")
 
     def test_an_iteration_trains_with_a_default_device(self, unchecked_rows):
-        assert_resumes(as_iteration(cuda_steps.DefaultDevice), 1, "cuda")
+        assert_resumes(as_iteration(cuda_steps.DefaultDeviceWithoutAfter), 1, "cuda")
 
     @pytest.mark.parametrize("step", [cuda_steps.PlainTensors, cuda_steps.NamedByString, cuda_steps.OwnGenerator])
     @pytest.mark.parametrize("device", ["cuda", "cpu"])
