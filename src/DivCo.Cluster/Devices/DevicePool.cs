@@ -8,7 +8,7 @@ internal sealed class DevicePool
     /// <summary>Time after which a silo, a lease or a request expires if it isn't repeated. Measured on this process' monotonic clock.</summary>
     public static readonly TimeSpan RenewalTimeout = TimeSpan.FromSeconds(10);
 
-    private static readonly PoolAnswer _undecided = new(null, new("getting its devices"));
+    private static readonly PoolAnswer _undecided = new(null, new(DeviceWait.Undecided));
     private static readonly PoolAnswer _over = new(null, new("the lease is over"));
 
     private readonly TimeProvider _time;

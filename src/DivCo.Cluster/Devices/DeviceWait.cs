@@ -9,6 +9,9 @@ public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
     internal const string OwnServer =
         "a server that no other trial uses, to find out whether this trial caused the last crashes";
 
+    /// <summary>Every trial begins with this reason, until the pool's next turn. It doesn't mean that devices are scarce.</summary>
+    internal const string Undecided = "getting its devices";
+
     /// <summary>A hardware class with enough devices, if the cluster has too few of the trial's own class. Otherwise null.</summary>
     public string? OtherClass { get; init; }
 

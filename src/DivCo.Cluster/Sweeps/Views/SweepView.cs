@@ -1,3 +1,4 @@
+using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
@@ -239,8 +240,9 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     private string FindWait(CoordinatorState state)
     {
         var reports = state.Live().Select(trial => live.Reports.GetValueOrDefault(trial.Index, trial.Report));
+        var reasons = reports.Select(report => report.Waiting);
         return state.Phase == SweepPhase.Running && reports.All(report => report.Phase == TrialPhase.Queued)
-            ? reports.Select(report => report.Waiting).FirstOrDefault(reason => reason != "", "")
+            ? reasons.FirstOrDefault(reason => reason is not ("" or DeviceWait.Undecided), "")
             : "";
     }
 
