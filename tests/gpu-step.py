@@ -1,6 +1,6 @@
 """DivCo's class-conditional step in plain PyTorch, for comparison in tests/gpu.
 
-Measures samples per second in eager mode and with CUDA graphs, first uncompiled and then compiled.
+Measures samples per second in eager mode, and then compiled.
 Prints one line per mode: name and result.
 All inputs are on the device from the start, and nothing is reported or saved.
 The networks get as many rows as with DivCo's defaults: two images for each condition, and a positive and negatives for
@@ -93,7 +93,7 @@ codes = torch.randn(rows, latent, device=device)
 labels = functional.one_hot(torch.arange(rows, device=device) % classes, classes).float()
 reals = torch.rand(batch, 1, size, size, device=device) * 2 - 1
 of_generator, of_discriminator = (
-    torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True, capturable=True)
+    torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True)
     for net in (generator, discriminator)
 )
 
@@ -113,7 +113,7 @@ def loss_of_generator(images):
     return functional.softplus(-logits[:judged_rows]).mean() + (similar.logsumexp(0) - similar[0]).mean()
 
 
-def measure(name, generate, judge, deceive, graph=False):
+def measure(name, generate, judge, deceive):
     def step():
         with arithmetic():
             images = generate(codes, labels)
@@ -127,28 +127,14 @@ def measure(name, generate, judge, deceive, graph=False):
         deceived.backward(inputs=list(generator.parameters()))
         of_generator.step()
 
-    run = step
-    if graph:
-        # As PyTorch's documentation on CUDA graphs says: warm up on a separate stream, then capture the whole step.
-        stream = torch.cuda.Stream()
-        stream.wait_stream(torch.cuda.current_stream())
-        with torch.cuda.stream(stream):
-            for _ in range(5):
-                step()
-        torch.cuda.current_stream().wait_stream(stream)
-        captured = torch.cuda.CUDAGraph()
-        with torch.cuda.graph(captured):
-            step()
-        run = captured.replay
-
     for _ in range(5):
-        run()
+        step()
     torch.cuda.synchronize()
     began = time.perf_counter()
     steps = 0
     while steps == 0 or time.perf_counter() - began < seconds:
         for _ in range(5):
-            run()
+            step()
         torch.cuda.synchronize()
         steps += 5
     print(name, round(batch * steps / (time.perf_counter() - began)), flush=True)
@@ -156,5 +142,4 @@ def measure(name, generate, judge, deceive, graph=False):
 
 functions = (generator, loss_of_discriminator, loss_of_generator)
 measure("eager", *functions)
-measure("graph", *functions, graph=True)
-measure("compiled", *(torch.compile(function) for function in functions), graph=True)
+measure("compiled", *(torch.compile(function) for function in functions))

@@ -81,7 +81,7 @@ internal sealed class BareTraining : IDisposable
             layout.MeanNormStatistics(gradient, shards.Length),
             losses
         );
-        _state.Commit(_state.Apply(_state.Next, sum));
+        _state.Commit(sum);
 
         Tensor Backward(int shard, ShardOutput output, int[] all, Dictionary<int, ShardOutput> given)
         {

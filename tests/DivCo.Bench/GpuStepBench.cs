@@ -14,14 +14,14 @@ using DivCo.Training.Loop;
 namespace DivCo.Bench;
 
 /// <summary>
-/// <c>divco-bench gpu-step</c>: measures what the default step of a task costs the host, with and without CUDA graphs. The reference is the same step
-/// in eager PyTorch. All three run on a null GPU, in turns. Its kernels take no time, so the speed is the most that this host could feed to any GPU.
+/// <c>divco-bench gpu-step</c>: measures what the default step of a task costs the host. The reference is the same step in eager PyTorch.
+/// Both run on a null GPU, in turns. Its kernels take no time, so the speed is the most that this host could feed to any GPU.
 /// </summary>
 internal static class GpuStepBench
 {
     public const string ChildName = "gpu-trial";
 
-    /// <summary>Number of steps after which reports, contrastive terms and the waits of graphs repeat.</summary>
+    /// <summary>Number of steps after which reports and contrastive terms repeat.</summary>
     private const int Period = 40;
 
     /// <summary>The networks' width. It doesn't change the number of launches, and wider networks only take longer to create.</summary>
@@ -31,8 +31,6 @@ internal static class GpuStepBench
     {
         Description = "class_conditional, paired or unpaired",
     }.AcceptOnlyFromAmong("class_conditional", "paired", "unpaired");
-
-    public static readonly Option<bool> WithoutGraphs = new("--without-graphs");
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
@@ -57,24 +55,13 @@ internal static class GpuStepBench
         );
 
         await pytorch.ReceiveAsync(cancel); // it has exported the networks, if the task needs any
-        using var graphs = BenchProcess.Start(
-            "the trial with graphs",
-            Environment.ProcessPath!,
-            [ChildName, task],
-            variables
-        );
-        using var eager = BenchProcess.Start(
-            "the trial without graphs",
-            Environment.ProcessPath!,
-            [ChildName, task, WithoutGraphs.Name],
-            variables
-        );
-        // The first two rounds warm up: .NET compiles, and the graphs are captured.
+        using var trial = BenchProcess.Start("the trial", Environment.ProcessPath!, [ChildName, task], variables);
+
+        // The first two rounds warm up: .NET compiles, and libtorch allocates its memory.
         var steps = (arguments.GetValue(BenchOptions.Steps) + Period - 1) / Period * Period;
         var measured = new Dictionary<BenchProcess, List<NullGpuCounters>>
         {
-            [graphs] = [],
-            [eager] = [],
+            [trial] = [],
             [pytorch] = [],
         };
         for (var round = -2; round < arguments.GetValue(BenchOptions.Repeats); round++)
@@ -95,8 +82,7 @@ internal static class GpuStepBench
             {
                 ["task"] = task,
                 ["batch_size"] = batch,
-                ["with_graphs"] = Figures(graphs),
-                ["without_graphs"] = Figures(eager),
+                ["divco"] = Figures(trial),
                 ["references"] = new JsonObject { ["eager_pytorch"] = Figures(pytorch) },
             }
         );
@@ -144,8 +130,6 @@ internal static class GpuStepBench
             {
                 Replica = replica,
                 ActivationMemory = ActivationMemory.AllShards,
-                UsesGraphs = !arguments.GetValue(WithoutGraphs),
-                GraphTested = failure => _ = failure is null ? 0 : throw new CommandException(ExitCode.Failed, failure),
                 Communicator = communicator,
                 Checkpoints = new CheckpointFolder(folder),
                 SamplesFolder = folder,

@@ -82,7 +82,6 @@ internal static class Program
             new Command(GpuStepBench.ChildName, "Used by 'divco-bench gpu-step': trains on a null GPU.")
             {
                 GpuStepBench.TaskName,
-                GpuStepBench.WithoutGraphs,
             }
                 .Hidden()
                 .WithAction(invoke, GpuStepBench.TrainAsync),

@@ -8,9 +8,7 @@ internal static class SingleUpdates
 {
     /// <param name="number">The number of the update in the trial.</param>
     public static UpdateSum Run(this UpdateRunner runner, GanUpdate update, long number) =>
-        runner.Run(update, exchange => exchange.Run(number));
-
-    public static void Commit(this TrainingState state, UpdateSum sum) => state.Commit(state.Apply(state.Next, sum));
+        runner.Run(update, exchange => exchange(number));
 
     /// <summary>Reads the whole loss and its terms from the device.</summary>
     public static IReadOnlyDictionary<string, double> Read(this UpdateLosses losses) =>

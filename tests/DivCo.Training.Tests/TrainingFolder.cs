@@ -97,7 +97,6 @@ internal sealed class TrainingFolder : IDisposable
         {
             Replica = replica,
             ActivationMemory = ActivationMemory.AllShards,
-            UsesGraphs = true,
             Communicator = communicator,
             Checkpoints = Checkpoints,
             SamplesFolder = Samples,

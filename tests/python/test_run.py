@@ -151,7 +151,7 @@ class TestFirstRun:
     def test_errors_have_their_fields_and_places(self):
         pathlib.Path("sweep.yaml").write_text(
             "apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: s}\nspec:\n  resources: "
-            "{cuda_graphs: False}\n  trial: {tua: 1}\n"
+            "{priority: 1}\n  trial: {tua: 1}\n"
         )
         with pytest.raises(divco.InputError) as raised:
             divco.run("sweep.yaml", stpes=3)

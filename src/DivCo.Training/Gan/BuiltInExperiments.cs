@@ -8,8 +8,8 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Gan;
 
 /// <summary>
-/// The experiments with a skipped update of a built-in task. They compute all shards on one device, with a copy of the task. So they touch neither
-/// the state nor the memory of its CUDA graphs.
+/// The experiments with a skipped update of a built-in task. They compute all shards on one device, with a copy of the task. So they don't
+/// touch the state.
 /// </summary>
 internal sealed class BuiltInExperiments : SkipExperiments
 {
@@ -142,7 +142,7 @@ internal sealed class BuiltInExperiments : SkipExperiments
     {
         Deadline.Check();
         _task.Begin(step - 1);
-        return _task.Device.ComputeExactly(() => _runner.Run(update, exchange => exchange.Run(0)));
+        return _task.Device.ComputeExactly(() => _runner.Run(update, exchange => exchange(0)));
     }
 
     /// <summary>Returns the tensor for which <see cref="TrainingState.Apply"/> would skip an update. Null if it would apply it.</summary>

@@ -58,13 +58,7 @@ public sealed class BuiltInReplica : Replica
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
         TorchRuntime.EnterThread();
-        var steps = new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory, run.CopiesDirectly);
-        if (run.UsesGraphs)
-        {
-            steps.UseGraphs(Config.Steps, run.GraphTested);
-        }
-
-        return steps;
+        return new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory, run.CopiesDirectly);
     }
 
     /// <summary>Returns the state. If it has no weights yet, draws the initial ones first.</summary>

@@ -10,7 +10,7 @@ namespace DivCo.Training.Gan;
 
 /// <summary>
 /// The complete trained state of a trial: weights, running statistics, optimizer moments, and the number of updates. During a run, only
-/// <see cref="Apply"/> and <see cref="Commit"/> change it. These methods do no I/O, because I/O could fail halfway.
+/// <see cref="Commit"/> changes it. That method does no I/O, because I/O could fail halfway.
 /// </summary>
 internal sealed class TrainingState : IDisposable
 {
@@ -20,7 +20,6 @@ internal sealed class TrainingState : IDisposable
     private readonly Dictionary<FlatTensors, Adam> _optimizers = [];
 
     private readonly RunningAverage _average;
-    private readonly Dictionary<(int Update, bool HasContrast), Tensor> _numbers = [];
     private readonly UpdateJournal _journal;
     private readonly StepBackup _backup;
 
@@ -71,10 +70,6 @@ internal sealed class TrainingState : IDisposable
     public IEnumerable<(FlatTensors Tensors, string Suffix)> Moments =>
         _optimizers.Values.SelectMany(optimizer => optimizer.Moments);
 
-    /// <summary>The other tensors that a step changes. Checkpoints and transfers leave them out, because they follow from the skips.</summary>
-    public IEnumerable<Tensor> Counters =>
-        _optimizers.Values.SelectMany(optimizer => optimizer.Counts).Append(_average.Hold);
-
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
 
@@ -91,22 +86,27 @@ internal sealed class TrainingState : IDisposable
     public int Next => (int)(Updates % Task.Updates.Count);
 
     /// <summary>
-    /// Applies the result of an update to the tensors, with the learning rate of the step that the task has begun. Skips the update as a whole if
-    /// its gradient's squared norm or the new running statistics aren't finite. It only launches kernels, which are the same in every step, so a
-    /// CUDA graph can contain it. <see cref="Commit"/> must follow.
+    /// Applies the result of the next update to the tensors, and counts it. Skips the update as a whole if its gradient's squared norm or the new
+    /// running statistics aren't finite. After a step's last update, it also changes the running average. It doesn't wait for a GPU.
     /// </summary>
-    /// <param name="index">Position of the update within its step.</param>
-    public UpdateNumbers Apply(int index, UpdateSum sum)
+    public void Commit(UpdateSum sum)
     {
+        if (Task.Inputs.Step != Step)
+        {
+            throw new InvalidOperationException(
+                $"can't commit an update of step {Step}; the task has begun step {Task.Inputs.Step}."
+            );
+        }
+
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var update = Task.Updates[index];
+        var update = Task.Updates[Next];
 
         // A GPU may run short of memory here, so nothing changes yet.
-        var change = Task.Device.ComputeExactly(() => Prepare(index, sum));
+        var change = Task.Device.ComputeExactly(() => Prepare(update, sum));
 
-        var firstRate = _groups.Take(index).Sum(groups => groups.Length);
-        foreach (var (position, group) in _groups[index].Index())
+        var firstRate = _groups.Take(Next).Sum(groups => groups.Length);
+        foreach (var (position, group) in _groups[Next].Index())
         {
             Adam.Step(
                 [.. group.Tensors.Select(tensors => _optimizers[tensors])],
@@ -127,24 +127,7 @@ internal sealed class TrainingState : IDisposable
             _average.HoldIfSkipped(change.Verdict);
         }
 
-        return change.Numbers;
-    }
-
-    /// <summary>
-    /// Counts the next update, after the kernels of <see cref="Apply"/> were launched. After a step's last update, it also changes the running
-    /// average. That stays out of CUDA graphs, because its factor depends on the step.
-    /// </summary>
-    /// <param name="numbers">The result of <see cref="Apply"/>.</param>
-    public void Commit(UpdateNumbers numbers)
-    {
-        if (Task.Inputs.Step != Step)
-        {
-            throw new InvalidOperationException(
-                $"can't commit an update of step {Step}; the task has begun step {Task.Inputs.Step}."
-            );
-        }
-
-        _journal.Add(Step, numbers);
+        _journal.Add(Step, change.Numbers);
         Updates++;
         if (Next == 0)
         {
@@ -242,11 +225,6 @@ internal sealed class TrainingState : IDisposable
         foreach (var optimizer in _optimizers.Values)
         {
             optimizer.Dispose();
-        }
-
-        foreach (var values in _numbers.Values)
-        {
-            values.Dispose();
         }
 
         _journal.Dispose();
@@ -348,9 +326,8 @@ internal sealed class TrainingState : IDisposable
     private bool TrainsAveraged(GanUpdate update) => update.Trained.Any(Task.Generating.Contains);
 
     /// <summary>Computes everything that an update needs new memory for. The state stays as it is.</summary>
-    private Change Prepare(int index, UpdateSum sum)
+    private Change Prepare(GanUpdate update, UpdateSum sum)
     {
-        var update = Task.Updates[index];
         var parts = sum.SplitGradient(update);
         var running = update.RunningStatistics.Select(statistics => statistics.Tensors).ToList();
         var changed = running.Zip(sum.NormStatistics, ComputeStatistics).ToList();
@@ -365,23 +342,8 @@ internal sealed class TrainingState : IDisposable
             Task.Inputs.GetOrCreate(nameof(Adam), CreateRates)[0],
             [.. changed.Zip(running, (values, before) => where(verdict.IsApplied, values, before.Buffer))],
             verdict,
-            KeepNumbers(index, sum.Losses, magnitudes)
+            new UpdateNumbers(update, sum.Losses, cat([sum.Losses.Values, magnitudes.to(float64)]), _timeline)
         );
-    }
-
-    /// <summary>Copies the numbers of an update to memory that lasts, and is the same in every step.</summary>
-    private UpdateNumbers KeepNumbers(int index, UpdateLosses losses, Tensor magnitudes)
-    {
-        var key = (index, losses.HasContrast);
-        if (!_numbers.TryGetValue(key, out var values))
-        {
-            values = Task.Device.Empty([losses.Count + magnitudes.NumberOfElements], float64).DetachFromDisposeScope();
-            _numbers.Add(key, values);
-        }
-
-        values.narrow(0, 0, losses.Count).copy_(losses.Values);
-        values.narrow(0, losses.Count, magnitudes.NumberOfElements).copy_(magnitudes);
-        return new UpdateNumbers(Task.Updates[index], losses, values, _timeline);
     }
 
     /// <summary>Limits the norm of each network's gradient, in place.</summary>

@@ -155,7 +155,6 @@ internal sealed class Explainer
             {
                 Communicator = communicator,
                 ActivationMemory = memory,
-                UsesGraphs = false,
                 Halt = null,
             }
         );

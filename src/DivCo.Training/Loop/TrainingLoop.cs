@@ -68,7 +68,7 @@ public static class TrainingLoop
         var replica = run.Replica;
         if (!replica.IsBetweenSteps)
         {
-            using var steps = replica.OpenSteps(run with { UsesGraphs = false });
+            using var steps = replica.OpenSteps(run);
             steps.Run(run.StopRequested, CancellationToken.None);
         }
 

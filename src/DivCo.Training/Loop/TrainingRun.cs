@@ -24,17 +24,8 @@ public sealed record TrainingRun
     /// </summary>
     public required ActivationMemory ActivationMemory { get; init; }
 
-    /// <summary>True if a GPU replays its steps as CUDA graphs. The choice doesn't affect the results, so it can differ between ranks.</summary>
-    public bool UsesGraphs { get; init; }
-
     /// <summary>False if a GPU of a built-in task fetches from the others of its process through the host. This too can differ between ranks.</summary>
     public bool CopiesDirectly { get; init; } = true;
-
-    /// <summary>
-    /// Called on the training thread after a CUDA graph was captured and tested. The argument is null if the graph is used. Otherwise it's the
-    /// reason why this rank continues without graphs.
-    /// </summary>
-    public Action<string?> GraphTested { get; init; } = _ => { };
 
     /// <summary>The connection of this rank to the other ranks. Only the training uses it. The caller disposes it.</summary>
     public required Communicator Communicator { get; init; }
@@ -118,8 +109,8 @@ public sealed record TrainingRun
     public Action<CheckpointException> CheckpointUnreadable { get; init; } = _ => { };
 
     /// <summary>
-    /// Returns true if the run should stop. Called on rank 0 before each update, or before each step that is replayed as a CUDA graph. The other
-    /// ranks get the answer, so all ranks stop after the same step, with a checkpoint.
+    /// Returns true if the run should stop. Called on rank 0 before each update. The other ranks get the answer, so all ranks stop after the same
+    /// step, with a checkpoint.
     /// </summary>
     public required Func<bool> StopRequested { get; init; }
 

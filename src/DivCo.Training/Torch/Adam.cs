@@ -20,7 +20,7 @@ internal sealed class Adam : IDisposable
     private readonly FlatTensors _first;
     private readonly FlatTensors _second;
 
-    /// <summary>The counter of each part. It never shrinks, because a CUDA graph may have their addresses.</summary>
+    /// <summary>The number of applied updates of each part. They are on the device, because the host learns only later which updates were skipped.</summary>
     private readonly List<Counter> _counters = [];
 
     private IReadOnlyList<BufferPart> _parts = [];
@@ -34,12 +34,6 @@ internal sealed class Adam : IDisposable
         SetCounts(BufferPart.Split(parameters.Layout, _ => 0), _ => 0);
     }
 
-    /// <summary>
-    /// The number of applied updates of each part, as float64 scalars. They are on the device, because the host learns only later which updates were
-    /// skipped.
-    /// </summary>
-    public IEnumerable<Tensor> Counts => _counters.Take(_parts.Count).Select(counter => counter.Exact);
-
     /// <summary>Creates learning rates for <see cref="Step"/>, in host memory.</summary>
     public static Tensor CreateRates(ComputeDevice device, ReadOnlySpan<double> values)
     {
@@ -52,7 +46,7 @@ internal sealed class Adam : IDisposable
 
     /// <summary>Updates the parameters of several optimizers with the same settings, with one fused kernel on a GPU.</summary>
     /// <param name="gradients">For each optimizer, a value for each element of its parameters. The method doesn't change them.</param>
-    /// <param name="rate">The learning rate. It's a scalar on the device, so that every step runs the same kernels.</param>
+    /// <param name="rate">The learning rate, as a scalar on the device.</param>
     /// <param name="verdict">If the update is skipped, neither the parameters nor the moments nor the counts change.</param>
     /// <param name="includes">Chooses the parts that get this rate. Null for all.</param>
     /// <exception cref="ExternalException">libtorch can't compute the update.</exception>
@@ -122,7 +116,7 @@ internal sealed class Adam : IDisposable
     public IEnumerable<(FlatTensors Tensors, string Suffix)> Moments =>
         [(_first, FirstSuffix), (_second, SecondSuffix)];
 
-    /// <summary>Divides the parameters into parts, and sets their <see cref="Counts"/>, after the moments were overwritten.</summary>
+    /// <summary>Divides the parameters into parts, and sets their numbers of applied updates, after the moments were overwritten.</summary>
     public void SetCounts(IReadOnlyList<BufferPart> parts, Func<BufferPart, long> count)
     {
         var device = _parameters.Device;

@@ -119,8 +119,8 @@ public sealed class ComputeDevice(Device device, string description)
     internal CudaContext? Gpu => device.type == DeviceType.CUDA ? CudaContext.Of(device.index) : null;
 
     /// <summary>
-    /// True if inputs are prepared in the way that is fast on GPUs: background threads create them during the previous step, each step copies them to
-    /// the same device memory, and large amounts of noise are drawn on the device. On a CPU, all of this would only cost time.
+    /// True if inputs are prepared in the way that is fast on GPUs: background threads create them during the previous step, each is copied to the
+    /// device only once, and large amounts of noise are drawn on the device. On a CPU, all of this would only cost time.
     /// </summary>
     internal bool KeepsInputs
     {

@@ -4,12 +4,12 @@ using System.Runtime.InteropServices;
 namespace DivCo.Training.Torch;
 
 /// <summary>
-/// One GPU in the driver's C interface, for what TorchSharp doesn't offer: streams, events and graphs. The driver reports errors as numbers, so no
+/// One GPU in the driver's C interface, for what TorchSharp doesn't offer: streams and events. The driver reports errors as numbers, so no
 /// call can end the process.
 /// </summary>
 /// <remarks>
-/// All threads launch all kernels and graphs in <see cref="DefaultStream"/>, so steps, checkpoints, pictures and evaluations need no
-/// synchronisation. Other streams only copy between GPUs or capture graphs. Streams and events live as long as the process, so another GPU's thread
+/// All threads launch all kernels in <see cref="DefaultStream"/>, so steps, checkpoints, pictures and evaluations need no
+/// synchronisation. Other streams only copy between GPUs. Streams and events live as long as the process, so another GPU's thread
 /// can never use one that was destroyed.
 /// </remarks>
 internal sealed unsafe class CudaContext
@@ -42,9 +42,6 @@ internal sealed unsafe class CudaContext
     public int Number { get; }
 
     public GpuAllocator Allocator { get; }
-
-    /// <summary>Trials that share the GPU capture graphs in turns, because libtorch registers each graph with the GPU's one random generator.</summary>
-    public Lock CaptureTurn { get; } = new();
 
     /// <summary>The routes over which this GPU has fetched tensors, by the GPU at their other end.</summary>
     public ConcurrentDictionary<CudaContext, PeerRoute> Routes { get; } = [];
@@ -100,7 +97,7 @@ internal sealed unsafe class CudaContext
 
     /// <summary>Calls a function of the driver whose first argument receives a handle or a size, and returns that.</summary>
     /// <inheritdoc cref="Call"/>
-    public nint Create(string function, params ReadOnlySpan<nint> arguments)
+    private nint Create(string function, params ReadOnlySpan<nint> arguments)
     {
         nint created;
         Call(function, [(nint)(&created), .. arguments]);

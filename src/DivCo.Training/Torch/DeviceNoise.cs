@@ -23,7 +23,6 @@ internal static class DeviceNoise
     private static readonly Tensor _lower = Constant(uint.MaxValue).DetachFromDisposeScope();
 
     /// <summary>Draws several vectors for each sample.</summary>
-    /// <param name="time">The step, an int64 scalar on the device, so that every step runs the same kernels.</param>
     /// <param name="first">Position of the first sample in the global batch.</param>
     /// <param name="indices">Number of vectors for each sample.</param>
     /// <returns>[indices, samples, length], float32.</returns>
@@ -31,7 +30,7 @@ internal static class DeviceNoise
         ComputeDevice device,
         ulong seed,
         StreamPurpose purpose,
-        Tensor time,
+        int step,
         int first,
         int samples,
         int indices,
@@ -46,7 +45,7 @@ internal static class DeviceNoise
         var c0 = device.Range((length + 1) / 2);
         var c1 = device.Range(indices).add(firstIndex, _one).view(-1, 1, 1);
         var c2 = device.Range(samples).add(firstSample, _one).view(-1, 1);
-        var c3 = time;
+        var c3 = Constant(step);
         (c0, c1, c2, c3) = Encrypt(c0, c1, c2, c3, seed);
 
         // The upper 52 of each 64 bits give a uniform number u. The normal number is the quantile at u: sqrt(2) * erfinv(2 u - 1).
@@ -73,8 +72,7 @@ internal static class DeviceNoise
         var k1 = (uint)(seed >> WordBits);
         for (var round = 0; round < Philox.Rounds; round++)
         {
-            // A tensor may take hundreds of MB, so free the inputs of each round. Don't free those of the first round: they are small, and one of
-            // them belongs to the caller.
+            // A tensor may take hundreds of MB, so free the inputs of each round. Don't free those of the first round: they are small.
             var last = (c0, c1, c2, c3);
             using (var scope = NewDisposeScope())
             {

@@ -20,6 +20,8 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
         sources.Where(_ => decay > 0).Select(source => KeyValuePair.Create(source, CopyOf(source)))
     );
 
+    /// <summary>A float32 scalar: 1 if the average won't move after the current step, and otherwise 0.</summary>
+    private readonly Tensor _hold = device.Zeros([]).DetachFromDisposeScope();
     private readonly Tensor _moves = device.Zeros([]).DetachFromDisposeScope();
 
     /// <summary>The parts of all averages, the newest first.</summary>
@@ -27,23 +29,20 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
 
     public IReadOnlyList<FlatTensors> Tensors => _averages.Values;
 
-    /// <summary>A float32 scalar: 1 if the average won't move after the current step, and otherwise 0.</summary>
-    public Tensor Hold { get; } = device.Zeros([]).DetachFromDisposeScope();
-
     /// <summary>Returns the running average of the given weights. Null if no average is kept for them.</summary>
     public FlatTensors? Find(FlatTensors source) => _averages.GetValueOrDefault(source);
 
-    /// <summary>Keeps the average from moving in this step, if an update of its weights is skipped. A CUDA graph can contain it.</summary>
+    /// <summary>Keeps the average from moving in this step, if an update of its weights is skipped.</summary>
     public void HoldIfSkipped(UpdateVerdict verdict)
     {
         if (_averages.Count > 0)
         {
-            Hold.masked_fill_(verdict.IsSkipped, Layers.One);
+            _hold.masked_fill_(verdict.IsSkipped, Layers.One);
         }
     }
 
-    /// <summary>Sets <see cref="Hold"/>, after the state was overwritten.</summary>
-    public void SetHold(bool isHeld) => Hold.fill_(isHeld ? Layers.One : _zero);
+    /// <summary>Sets whether the average stays as it is in this step, after the state was overwritten.</summary>
+    public void SetHold(bool isHeld) => _hold.fill_(isHeld ? Layers.One : _zero);
 
     /// <summary>Sets the steps from which the averages count. Call it before <see cref="Add"/>.</summary>
     /// <param name="findStart">Gets the name of a weight.</param>
@@ -69,10 +68,10 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
         using var scope = NewDisposeScope();
         if (!device.IsCpu)
         {
-            _moves.copy_(Hold).logical_not_();
+            _moves.copy_(_hold).logical_not_();
             _parts.ForEach(part => Move(part, step));
         }
-        else if (ComputeDevice.Read<float>(Hold)[0] == 0)
+        else if (ComputeDevice.Read<float>(_hold)[0] == 0)
         {
             _parts.ForEach(part => Move(part, step));
         }
@@ -82,7 +81,7 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
 
     public void Dispose()
     {
-        Hold.Dispose();
+        _hold.Dispose();
         _moves.Dispose();
         foreach (var tensors in Tensors)
         {
@@ -105,7 +104,7 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
         }
 
         // Older parts come later and keep more, so each can raise the factor in place.
-        average.mul_(Hold.clamp_min_(old)).addcmul_(_moves, source, share);
+        average.mul_(_hold.clamp_min_(old)).addcmul_(_moves, source, share);
     }
 
     private static FlatTensors CopyOf(FlatTensors source)

@@ -8,7 +8,6 @@ public sealed class GpuScriptTests
 {
     [Theory]
     [InlineData("ready")]
-    [InlineData("graphs")]
     [InlineData("hashes")]
     [InlineData("together")]
     [InlineData("picture")]
@@ -16,7 +15,6 @@ public sealed class GpuScriptTests
     {
         await using var scenario = CreateScenario();
         await Run(scenario, part);
-        Assert.True(part != "graphs" || scenario.GpuLog.Events.Count(entry => entry.Kind == "captured") >= 3);
     }
 
     [Theory]
@@ -47,8 +45,8 @@ public sealed class GpuScriptTests
         scenario.Environment["TORCHDYNAMO_DISABLE"] = "1"; // a null GPU can't run compiled kernels
         var numbers = (await Run(scenario, part)).GetProperty("numbers");
         string[] names = NullGpus.Python is null
-            ? ["divco", "divco-graph"]
-            : ["divco", "divco-graph", "pytorch-eager", "pytorch-graph", "pytorch-compiled"];
+            ? ["divco"]
+            : ["divco", "pytorch-eager", "pytorch-compiled"];
         Assert.All(names, name => Assert.True(numbers.GetProperty($"{name}-{trial}").GetDouble() > 0));
     }
 

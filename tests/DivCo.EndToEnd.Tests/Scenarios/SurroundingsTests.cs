@@ -130,18 +130,16 @@ public sealed class SurroundingsTests
     }
 
     [Fact]
-    public async Task Trials_that_share_a_GPU_keep_their_graphs_and_their_weights()
+    public async Task Trials_that_share_a_GPU_keep_their_weights()
     {
         await using var scenario = new Scenario();
         scenario.UseNullGpus(1);
         var spec = Specs
             .Tiny(steps: 12, workers: 1)
-            .Replace("{workers: 1}", "{workers: 1, cuda_graphs: true}")
             .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 2, max_concurrent: 2");
         scenario.Write("sweep.yaml", spec.Replace("{data: 4}", "{data: 1}"));
         Assert.Equal(await Train("cuda:0", "alone"), await Train("cuda:0,0", "shared"));
         Assert.Empty(scenario.GpuLog.Problems);
-        Assert.Contains(scenario.GpuLog.Events, entry => entry.Kind == "captured");
 
         async Task<List<string>> Train(string devices, string results)
         {
@@ -156,7 +154,6 @@ public sealed class SurroundingsTests
                 "json"
             );
             result.MustSucceed();
-            Assert.DoesNotContain("without CUDA graphs", result.Errors, StringComparison.Ordinal);
             var sweep = Protocol.ResultsJson.Read<Protocol.V1.Sweep>(result.Json.GetRawText());
             return [.. sweep.Status.Trials.Select(trial => trial.Checkpoint.StateSha256)];
         }

@@ -408,13 +408,12 @@ public sealed class SweepSpecRulesTests
     }
 
     [Theory]
-    [InlineData("float32", "false", 1)]
-    [InlineData("float32", "true", 0)]
-    [InlineData("bf16", "false", 0)]
-    public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, string graphs, int warnings)
+    [InlineData("float32", 1)]
+    [InlineData("bf16", 0)]
+    public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, int warnings)
     {
         var spec = Specs.Of(
-            $$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} }, "resources": {"cudaGraphs": {{graphs}} } }"""
+            $$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} } }"""
         );
         Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
     }

@@ -34,15 +34,12 @@ public sealed class GpuSkipTests : NullGpuTest
     }
 
     [Fact]
-    public async Task Skips_leave_the_same_checkpoints_and_curves_with_and_without_graphs_on_any_GPUs()
+    public async Task Skips_leave_the_same_checkpoints_and_curves_on_any_GPUs()
     {
         var trial = new GpuTrial(OutlierImages.Config with { ReportEvery = 3, CheckpointEvery = 6 }, _images);
-        var expected = await (trial with { UsesGraphs = _ => false }).Train(Gpu, 1);
-        Assert.Contains("step 6: skipped_updates 4", expected.Results);
-
-        var mixed = await (trial with { UsesGraphs = rank => rank != 1 }).Train(Gpu, 3);
-        Assert.Equal(new string?[2], mixed.Tested);
-        Assert.Equal(expected.Results, mixed.Results);
+        var expected = await trial.Train(Gpu, 1);
+        Assert.Contains("step 6: skipped_updates 4", expected);
+        Assert.Equal(expected, await trial.Train(Gpu, 3));
     }
 
     /// <summary>The steps after the first reading go past the end of the ring of unread numbers.</summary>

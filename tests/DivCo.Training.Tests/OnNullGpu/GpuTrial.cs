@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
@@ -15,28 +14,15 @@ namespace DivCo.Training.Tests.OnNullGpu;
 /// <summary>A small trial whose steps are of two kinds, in turns.</summary>
 internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
 {
-    /// <summary>Returns whether a rank uses CUDA graphs.</summary>
-    public Func<int, bool> UsesGraphs { get; init; } = _ => true;
-
     public ActivationMemory Memory { get; init; }
 
-    /// <summary>Returns a trial with a falling learning rate and a running average. Both kinds of step are captured, and replayed twice.</summary>
+    /// <summary>Returns a trial with a falling learning rate and a running average.</summary>
     public static GpuTrial Create(string name, int dataShards = 1, int negativeShards = 1)
     {
         var classes = TestTrials.Config(dataShards, negativeShards);
         var (config, data) = name switch
         {
             "classes" => (classes, (Dataset)TestTrials.Modes),
-            "every option" => (
-                classes.With(Terms.All) with
-                {
-                    Model = classes.Model with { Norm = Norm.Instance, SpectralNorm = true },
-                    Precision = Precision.Bf16,
-                    R1 = 1,
-                    Augment = true,
-                },
-                TestTrials.Modes
-            ),
             "norms" => (
                 classes with
                 {
@@ -107,37 +93,27 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
 
     /// <summary>Trains with the real loop, and checks that all ranks end with the same state.</summary>
     /// <param name="deviceOf">Returns the device of a rank.</param>
+    /// <returns>The hashes of the checkpoints, and the losses, norms and skips of all steps.</returns>
     /// <inheritdoc cref="RunRanks"/>
-    public async Task<Trained> Train(Func<int, ComputeDevice> deviceOf, params int[] processes)
+    public async Task<string[]> Train(Func<int, ComputeDevice> deviceOf, params int[] processes)
     {
         using var folder = new TrainingFolder();
-        var tested = new ConcurrentQueue<string?>();
         var hashes = await RunRanks(processes, communicator =>
         {
             using var replica = new BuiltInReplica(Config, Data, deviceOf(communicator.Rank));
-            var run = folder.Rank(replica, communicator) with
-            {
-                ActivationMemory = Memory,
-                UsesGraphs = UsesGraphs(communicator.Rank),
-                GraphTested = tested.Enqueue,
+            var run = folder.Rank(replica, communicator) with { ActivationMemory = Memory
             };
             TrainingLoop.Run(run, TestContext.Current.CancellationToken);
             return replica.Sha256();
         });
         Assert.Single(hashes.Distinct());
-        return new Trained(
+        return
             [
                 .. folder.Written.Select(checkpoint => checkpoint.Manifest.StateSha256),
                 .. from report in folder.Reports
                 from metric in report.Metrics
                 where metric.Key != MetricNames.SamplesPerS
                 select $"step {report.Step}: {metric.Key} {metric.Value:R}",
-            ],
-            [.. tested]
-        );
+            ];
     }
-
-    /// <param name="Results">The hashes of the checkpoints, and the losses, norms and skips of all steps.</param>
-    /// <param name="Tested">The results of all ranks' tests of graphs: null for each graph that is used.</param>
-    internal sealed record Trained(string[] Results, string?[] Tested);
 }

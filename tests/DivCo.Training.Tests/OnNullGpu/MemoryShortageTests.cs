@@ -99,7 +99,7 @@ public sealed class MemoryShortageTests : NullGpuTest
         );
 
     private static TrainingOutcome Train(TrainingRun run) =>
-        TrainingLoop.Run(run with { UsesGraphs = false }, TestContext.Current.CancellationToken);
+        TrainingLoop.Run(run, TestContext.Current.CancellationToken);
 
     /// <summary>Lets an allocation fail unseen if the replica has made this many updates. Returns false, so it can stand in for a request to stop.</summary>
     private static bool RunShortAt(BuiltInReplica replica, long updates)

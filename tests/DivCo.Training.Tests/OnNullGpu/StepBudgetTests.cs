@@ -6,33 +6,30 @@ namespace DivCo.Training.Tests.OnNullGpu;
 
 /// <summary>
 /// Budgets for what a step asks of the host and of the links between GPUs. The counts repeat exactly. The tests count the steps
-/// after the graphs of both kinds are captured.
+/// after the first ones, which allocate memory.
 /// </summary>
 public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
 {
     private const int Warmup = 4,
         Counted = 8;
 
-    /// <summary>Each launch but one uploads an input, keeps an update's numbers, or changes the running average.
-    /// The limits for kernels are a tenth above today's numbers.</summary>
+    /// <summary>The limits are a tenth above today's numbers.</summary>
     [Theory]
-    [InlineData("classes", 13, 330)]
-    [InlineData("two optimizers", 13, 355)]
-    [InlineData("paired", 15, 785)]
-    public async Task One_GPU_needs_few_launches_and_hardly_waits(string name, int launches, int kernels)
+    [InlineData("classes", 330)]
+    [InlineData("two optimizers", 355)]
+    [InlineData("paired", 785)]
+    public async Task One_GPU_needs_few_launches_and_never_waits(string name, int launches)
     {
         var (counted, _) = Assert.Single(await Count(GpuTrial.Create(name), 1));
-        Assert.Equal(Counted, counted.GraphLaunches);
         Assert.InRange(counted.Launches, 1, launches * Counted);
-        Assert.InRange(counted.GraphNodes, 1, kernels * Counted);
-        Assert.Equal(Counted / 4, counted.Waits);
+        Assert.Equal(0, counted.Waits);
         Assert.Equal((0, 0, 0), (counted.UpPageable, counted.DownPageable + counted.DownPinned, counted.Allocations));
     }
 
     [Fact]
     [Trait("speed", "long")]
     public Task One_GPU_needs_few_launches_for_unpaired_images() =>
-        One_GPU_needs_few_launches_and_hardly_waits("unpaired", launches: 29, kernels: 6400);
+        One_GPU_needs_few_launches_and_never_waits("unpaired", launches: 6400);
 
     /// <summary>Clipping writes to the sum that other GPUs have just copied from, so this also looks for races.</summary>
     [Fact]
@@ -42,7 +39,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
         var ranks = await Count(wide with { Config = wide.Config with { Optimizers = TestTrials.TwoOptimizers } }, 2);
         Assert.All(ranks, rank =>
         {
-            Assert.Equal(Counted / 4, rank.Counted.Waits);
+            Assert.Equal(0, rank.Counted.Waits);
             Assert.Equal(0, rank.Counted.DownPageable + rank.Counted.DownPinned);
         });
     }
@@ -57,7 +54,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
             Assert.InRange(rank.Counted.Chain, 1, 8 * Counted);
             Assert.InRange(rank.Counted.PeerBytes, 1, 1.01 * 2 * 7 / 8 * rank.GradientBytes * Counted);
             Assert.InRange(rank.Counted.Launches, 1, 91 * Counted);
-            Assert.Equal(Counted / 4, rank.Counted.Waits);
+            Assert.Equal(0, rank.Counted.Waits);
             Assert.Equal(0, rank.Counted.DownPageable + rank.Counted.DownPinned);
         });
     }
@@ -104,7 +101,6 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
         {
             using var replica = new BuiltInReplica(trial.Config, trial.Data, Gpu(communicator.Rank));
             using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
-            steps.UseGraphs(Warmup + Counted, Assert.Null);
             var before = Run(Warmup);
             var bytes = replica
                 .EnsureState()

@@ -34,7 +34,7 @@ public sealed class DeviceNoiseTests
             device,
             seed,
             StreamPurpose.ContentNoise,
-            device.From<long>([step]),
+            step,
             first,
             samples,
             indices,

@@ -41,7 +41,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         {
             var taken = slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : Environment.WorkingSet;
             using var replica = CreateReplica(trial, resources, slot, cancel);
-            var measured = Measure(replica, trial, resources, time, slot, folder, cancel);
+            var measured = Measure(replica, trial, time, slot, folder, cancel);
             return replica is PythonReplica { Memory.Shards: > 1 } sharded ? measured.Scale(sharded, taken) : measured;
         }
         finally
@@ -90,7 +90,6 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
     private static StepMeasurement Measure(
         Replica replica,
         TrialSpec trial,
-        Resources resources,
         TimeSpan time,
         DeviceSlot slot,
         string folder,
@@ -110,7 +109,6 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             {
                 Replica = replica,
                 ActivationMemory = ActivationMemory.AllShards,
-                UsesGraphs = resources.CudaGraphs,
                 Communicator = communicator,
                 Checkpoints = new CheckpointFolder(folder),
                 SamplesFolder = Path.Combine(folder, "samples"),

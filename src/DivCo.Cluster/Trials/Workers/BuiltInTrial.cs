@@ -26,8 +26,6 @@ internal sealed class BuiltInTrial(
     ILogger<BuiltInTrial> log
 ) : DeviceTrial<BuiltInReplica>(ticket, owner, options, hub, grains, time, log)
 {
-    private volatile string? _graphFailure;
-
     /// <summary>True if the GPU had run short of memory before this trial got it.</summary>
     private bool _wasShortBefore;
 
@@ -87,9 +85,7 @@ internal sealed class BuiltInTrial(
     protected override TrainingRun CreateRun(Communicator communicator) =>
         base.CreateRun(communicator) with
         {
-            UsesGraphs = _graphFailure is null && Resources.CudaGraphs,
             CopiesDirectly = SweepSpecRules.WantsDirectRoute(Resources, isOnGpus: true),
-            GraphTested = OnGraphTested,
         };
 
     protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
@@ -132,11 +128,6 @@ internal sealed class BuiltInTrial(
         if (Owner.Gpu is { HasBf16: false } gpu && Replica?.Config.Precision == Precision.Bf16)
         {
             yield return $"the {gpu.Model} has no hardware for bf16, so it may be slower than float32; remove precision: bf16";
-        }
-
-        if (_graphFailure is { } failure)
-        {
-            yield return $"trains without CUDA graphs: {failure}";
         }
 
         foreach (var warning in base.FindWarnings())
@@ -190,14 +181,5 @@ internal sealed class BuiltInTrial(
                 WasFrugal = Activations == ActivationMemory.OneShard && !Resources.CudaGraphs,
             }
         );
-    }
-
-    private void OnGraphTested(string? failure)
-    {
-        _graphFailure = failure;
-        if (failure is not null)
-        {
-            Notify();
-        }
     }
 }

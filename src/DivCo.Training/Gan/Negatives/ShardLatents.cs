@@ -91,7 +91,7 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
     /// With <c>contrast_every: n</c>, each slice numbers its samples from the start of the trial, and counts the multiples of n. So all slices do the
     /// extra work in the same steps, and no worker waits for another. Batches are shuffled, so each condition is sometimes one of the first.
     /// </remarks>
-    public int ContrastedAt(int step)
+    private int ContrastedAt(int step)
     {
         return contrasts ? (int)(MultiplesBefore(step + 1L) - MultiplesBefore(step)) : 0;
 

@@ -75,7 +75,7 @@ internal sealed class RankExchange : IDisposable
     public Exchange GatherRows(Dictionary<int, Tensor> own, Dictionary<int, Tensor> others)
     {
         var staysInGroups = _groups.All(group => ShardsOf(group).Start % _grid.Negatives == 0);
-        return new Exchange([.. own.Values], [.. others.Values], update =>
+        return update =>
         {
             using var _ = no_grad();
             using var scope = NewDisposeScope();
@@ -88,7 +88,7 @@ internal sealed class RankExchange : IDisposable
             {
                 GatherOnHost(operation, own, others);
             }
-        });
+        };
     }
 
     public void Dispose()
@@ -104,9 +104,7 @@ internal sealed class RankExchange : IDisposable
         where T : unmanaged, INumber<T>
     {
         NodeSums nodes = [.. own];
-        return new Exchange([.. nodes.Select(node => node.Sum).OfType<Tensor>()], [result], update =>
-            Sum<T>(new Operation(update, number), nodes, result)
-        );
+        return update => Sum<T>(new Operation(update, number), nodes, result);
     }
 
     /// <summary>

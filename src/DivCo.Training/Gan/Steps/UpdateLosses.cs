@@ -46,7 +46,7 @@ internal sealed class UpdateLosses
     public int Count => _terms.Length;
 
     /// <summary>True if the step had the contrastive term, which some steps omit.</summary>
-    public bool HasContrast => _contrastShare > 0;
+    private bool HasContrast => _contrastShare > 0;
 
     /// <summary>Returns the whole loss and its terms, by metric name.</summary>
     /// <param name="values">A copy of <see cref="Values"/>.</param>

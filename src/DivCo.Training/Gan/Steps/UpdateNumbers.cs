@@ -7,7 +7,7 @@ namespace DivCo.Training.Gan;
 /// <param name="Losses">Names the losses. Its own tensor may be gone.</param>
 /// <param name="Values">
 /// float64: the losses, then the squared norm of the gradient for each of <see cref="GanUpdate.Trained"/>, then the largest magnitude of each of
-/// the new <see cref="GanUpdate.RunningStatistics"/>. Only the same update of a later step overwrites them.
+/// the new <see cref="GanUpdate.RunningStatistics"/>. The tensor is disposed once the journal has copied it.
 /// </param>
 /// <param name="Timeline">Says where the schedules of the learning rates begin.</param>
 internal sealed record UpdateNumbers(GanUpdate Update, UpdateLosses Losses, Tensor Values, Timeline Timeline)

@@ -139,12 +139,6 @@ internal abstract class GanTask : IDisposable
     public virtual IEnumerable<(int Stream, int Index)> ListRows(int step, int position) => [];
 
     /// <summary>
-    /// Returns a number that is the same for steps that launch the same kernels with the same arguments, so that they can share a CUDA graph.
-    /// Everything else that depends on the step must come from <see cref="Inputs"/>, as a tensor.
-    /// </summary>
-    public int KindOf(int step) => Latents.ContrastedAt(step);
-
-    /// <summary>
     /// Returns a function that does part of a later update's work for a shard in advance, and caches the result. The function can run while the ranks
     /// still exchange the gradients of the current update, because the result doesn't depend on the current update. Null if there is nothing to do in
     /// advance.

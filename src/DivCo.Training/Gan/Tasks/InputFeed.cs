@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Runtime.InteropServices;
+using System.Diagnostics.CodeAnalysis;
 using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
@@ -19,7 +19,6 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<(int Step, object Name), Input> _inputs = [];
-    private readonly Dictionary<object, DeviceCopy> _onDevice = [];
     private readonly BlockingCollection<Input> _ahead = [];
     private Thread[] _threads = [];
     private int _step;
@@ -42,32 +41,6 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         }
     }
 
-    /// <summary>
-    /// Copies the inputs of the current step to the device. Every step reuses the same device memory, so every step runs the same kernels on the same
-    /// addresses. The first step doesn't know yet which inputs it needs, so it copies each one when a shard asks for it.
-    /// </summary>
-    public void CopyToDevice()
-    {
-        var began = Stopwatch.GetTimestamp();
-        foreach (var (name, copy) in _onDevice)
-        {
-            _ = Fetch(name, copy.Fill);
-        }
-
-        Waited += Stopwatch.GetElapsedTime(began);
-    }
-
-    /// <summary>Stops preparing the inputs that earlier steps have asked for, and frees their device memory. No CUDA graph may use it any more.</summary>
-    public void Forget()
-    {
-        foreach (var tensor in _onDevice.Values.SelectMany(copy => copy.Memories).SelectMany(tensors => tensors))
-        {
-            tensor.Dispose();
-        }
-
-        _onDevice.Clear();
-    }
-
     /// <summary>Returns inputs of the current step on the device. Callers must not change them.</summary>
     /// <param name="name">Identifies the inputs. The same inputs must have the same name in every step.</param>
     /// <param name="fill">Creates the inputs of a given step in host memory. Called by several threads at once.</param>
@@ -75,13 +48,13 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     {
         var began = Stopwatch.GetTimestamp();
         var inputs = device.KeepsInputs
-            ? Array.ConvertAll(Fetch(name, fill).Tensors, tensor => tensor.detach())
+            ? Array.ConvertAll(Fetch(name, fill), tensor => tensor.detach())
             : fill(_step);
         Waited += Stopwatch.GetElapsedTime(began);
         return inputs;
     }
 
-    /// <summary>Like <see cref="Forget"/>, but also discards the inputs that are already prepared.</summary>
+    /// <summary>Discards all inputs, also those that are already prepared for the next step.</summary>
     public void Clear()
     {
         foreach (var input in _inputs.Values)
@@ -90,7 +63,6 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         }
 
         _inputs.Clear();
-        Forget();
     }
 
     public void Dispose()
@@ -103,11 +75,8 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         }
     }
 
-    /// <summary>
-    /// Returns inputs of the current step, in the device memory that is reserved for their name. If this memory still holds the inputs of an earlier
-    /// step, copies the new inputs there first.
-    /// </summary>
-    private DeviceCopy Fetch(object name, Func<int, Tensor[]> fill)
+    /// <summary>Returns inputs of the current step on the device. The first call in a step uploads them, and starts to prepare those of the next step.</summary>
+    private Tensor[] Fetch(object name, Func<int, Tensor[]> fill)
     {
         if (_threads.Length == 0)
         {
@@ -120,21 +89,14 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
             Array.ForEach(_threads, thread => thread.Start());
         }
 
-        if (!_onDevice.TryGetValue(name, out var copy))
+        var current = InputOf(_step);
+        if (current.OnDevice is null)
         {
-            copy = new DeviceCopy(fill);
-            _onDevice.Add(name, copy);
-        }
-
-        if (copy.Step != _step)
-        {
-            var filled = InputOf(_step).Fill();
+            current.Upload();
             _ahead.Add(InputOf(_step + 1));
-            copy.Tensors = Send(filled, copy.Memories);
-            copy.Step = _step;
         }
 
-        return copy;
+        return current.OnDevice;
 
         Input InputOf(int step)
         {
@@ -146,42 +108,6 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
 
             return input;
         }
-    }
-
-    /// <summary>
-    /// Copies inputs to the device without waiting for the copy. Inputs of the same shapes always go to the same memory, where a CUDA graph expects
-    /// them.
-    /// </summary>
-    /// <param name="memories">The device tensors that earlier steps used. Gets new ones if none have the right shapes.</param>
-    private Tensor[] Send(Tensor[] filled, List<Tensor[]> memories)
-    {
-        using var _ = no_grad();
-        var kept = memories.Find(tensors =>
-            tensors.Length == filled.Length
-            && tensors.Zip(filled).All(pair => pair.First.shape.SequenceEqual(pair.Second.shape))
-        );
-        if (kept is null)
-        {
-            kept = Array.ConvertAll(filled, tensor =>
-                device.Empty(tensor.shape, tensor.dtype).DetachFromDisposeScope()
-            );
-            memories.Add(kept);
-        }
-
-        try
-        {
-            foreach (var (to, from) in kept.Zip(filled))
-            {
-                LibTorch.Copy(from, to);
-            }
-        }
-        catch (ExternalException)
-        {
-            device.ThrowIfLost();
-            throw;
-        }
-
-        return kept;
     }
 
     private void FillAhead()
@@ -199,29 +125,17 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
         }
     }
 
-    /// <summary>The device memory that is reserved for the inputs with one name. Every step reuses it.</summary>
-    /// <param name="fill">Creates the inputs of a given step in host memory.</param>
-    private sealed class DeviceCopy(Func<int, Tensor[]> fill)
-    {
-        public Func<int, Tensor[]> Fill => fill;
-
-        /// <summary>One set of tensors for each kind of step in which the inputs have other shapes.</summary>
-        public List<Tensor[]> Memories { get; } = [];
-
-        public Tensor[] Tensors { get; set; } = [];
-
-        /// <summary>The step that the tensors belong to.</summary>
-        public int Step { get; set; } = -1;
-    }
-
-    /// <summary>The inputs with one name for one step, in host memory. The first thread that needs these inputs creates them.</summary>
+    /// <summary>The inputs with one name for one step. The first thread that needs these inputs creates them in host memory.</summary>
     private sealed class Input(ComputeDevice device, Func<Tensor[]> fill) : IDisposable
     {
         private readonly Lock _gate = new();
         private Tensor[]? _tensors;
         private bool _isForgotten;
 
-        /// <summary>Returns the tensors. Empty if they were disposed.</summary>
+        /// <summary>The tensors on the device. Null before <see cref="Upload"/>.</summary>
+        public Tensor[]? OnDevice { get; private set; }
+
+        /// <summary>Returns the tensors in host memory. Empty if they were disposed.</summary>
         public Tensor[] Fill()
         {
             lock (_gate)
@@ -241,11 +155,21 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
             }
         }
 
+        /// <summary>Copies the tensors to the device, without waiting for the copy.</summary>
+        [MemberNotNull(nameof(OnDevice))]
+        public void Upload()
+        {
+            using var scope = NewDisposeScope();
+            var copies = Array.ConvertAll(Fill(), device.Upload);
+            OnDevice = Array.ConvertAll(copies, copy => copy.DetachFromDisposeScope());
+        }
+
         public void Dispose()
         {
             lock (_gate)
             {
                 _isForgotten = true;
+                Array.ForEach(OnDevice ?? [], tensor => tensor.Dispose());
                 Array.ForEach(_tensors ?? [], tensor => tensor.Dispose());
                 _tensors = null;
             }

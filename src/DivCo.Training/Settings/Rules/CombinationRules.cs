@@ -83,11 +83,11 @@ internal static class CombinationRules
         }
 
         var sides = space.Corners.DistinctBy(trial => trial.Precision == "float32").Count();
-        if (sides > 1 && TrainingWay.Of(spec) == TrainingWay.BuiltIn && spec.Resources?.CudaGraphs != true)
+        if (sides > 1 && TrainingWay.Of(spec) == TrainingWay.BuiltIn)
         {
             yield return new(
                 "parameters.precision",
-                "without CUDA graphs, trials in float32 and the other trials of a server take turns on its GPUs, and take up to twice as long; use cuda_graphs: true, or one server for each trial (--processes)"
+                "trials in float32 and the other trials of a server take turns on its GPUs, and take up to twice as long; use one server for each trial (--processes)"
             );
         }
 

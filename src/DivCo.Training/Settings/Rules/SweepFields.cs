@@ -159,14 +159,6 @@ public static class SweepFields
             Default = SweepSpecRules.AllShards,
         },
         new(
-            "resources.cuda_graphs",
-            new FieldRule.Truth(),
-            "Replay the steps of a built-in task on GPUs as CUDA graphs. They need more memory and far less time on the host, and give the same weights. No real GPU has tested them yet."
-        )
-        {
-            Default = new("false"),
-        },
-        new(
             "resources.dataloader_workers",
             new FieldRule.Range(0, 64),
             "Processes of each worker that read your step's Dataset; 0: the step's own process reads it. The weights don't depend on the number."

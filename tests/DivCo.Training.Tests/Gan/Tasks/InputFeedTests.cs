@@ -71,34 +71,15 @@ public sealed class InputFeedTests
         }
     }
 
-    [Fact]
-    public void Inputs_are_copied_to_the_same_memory_before_each_step()
-    {
-        using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
-        var addresses = new HashSet<nint>();
-        foreach (var step in (int[])[4, 5, 6])
-        {
-            using var scope = NewDisposeScope();
-            feed.Begin(step);
-            feed.CopyToDevice();
-            var images = feed.GetOrCreate("images", taken => [ComputeDevice.Cpu.From<float>([taken], 1)])[0];
-            addresses.Add(LibTorch.Pointer(images));
-            Assert.Equal([step], ComputeDevice.Read<float>(images));
-        }
-
-        Assert.Single(addresses);
-    }
-
     /// <summary>If the number of workers changes, this worker no longer computes some of its shards. It must stop preparing their inputs.</summary>
     [Fact]
-    public void Forgotten_inputs_are_no_longer_prepared()
+    public void Inputs_that_no_step_asks_for_are_no_longer_prepared()
     {
         using var feed = new InputFeed(ComputeDeviceTests.LikeGpu);
         var made = new System.Collections.Concurrent.ConcurrentQueue<int>();
         for (var step = 0; step < 5; step++)
         {
             feed.Begin(step);
-            feed.CopyToDevice();
             if (step == 0)
             {
                 using var scope = NewDisposeScope();
@@ -107,7 +88,6 @@ public sealed class InputFeedTests
                     made.Enqueue(taken);
                     return [ComputeDevice.Cpu.From<float>([taken], 1)];
                 });
-                feed.Forget();
             }
         }
 

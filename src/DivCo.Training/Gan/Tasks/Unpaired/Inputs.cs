@@ -217,13 +217,12 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
     private Tensor DrawOnDevice(int slice)
     {
         using var scope = NewDisposeScope();
-        var step = task.Inputs.GetOrCreate("step", step => [ComputeDevice.Cpu.From<long>([step])])[0];
         return DeviceNoise
             .Draw(
                 task.Device,
                 task.Config.Seed,
                 StreamPurpose.ContentNoise,
-                step,
+                task.Inputs.Step,
                 slice * Samples,
                 Samples,
                 indices: 2 * (EncoderCall.FirstContentUpdate + Last),
