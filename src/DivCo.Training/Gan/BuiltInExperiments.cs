@@ -145,7 +145,7 @@ internal sealed class BuiltInExperiments : SkipExperiments
         return _task.Device.ComputeExactly(() => _runner.Run(update, exchange => exchange(0)));
     }
 
-    /// <summary>Returns the tensor for which <see cref="TrainingState.Apply"/> would skip an update. Null if it would apply it.</summary>
+    /// <summary>Returns the tensor for which <see cref="TrainingState.Commit"/> would skip an update. Null if it would apply it.</summary>
     private string? FindTarget(GanUpdate update, UpdateSum sum) =>
         _task.Device.ComputeExactly(() =>
         {

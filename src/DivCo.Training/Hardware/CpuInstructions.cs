@@ -23,9 +23,6 @@ public static class CpuInstructions
             ? $"this processor has AVX-512, which divco run uses; if all nodes of a cluster or a job have it, set {Variable}={Avx512Name} there"
             : null;
 
-    /// <summary>The start of a shell command that gives a server the instructions of this process. Empty if it has them anyway.</summary>
-    public static string ShellPrefix => Wanted == Avx512Name ? $"{Variable}={Avx512Name} " : "";
-
     /// <summary>The value of <see cref="Variable"/>. Null if it isn't set.</summary>
     public static string? Wanted => Environment.GetEnvironmentVariable(Variable);
 

@@ -21,7 +21,7 @@ public sealed class PeerRouteTests : NullGpuTest
         Set("broken_peers", $"{brokenFrom}");
         using var routes = new UntestedRoutes();
         var actual = await trial.Train(Gpu, 3);
-        Assert.Equal(expected.Results, actual.Results);
+        Assert.Equal(expected, actual);
         Assert.Collection(
             Gpu(0).CopyWarnings,
             warning => Assert.Mentions(warning, "cuda:1", "cuda:0", "host", named, "IOMMU"),

@@ -67,7 +67,7 @@ public sealed class PinnedSumsTests : NullGpuTest
 
                 var total = gradient.ReserveTotal();
                 before = Counters(communicator.Rank);
-                exchange.SumGradient(gradient.Nodes, total).Run(update);
+                exchange.SumGradient(gradient.Nodes, total)(update);
                 totals.Add(total.clone());
             }
 

@@ -35,7 +35,7 @@ public sealed class GradientSumTests
             var total = exchange.IsAlone ? gradient.Root(shards.Length) : gradient.ReserveTotal();
             if (!exchange.IsAlone)
             {
-                exchange.SumGradient(gradient.Nodes, total).Run(0);
+                exchange.SumGradient(gradient.Nodes, total)(0);
             }
 
             return ComputeDevice.Read<int>(total);
