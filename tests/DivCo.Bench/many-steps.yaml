@@ -8,7 +8,7 @@ spec:
     batch_size: 2
     objective: none
     extra_code: false
-    dataset: {name: image-folder, path: ../DivCo.Training.Tests/Golden/Published/images/trainA, labels: none}
+    dataset: {name: image-folder, path: ../DivCo.Training.Tests/Golden/Published/images/trainA}
     model:
       image_size: 8
       channels: 1

@@ -1,4 +1,6 @@
+using System.Security.Cryptography;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
@@ -11,6 +13,8 @@ namespace DivCo.Cli.Tests;
 
 public sealed class GenerateTests : IDisposable
 {
+    private static readonly JsonSerializerOptions _indented = new() { WriteIndented = true };
+
     private readonly TemporaryFolder _folder = new();
     private int _runs;
 
@@ -141,31 +145,22 @@ public sealed class GenerateTests : IDisposable
     }
 
     [Fact]
-    public async Task Conditions_can_combine_attributes()
+    public async Task A_manifest_with_a_member_of_another_version_allows_only_an_export()
     {
-        var model = new UntrainedCheckpoint
-        {
-            Classes = ["Male", "Smiling", "age"],
-            Vectors =
-            [
-                [0, 1, 0],
-                [1, 1, 0.5f],
-            ],
-        };
-        var checkpoint = model.Write(At("model"));
-        var usual = await Generate(checkpoint, "--count", "1");
-        var chosen = await Generate(checkpoint, "--count", "1", "--condition", "age=0.5,Smiling,Male", "none", "all");
+        var checkpoint = new UntrainedCheckpoint().Write(At("model"));
+        var file = Path.Combine(checkpoint, "manifest.json");
+        var manifest = JsonNode.Parse(File.ReadAllText(file))!;
+        manifest["other"] = 1;
+        manifest["content_sha256"] = "";
+        manifest["content_sha256"] = Convert.ToHexStringLower(SHA256.HashData(Encode()));
+        File.WriteAllBytes(file, Encode());
 
-        Assert.Equal(
-            ["Male,Smiling,age=0.5", "none", "Male", "Smiling", "age"],
-            chosen.Json.GetProperty("attributes").EnumerateArray().Select(name => name.GetString())
-        );
-        Assert.Equal(usual.Files["1-Male-Smiling-age-0-5-0000.png"], chosen.Files["0-Male-Smiling-age-0-5-0000.png"]);
-        Assert.Equal(usual.Files["0-Smiling-0000.png"], chosen.Files["3-Smiling-0000.png"]);
-        Assert.Distinct(chosen.Files.Values);
-        Assert.Mentions(await Refuse(2, checkpoint, "--condition", "Male,Smilling"), "'Smilling'", "Smiling?");
-        Assert.Mentions(await Refuse(2, checkpoint, "--condition", "0"), "'0'", "Male");
-        Assert.Mentions(await Refuse(2, checkpoint, "--condition", "age=old"), "'old'");
+        Assert.Mentions(await Refuse(1, checkpoint), "another version", "divco export");
+        var export = await Divco.RunAsync("export", checkpoint, "--output-dir", At("exported"));
+        Assert.Equal(0, export.Code);
+        Assert.Mentions(export.Error, "another version");
+
+        byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(manifest, _indented);
     }
 
     [Fact]

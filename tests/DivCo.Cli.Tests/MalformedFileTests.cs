@@ -66,24 +66,6 @@ public sealed class MalformedFileTests : IDisposable
         );
     }
 
-    [Theory]
-    [InlineData("labels.csv", "file,label,age\n0.png,cat,1\n1.png,\"dog\",2\n")]
-    [InlineData("list_attr_celeba.txt", "2\nMale Young\n0.png  1 -1\n1.png -1  1\n")]
-    [InlineData("dataset.json", """{"labels": [["0.png", 0], ["1.png", 1]]}""")]
-    [InlineData("dataset.json", """{"labels": [["0.png", [0, 0.5]], ["1.png", [1, 0]]]}""")]
-    public Task Table(string name, string text)
-    {
-        DrawPhotos("photos");
-        var valid = Encoding.UTF8.GetBytes(text);
-        var mutations = text[0] == '{' ? FileMutations.OfJsonFile(valid, 100) : FileMutations.OfBytes(valid, 100);
-        return Mutate($"photos/{name}", mutations, _ =>
-        {
-            FolderGuess.Create(At("photos"));
-            ImageFolder.GetConditionShape(Request with { Labels = new LabelSource(name) });
-            return null;
-        });
-    }
-
     [Fact]
     public Task Sound()
     {
@@ -130,22 +112,16 @@ public sealed class MalformedFileTests : IDisposable
         var samples = pack[..(start - (2 * 56))];
         var rows = pack[samples.Length..start];
         var classes = pack[start..end];
-        var attributes =
-            """
-            {"kind": "classes", "names": [], "attributes": ["a"], "vectors": [[1]], "parts": [{"channels": 3, "type": "uint8", "range": [0, 9]}]}
-            """u8.ToArray();
         var mutations = FileMutations
             .OfJsonFile(classes, 80)
-            .Concat(FileMutations.OfJsonFile(attributes, 100))
             .Select(one => one with { Bytes = Seal(samples, rows, one.Bytes) })
             .Concat(
                 FileMutations.OfBytes(rows, 80).Select(one => one with { Bytes = Seal(samples, one.Bytes, classes) })
             )
             .Concat(FileMutations.OfBytes(pack, 80));
-        return Mutate("own.pack", mutations, path =>
+        return Mutate("own.pack", mutations, name: "dataset.path", read: path =>
         {
-            FolderGuess.Create(path);
-            FolderReport.Open(Request with { Path = path }, withPixels: true);
+            ReadAsUpload(path, Request);
             return null;
         });
     }
@@ -161,29 +137,17 @@ public sealed class MalformedFileTests : IDisposable
         var rows = MemoryMarshal.AsBytes<PackRow>([row, row with { Offset = 20 }]).ToArray();
         var json = Encoding.UTF8.GetBytes(description);
         File.WriteAllBytes(At("intact.pack"), Seal(samples, rows, json));
-        Read(At("intact.pack"));
+        var request = Request with { Kind = DatasetKind.ImagePairs, Channels = 1, HasStep = true };
+        ReadAsUpload(At("intact.pack"), request);
         var mutations = FileMutations
             .OfJsonFile(json, 200)
             .Select(one => one with { Bytes = Seal(samples, rows, one.Bytes) })
             .Concat(FileMutations.OfBytes(rows, 80).Select(one => one with { Bytes = Seal(samples, one.Bytes, json) }));
-        return Mutate("own.pack", mutations, path =>
+        return Mutate("own.pack", mutations, name: "dataset.path", read: path =>
         {
-            Read(path);
+            ReadAsUpload(path, request);
             return null;
         });
-
-        void Read(string path)
-        {
-            var request = Request with
-            {
-                Path = path,
-                Kind = FolderGuess.Create(path).Kind,
-                Channels = 1,
-                HasStep = true,
-            };
-            var source = BatchSource.For(FolderReport.Open(request, withPixels: true).Images);
-            source.ReadRow(1);
-        }
     }
 
     [Fact]
@@ -244,14 +208,7 @@ public sealed class MalformedFileTests : IDisposable
     [InlineData("weights.safetensors")]
     public async Task Checkpoint(string name)
     {
-        var folder = new UntrainedCheckpoint
-        {
-            Vectors =
-            [
-                [1, 0, 0, 1],
-            ],
-            Metrics = { ["loss_g"] = 1 },
-        }.Write(At("model"));
+        var folder = new UntrainedCheckpoint { Metrics = { ["loss_g"] = 1 } }.Write(At("model"));
         var manifest = CheckpointManifest.Decode(File.ReadAllBytes(Path.Combine(folder, "manifest.json")));
         var valid = File.ReadAllBytes(Path.Combine(folder, name));
         var mutations = name == "weights.safetensors" ? MutateTensors(valid, 24) : FileMutations.OfJsonFile(valid, 60);
@@ -632,6 +589,20 @@ public sealed class MalformedFileTests : IDisposable
             .. SHA256.HashData([.. rows, .. json]),
             .. "DIVCOPK1"u8,
         ];
+
+    /// <summary>Names a pack by the hash in its footer, lists it, and reads its second sample.</summary>
+    private void ReadAsUpload(string path, DatasetRequest request)
+    {
+        var pack = File.ReadAllBytes(path);
+        var sha256 = Convert.ToHexStringLower(pack.Length < 40 ? new byte[32] : pack[^40..^8]);
+        File.Delete(At($"{sha256}.pack"));
+        File.Copy(path, At($"{sha256}.pack"));
+        File.WriteAllText(
+            At("sent.images"),
+            $$$"""{"{{{PackKey.For(request)}}}": {"pack": "{{{sha256}}}", "sha256": "{{{sha256}}}", "reversed_sha256": null, "crop": false, "skipped": []}}"""
+        );
+        BatchSource.For(FolderReport.Open(request with { Path = At("sent.images") }).Images).ReadRow(1);
+    }
 
     private void DrawPhotos(string folder)
     {

@@ -2,7 +2,6 @@ using System.Text.Json;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 using Sdcb.SimdCodecs.Png;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
@@ -16,9 +15,6 @@ public sealed class OwnImagesTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Theory]
-    [InlineData("scans", "", "16 bits", "1000", "1048", "dataset.range")]
-    [InlineData("scans", ", range: [0, 65535]", "0.1%", "1000", "1048", "dataset.range")]
-    [InlineData("scans", ", range: [1040, 2000]", "outside", "1040", "dataset.range")]
     [InlineData("labels", "", "label maps", "dataset.label_map: [0, 1, 7]", "model.channels: 3")]
     [InlineData("bands", "", "transparency", "model.channels: 4")]
     [InlineData("photos", ", crop: center", "44%", "dataset.crop")]
@@ -54,18 +50,18 @@ public sealed class OwnImagesTests : IDisposable
     }
 
     [Fact]
-    public async Task Init_proposes_the_shape_the_labels_and_the_range_of_all_images()
+    public async Task Init_proposes_the_shape_and_the_labels_of_all_images()
     {
-        Draw("images/B", "scans", count: 30);
+        Draw("images/B", "grey", count: 30);
         Draw("images/A", "labels", count: 30);
-        File.WriteAllBytes(At("images/B/9.png"), ImagePng.Draw(32, 18, 1, 16, (_, x, _) => 990 + (3 * x))); // the last one, which no sample has
+        File.WriteAllBytes(At("images/A/9.png"), ImagePng.Draw(32, 18, 1, 8, (_, x, _) => x / 16 * 9)); // the last one, which no sample has
         var (trial, report) = await Init("images");
         Assert.Empty(Texts(report, "warnings"));
         Assert.Equal(
-            (new ImageSize(32, 56), 3, 1),
+            (new ImageSize(32, 56), 4, 1),
             (ImageSize.Of(trial.Model.ImageSize), trial.Model.InputChannels, trial.Model.Channels)
         );
-        Assert.Equal((List(0, 1, 7), List(990, 1083)), (trial.Dataset.InputLabelMap, trial.Dataset.Range));
+        Assert.Equal(List(0, 1, 7, 9), trial.Dataset.InputLabelMap);
         Assert.Equal(
             ("none", true, false, trial.Model.ImageSize),
             (trial.Dataset.Crop, trial.Dataset.HasFlip, trial.Dataset.Flip, trial.Dataset.LoadSize)
@@ -103,25 +99,7 @@ public sealed class OwnImagesTests : IDisposable
     }
 
     [Fact]
-    public async Task Init_takes_the_channels_of_a_pack_and_validate_refuses_a_damaged_pixel()
-    {
-        var pack = WritePack("bands", channels: 4);
-        var (trial, _) = await Init("images.pack");
-        Assert.Equal(
-            (pack, 4, new ImageSize(32, 56)),
-            (trial.Dataset.Path, trial.Model.Channels, ImageSize.Of(trial.Model.ImageSize))
-        );
-
-        var bytes = File.ReadAllBytes(pack);
-        bytes[(11 * 4 * 32 * 18) + 5] ^= 1;
-        File.WriteAllBytes(pack, bytes);
-        var call = await Divco.RunAsync("validate", At("sweep.yaml"));
-        Assert.Equal(2, call.Code);
-        Assert.Mentions(call.Error, pack, "sample 11");
-    }
-
-    [Fact]
-    public async Task Generate_reads_files_and_packs_as_in_training_and_writes_the_units_of_the_targets()
+    public async Task Generate_reads_label_maps_as_in_training_and_refuses_16_bits()
     {
         var checkpoint = new UntrainedCheckpoint("paired")
         {
@@ -131,40 +109,24 @@ public sealed class OwnImagesTests : IDisposable
                 Channels = 1,
                 InputChannels = 3,
             },
-            Dataset = new()
-            {
-                InputLabelMap = List(0, 1, 7),
-                Range = List(1000, 3000),
-                Crop = "random",
-            },
+            Dataset = new() { InputLabelMap = List(0, 1, 7), Crop = "random" },
         }.Write(At("model"));
-        var pack = WritePack("labels", channels: 1);
-        var ofFiles = await Divco.RunAsync(
-            "generate",
-            checkpoint,
-            "--input",
-            At("images/1.png"),
-            "--output-dir",
-            At("files")
-        );
-        var ofPack = await Divco.RunAsync("generate", checkpoint, "--input", pack, "--output-dir", At("packed"));
-        Assert.Equal((0, "", 0), (ofFiles.Code, ofFiles.Error, ofPack.Code));
+        Draw("images", "labels", count: 2);
+        var call = await Divco.RunAsync("generate", checkpoint, "--input", At("images"), "--output-dir", At("new"));
+        Assert.Equal((0, ""), (call.Code, call.Error));
+        var result = PngReader.Decode(File.ReadAllBytes(At("new/1.png")), TestContext.Current.CancellationToken);
+        Assert.Equal((32, 18, 1), (result.Width, result.Height, result.SamplesPerPixel));
 
-        Assert.Equal(File.ReadAllBytes(At("files/1.png")), File.ReadAllBytes(At("packed/0001.png")));
-        var result = PngReader.Decode(File.ReadAllBytes(At("files/1.png")), TestContext.Current.CancellationToken);
-        Assert.Equal((32, 18, 16, 1), (result.Width, result.Height, result.BitDepth, result.SamplesPerPixel));
-        Assert.All(result.AsUInt16Samples().ToArray(), value => Assert.InRange(value, 1000, 3000));
+        File.WriteAllBytes(At("images/scan.png"), ImagePng.Draw(32, 18, 1, 16, (_, _, _) => 1));
+        call = await Divco.RunAsync("generate", checkpoint, "--input", At("images"), "--output-dir", At("other"));
+        Assert.NotEqual(0, call.Code);
+        Assert.Mentions(call.Error, At("images/scan.png"), "16 bits", "docs/datasets.md");
     }
 
     [Theory]
-    [InlineData("range: [5, 5]", "trial.dataset.range")]
-    [InlineData("range: 5", "trial.dataset.range")]
-    [InlineData("range: [0, 1e39]", "trial.dataset.range")]
     [InlineData("label_map: [0, 0]", "trial.dataset.label_map")]
-    [InlineData("label_map: [0, 65536]", "trial.dataset.label_map")]
+    [InlineData("label_map: [0, 256]", "trial.dataset.label_map")]
     [InlineData("label_map: [0, \"#ff0000\"]", "trial.dataset.label_map")]
-    [InlineData("label_map: [0, 1], range: [0, 1]", "trial.dataset.range")]
-    [InlineData("input_range: [0, 1]", "trial.dataset.input_range")]
     [InlineData("crop: random, load_size: 64", "trial.dataset.load_size")]
     public void Settings_that_make_no_sense_are_refused(string fields, string field)
     {
@@ -200,17 +162,6 @@ public sealed class OwnImagesTests : IDisposable
         return (SweepFile.Read(At("sweep.yaml")).Spec.Trial, report);
     }
 
-    /// <summary>Draws images, and returns a copy of their pack in the cache.</summary>
-    private string WritePack(string kind, int channels)
-    {
-        Draw("images", kind);
-        DatasetCatalog.Open(
-            new("image-folder", Split.Train, new(18, 32), channels, null) { Path = At("images"), Cache = _folder }
-        );
-        File.Copy(Directory.GetFiles(At("packs"), "*.pack").Single(), At("images.pack"));
-        return At("images.pack");
-    }
-
     private void Draw(string folder, string kind, int count = 12)
     {
         Directory.CreateDirectory(At(folder));
@@ -219,7 +170,7 @@ public sealed class OwnImagesTests : IDisposable
         {
             var png = kind switch
             {
-                "scans" => ImagePng.Draw(32, 18, 1, 16, (_, x, y) => 1000 + x + y),
+                "grey" => ImagePng.Draw(32, 18, 1, 8, (_, x, y) => (5 * x) + y + i),
                 "labels" => ImagePng.Draw(32, 18, 1, 8, (_, x, y) => labels[((x / 16) + ((y + i) / 5)) % 3]),
                 "bands" => ImagePng.Draw(32, 18, 4, 8, (channel, x, y) => (20 * channel) + (5 * x) + y + i + 1),
                 _ => ImagePng.Draw(32, 18, 3, 8, (channel, x, y) => (20 * channel) + (5 * x) + y + i),

@@ -83,7 +83,7 @@ public sealed class StoredFileTests : IDisposable
         void AssertRefused(string file)
         {
             var refusal = Assert.Throws<DatasetException>(() =>
-                FolderReport.Open(Request with { Path = list }, withPixels: true)
+                BatchSource.For(FolderReport.Open(Request with { Path = list }).Images).ReadRow(0)
             );
             Assert.Mentions(refusal.Message, file, "submit the sweep file again");
             Assert.False(StoredFile.IsIntact(file));
@@ -129,18 +129,16 @@ public sealed class StoredFileTests : IDisposable
             LoadSize = new ImageSize(40, 80),
             Crop = false,
             HasPatches = true,
-            Format = new PixelFormat(1, "uint8", Labels: ["0", "7"]),
-            InputFormat = new PixelFormat(1, "uint16", Range: [0.5, 4000]),
+            Format = new PixelFormat(1, Labels: ["0", "7"]),
+            InputFormat = new PixelFormat(4),
             Subfolders = true,
             Validation = 0.1,
             IsReversed = true,
-            Labels = new LabelSource("a b.csv", "kind", "x,y"),
         };
         Assert.Equal(Plain, PackKey.For(Request with { Path = "/a", Flip = true }));
         Assert.Equal(
             "split=test task=paired image_size=32x64 channels=2 input_channels=1 load_size=40x80 crop=false patches=true "
-                + """format=[1,"uint8",null,["0","7"]] input_format=[1,"uint16",[0.5,4000],null] subfolders=true held_out=0.1 reversed=true """
-                + "labels=\"a b.csv\" class_column=\"kind\" attributes=\"x,y\"",
+                + """format=[1,"uint8",null,["0","7"]] input_format=[4,"uint8",null,null] subfolders=true held_out=0.1 reversed=true""",
             PackKey.For(full)
         );
         var entry = JsonNode.Parse(File.ReadAllText(Upload(shade: 0).List))![Plain]!.AsObject();

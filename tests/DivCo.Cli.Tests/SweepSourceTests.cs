@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
@@ -185,11 +184,6 @@ public sealed class SweepSourceTests : IDisposable
         "photos/a/0.png",
         "parameters: {model.channels: {distribution: int_uniform, min: 1, max: 3}}, trial: {dataset: {name: image-folder, path: photos}}"
     )]
-    [InlineData("photos/second.csv", "trial: {dataset: {name: image-folder, path: photos, labels: second.csv}}")]
-    [InlineData(
-        "photos/second.csv",
-        "parameters: {dataset.labels: {values: [first.csv, second.csv]}}, trial: {dataset: {name: image-folder, path: photos}}"
-    )]
     [InlineData("second.safetensors", "trial: {evaluation: {features: second.safetensors}}")]
     [InlineData(
         "second.safetensors",
@@ -209,7 +203,6 @@ public sealed class SweepSourceTests : IDisposable
         Directory.CreateSymbolicLink(At("link"), At("photos"));
         foreach (var name in (string[])["first", "second"])
         {
-            File.WriteAllText(At($"photos/{name}.csv"), "file,label\n0.png,x\n1.png,x\n2.png,y\n3.png,y\n");
             File.WriteAllText(At($"{name}.safetensors"), "weights");
         }
 
@@ -222,7 +215,6 @@ public sealed class SweepSourceTests : IDisposable
         var content = Path.GetExtension(changed) switch
         {
             ".png" => Draw(5),
-            ".csv" => "file,label\n0.png,x\n1.png,y\n2.png,x\n3.png,y\n"u8.ToArray(),
             _ => "WEIGHTS"u8.ToArray(),
         };
         File.WriteAllBytes(At(changed), content);
@@ -262,20 +254,6 @@ public sealed class SweepSourceTests : IDisposable
         Assert.Equal(keepsTrials, changes.Count == 0 ? null : changes.TrueForAll(one => one.KeepsTrials));
     }
 
-    [Fact]
-    public async Task A_pack_of_another_kind_than_images_is_refused()
-    {
-        var description = """{"kind": "tensors", "names": [], "parts": [], "streams": []}"""u8.ToArray();
-        byte[] lengths = [.. BitConverter.GetBytes(0L), .. BitConverter.GetBytes(description.LongLength)];
-        File.WriteAllBytes(
-            At("waves.pack"),
-            [.. description, .. lengths, .. SHA256.HashData(description), .. "DIVCOPK1"u8]
-        );
-
-        var refused = await Divco.RunAsync("validate", At("waves.pack"));
-        Assert.Mentions(refused.Error, "waves.pack", "kind", "classes", "Dataset");
-    }
-
     [Theory]
     [InlineData("dataset.flip=true", "Dataset")]
     [InlineData("model.image_size=64", "Dataset")]
@@ -294,8 +272,8 @@ public sealed class SweepSourceTests : IDisposable
         foreach (var (folder, side) in new[] { ("pairs/A", 11), ("pairs/B", 33) })
         {
             Directory.CreateDirectory(At(folder));
-            var (ending, bytes) = ResultFile.Encode(new Pixels(side, side, 1, new byte[side * side]));
-            File.WriteAllBytes(At($"{folder}/0{ending}"), bytes);
+            var png = ResultFile.EncodePng(new Pixels(side, side, 1, new byte[side * side]));
+            File.WriteAllBytes(At($"{folder}/0.png"), png);
         }
 
         var withStep = await Resolve(At("pairs"), $"step={new string('a', 64)}");

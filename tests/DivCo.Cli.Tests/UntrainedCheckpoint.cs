@@ -20,9 +20,6 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
 
     public string[] Classes { get; init; } = ["disc", "square", "diamond", "ring"];
 
-    /// <summary>Not null if <see cref="Classes"/> names attributes.</summary>
-    public float[][]? Vectors { get; init; }
-
     public int Step { get; init; } = 2;
 
     public Dictionary<string, double> Metrics { get; init; } = [];
@@ -58,7 +55,6 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
         )
         {
             ClassNames = hasClasses ? Classes : null,
-            LabelVectors = Vectors,
         };
         var weights = DrawWeights(TrainingConfig.Parse(trial, name => name));
         var written = new CheckpointFolder(folder).Write(new TrainingSnapshot(Step, weights, []), facts);

@@ -128,16 +128,15 @@ public sealed class FieldLimitTests
     }
 
     [Fact]
-    public void The_most_labels_and_the_widest_range_work()
+    public void The_most_labels_work()
     {
         using var tree = new ImageTree()
-            .Add("A/0.png", ImagePng.Draw(32, 32, 1, 16, (_, x, y) => 65_535 - (((32 * y) + x) % 256)))
-            .Add("B/0.png", ImagePng.Draw(32, 32, 1, 16, (_, _, _) => 65_535));
+            .Add("A/0.png", ImagePng.Draw(32, 32, 1, 8, (_, x, y) => ((32 * y) + x) % 256))
+            .Add("B/0.png", ImagePng.Draw(32, 32, 1, 8, (_, _, _) => 255));
         var spec = Create("trial.model.input_channels", "task=paired dataset.name=image-folder dataset.path=images");
         spec.Trial.Dataset.InputLabelMap = Value.ForList([
-            .. Enumerable.Range(65_280, 256).Select(label => Value.ForNumber(label)),
+            .. Enumerable.Range(0, 256).Select(label => Value.ForNumber(label)),
         ]);
-        spec.Trial.Dataset.Range = Value.ForList(Value.ForNumber(float.MinValue), Value.ForNumber(float.MaxValue));
         Assert.Empty(SweepSpecRules.Check(spec));
         var request = DatasetRequest.For(Parse(spec), Split.Train, null) with { Path = tree.Root, LoadSize = null };
         var pairs = (ImagePairs)DatasetCatalog.Open(request);
@@ -145,7 +144,7 @@ public sealed class FieldLimitTests
         var target = new float[pairs.ImageLength];
         pairs.CopyPair(0, Augmentation.None, input, target);
         Assert.All(input.Chunk(32 * 32), channel => Assert.Equal(4, channel.Count(value => value == 1)));
-        Assert.All(target, value => Assert.Equal(0, value, 1e-30));
+        Assert.All(target, value => Assert.Equal(1, value));
     }
 
     [Fact]

@@ -3,9 +3,9 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests;
 
-/// <summary>Some images with attributes, of which one has a huge attribute or a huge pixel. That makes the updates overflow that read it.</summary>
-/// <param name="isInAttribute">True for an attribute, which both networks read. False for a pixel, which only the discriminator's update reads.</param>
-internal sealed class OutlierImages(bool isInAttribute, float outlier = 1e30f)
+/// <summary>Some images, of which one has a huge condition or a huge pixel. That makes the updates overflow that read it.</summary>
+/// <param name="isInCondition">True for a condition, which both networks read. False for a pixel, which only the discriminator's update reads.</param>
+internal sealed class OutlierImages(bool isInCondition, float outlier = 1e30f)
     : LabelledImages("outlier", 1, 32, sha256: "outlier")
 {
     public const int BadRow = 5;
@@ -26,21 +26,23 @@ internal sealed class OutlierImages(bool isInAttribute, float outlier = 1e30f)
 
     public override int Count => 18;
 
-    public override IReadOnlyList<string> ClassNames => ["size"];
-
-    public override IReadOnlyList<float[]> Vectors { get; } =
-    [
-        [0],
-        [1],
-        [isInAttribute ? outlier : 2],
-    ];
+    public override IReadOnlyList<string> ClassNames => ["even", "odd", "bad"];
 
     public override int Label(int index) => index == BadRow ? 2 : index % 2;
+
+    internal override void CopyCondition(int condition, Span<float> values)
+    {
+        base.CopyCondition(condition, values);
+        if (condition == Label(BadRow) && isInCondition)
+        {
+            values[condition] = outlier;
+        }
+    }
 
     private protected override void Copy(int index, Augmentation augmentation, Span<float> chw)
     {
         TestTrials.Modes.CopyImage(index, augmentation, chw);
-        if (index == BadRow && !isInAttribute)
+        if (index == BadRow && !isInCondition)
         {
             chw[100] = outlier;
         }

@@ -42,26 +42,6 @@ def refuse(kind, function, *arguments, **options):
     return str(caught.value)
 
 
-class TestOddRows:
-    def test_rows_that_a_dataset_cannot_read_are_named_with_the_other_bad_rows(self):
-        class Images(data_steps.Clips):
-            def __getitem__(self, index):
-                return super().__getitem__(index)["wave"]
-
-        files = data_steps.write_clips("clips", 6).files
-        images = Images("clips")
-        for number, text in {0: "noise", 2: "nan"}.items():
-            pathlib.Path(files[number]).write_text(text)
-        os.remove(files[5])
-        error = refuse(ValueError, divco.write_pack, "x.pack", images)
-        assert_mentions(error, "3 rows", "0000.txt", "0002.txt", "NaN", "0005.txt", "FileNotFoundError")
-
-    def test_all_bad_images_are_named(self):
-        images = [np.zeros((4, 4)), np.full((4, 4), np.nan), np.zeros(4)]
-        error = refuse(ValueError, divco.write_pack, "x.pack", images, row_names=["a.tif", "b.tif", "c.tif"])
-        assert_mentions(error, "2 rows", "images[1] (b.tif)", "images[2] (c.tif)")
-
-
 class TestSurvey:
     def read(self, *datasets, most_rows=100, seconds=600, **options):
         return survey(Rows(divco.Data(*datasets, **options), loaders=0), most_rows, seconds)
@@ -120,12 +100,6 @@ class TestReport:
         sweep, shown = run(divco.Data(rows, validation=rows[-2:]), step=step)
         assert sweep.state == "succeeded"
         assert_mentions(shown, "12 rows to train on", "image [1, 16, 16] float32 from", "2 validation rows are also")
-
-    def test_a_pack_of_floats_up_to_255_is_refused_with_its_range(self):
-        divco.write_pack("levels.pack", 255 * torch.rand(12, 1, 32, 32))
-        source = {"dataset": {"name": "image-folder", "path": "levels.pack"}, "model": {"channels": 1}}
-        error = refuse(divco.InputError, run, source, step=create_tokenizer())
-        assert_mentions(error, "dataset.range: [0, 255]")
 
     def test_all_unreadable_rows_of_a_dataset_are_refused_at_once(self):
         clips = data_steps.write_clips("clips", 40)

@@ -158,7 +158,7 @@ class TestExports:
         from divco import onnx
 
         pathlib.Path("generator.py").write_text("raise SystemError")
-        pathlib.Path("model.json").write_text('{"task": "paired", "class_names": null, "attributes": null}')
+        pathlib.Path("model.json").write_text('{"task": "paired", "class_names": null}')
         with pytest.raises(ValueError, match="generator.py"):
             onnx.export(".")
 

@@ -134,6 +134,18 @@ class TestFirstHour(Guide):
         )
         assert error < of_inputs / 4
 
+    def test_dataset_with_a_table_and_16_bits(self):
+        (self.folder / "scans").mkdir()
+        random = numpy.random.default_rng(0)
+        lines = ["file,diagnosis,age"]
+        for number in range(32):
+            scan = random.integers(4096, size=(32, 32), dtype=numpy.uint16)
+            PIL.Image.fromarray(scan).save(self.folder / "scans" / f"{number}.png")
+            lines.append(f"{number}.png,{'sick' if number % 2 else 'healthy'},{20 + number}")
+        (self.folder / "scans" / "labels.csv").write_text("\n".join(lines))
+        self.follow("docs/datasets.md", until="Instead of num_workers")
+        self.assert_written("results/*/trials/0/samples/*.png")
+
     def test_iteration(self):
         self.follow("docs/iterations.md", until="Somebody's trainer class")
 

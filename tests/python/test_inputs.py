@@ -138,36 +138,6 @@ def images(*folders, count=2, changed):
     return write
 
 
-def table(header, first, second):
-    """Returns a writer of a table. Each variant has a label for each of four images."""
-
-    def write(path, variant):
-        rows = [f"{number}.png,{label}" for number, label in enumerate(second if variant else first)]
-        path.write_text("\n".join([header, *rows]))
-
-    return write
-
-
-def write_json_table(path, variant):
-    labels = (0, 1, 0, 1) if variant else (0, 0, 1, 1)
-    path.write_text(json.dumps({"labels": [[f"all/{number}.png", label] for number, label in enumerate(labels)]}))
-
-
-def write_pack(path, variant):
-    divco.write_pack(path, map(draw, (9 * variant, 1, 2, 3)), classes="aabb")
-
-
-def write_labelled_packs(path, variant):
-    path.mkdir()
-    divco.write_pack(path / "train.pack", map(draw, range(4)), classes="abab" if variant else "aabb")
-
-
-def write_damaged_pack(path, variant):
-    write_pack(path, 0)
-    if variant:
-        path.write_bytes(path.read_bytes().replace(draw(2).tobytes(), draw(9).tobytes()))
-
-
 def replace_content(target, source):
     """Writes the content of `source` into the existing files of `target`, which keep their names, lengths and
     modification times.
@@ -194,12 +164,10 @@ class Case:
     write: Callable[[pathlib.Path, int], object]
     settings: dict
     others: tuple = ()  # the cases whose files the trial needs too
-    is_damage: bool = False
     suffix: str = ""  # what follows the path in the field
 
 
 PHOTOS = Case("dataset.path", "photos", images("cats", "dogs", changed={"dogs": 9}), FOLDER)
-LOOSE = Case("dataset.path", "photos", images("all", count=4, changed={}), FOLDER)
 TWO_DOMAINS = Case("dataset.path", "domains", images("trainA", "trainB", changed={"trainB": 9}), DOMAINS)
 STEP = Case("step", "own.py", write_step, TRIAL | {"dataset.name": "modes"}, suffix=":Step")
 SPLIT = images("train/cats", "train/dogs", "test/cats", "test/dogs", count=20, changed={"test/dogs": 999})
@@ -210,18 +178,6 @@ CASES = {
     "test_image": Case("dataset.path", "photos", SPLIT, FOLDER | EVALUATED),
     "target_of_a_pair": Case("dataset.path", "pairs", images("A", "B", count=4, changed={"B": 9}), PAIRS),
     "image_of_a_domain": TWO_DOMAINS,
-    "table_of_classes": Case("dataset.labels", "photos/l.csv", table("file,label", "aabb", "abab"), FOLDER, (LOOSE,)),
-    "table_of_attributes": Case(
-        "dataset.labels",
-        "photos/l.csv",
-        table("file,age", (0.1, 0.2, 0.3, 0.4), (0.1, 0.2, 0.3, 0.9)),
-        FOLDER,
-        (LOOSE,),
-    ),
-    "table_in_json": Case("dataset.labels", "photos/dataset.json", write_json_table, FOLDER, (LOOSE,)),
-    "pack": Case("dataset.path", "photos.pack", write_pack, FOLDER),
-    "label_in_a_pack": Case("dataset.path", "packs", write_labelled_packs, FOLDER),
-    "damaged_pack": Case("dataset.path", "photos.pack", write_damaged_pack, FOLDER, is_damage=True),
     "features": Case("evaluation.features", "own.py", write_modules, MODES | EVALUATED, suffix=":Features"),
     "perceptual": Case("evaluation.perceptual", "own.py", write_modules, MODES | EVALUATED, suffix=":Features"),
     "metric": Case("metrics.mine", "own.py", write_modules, MODES | EVALUATED, suffix=":Metric"),
@@ -233,15 +189,12 @@ CASES = {
 OTHER_FIELDS = {
     "start_from": "has tests of its own",
     "origin": "is a hash",
-    "dataset.class_column": "is a heading",
 }
 
 NAMINGS = ("relative", "searched", "link", "argument", "absolute", "variable", "data_root", "source")
 
 
 def list_namings(case):
-    if case.field == "dataset.labels":  # a table is always named by its path in the folder of the images
-        return ("relative", "searched", "link", "argument")
     return NAMINGS if case.field == "dataset.path" else NAMINGS[:-2]
 
 
@@ -282,7 +235,6 @@ def create_project(folder, case, naming):
         file = os.path.relpath(folder / other.file) if naming == "source" else other.file
         trial[other.field] = file + other.suffix
 
-    is_table = case.field == "dataset.labels"
     path = folder / case.file
     if naming == "data_root":
         path = pathlib.Path(os.environ["DIVCO_DATA"], f"{folder.name}-{case.file}")
@@ -295,7 +247,7 @@ def create_project(folder, case, naming):
         return Project(path, trial), content
     if naming == "argument":
         project = write_project(folder, trial)
-        project.changes[case.field] = path.name if is_table else os.path.relpath(path) + case.suffix
+        project.changes[case.field] = os.path.relpath(path) + case.suffix
         return project, content
     if naming == "searched":
         first = path.with_name(f"first_{path.name}")
@@ -377,8 +329,7 @@ class Inputs:
         project, content = create_project(folder, case, naming)
         changed = self.create_folder() / content.name
         case.write(changed, 1)
-        field = "dataset.path" if case.field == "dataset.labels" else case.field
-        self.check(field, project, functools.partial(replace_content, content, changed), case.is_damage)
+        self.check(case.field, project, functools.partial(replace_content, content, changed), is_damage=False)
 
     def train_source(self):
         """Returns a project that starts from a checkpoint, the checkpoint's folder, and the project that has trained
@@ -458,7 +409,7 @@ class TestCompleteness:
 
 
 class TestRun(Inputs):
-    cases = ("image", "damaged_pack", "step")
+    cases = ("image", "image_of_a_domain", "step")
 
     def train(self, project, id=None, resume=None):
         changes = to_changes(project.changes.items())
@@ -485,7 +436,7 @@ class TestSubmitAndSend(TestSubmit):
 
 class TestPython(Inputs):
     turn = 3
-    cases = ("label_in_a_pack", "metric", "held_out_row")
+    cases = ("class_of_an_image", "metric", "held_out_row")
 
     def call(self, source, **arguments):
         devices = None if self.server else "cpu:1"
@@ -526,5 +477,5 @@ class TestPython(Inputs):
 
 class TestPythonAndSend(TestPython):
     turn = 4
-    cases = ("table_of_classes", "pack", "step")
+    cases = ("class_of_an_image", "image", "step")
     server_fixture = "remote_server"

@@ -27,17 +27,23 @@ def draw_patterns(count, channels):
     return 0.7 * F.interpolate(torch.randn(count, channels, 4, 4, generator=random), size=16, mode="bilinear").tanh()
 
 
+def to_levels(images):
+    return (127.5 * (images + 1)).round().byte()
+
+
 def draw_classes(count):
     """Returns noisy patterns and their classes."""
-    labels = torch.arange(count) % CLASSES
+    labels = torch.arange(count) * CLASSES // count  # in the order of a folder
     noise = torch.randn(count, 1, 16, 16, generator=torch.Generator().manual_seed(count))
-    return (draw_patterns(CLASSES, 1)[labels] + 0.1 * noise).clamp(-1, 1), labels
+    images = (draw_patterns(CLASSES, 1)[labels] + 0.1 * noise).clamp(-1, 1)
+    return (to_levels(images) - 127.5) / 127.5, labels
 
 
 def write_classes(folder):
     for split, count in (("train", 120), ("test", 40)):
-        images, labels = draw_classes(count)
-        divco.write_pack(f"{folder}/{split}.pack", images, classes=labels.tolist())
+        for number, (image, label) in enumerate(zip(*draw_classes(count))):
+            os.makedirs(f"{folder}/{split}/{label}", exist_ok=True)
+            PIL.Image.fromarray(to_levels(image)[0].numpy()).save(f"{folder}/{split}/{label}/{number:03}.png")
     return folder
 
 

@@ -3,7 +3,6 @@
 import copy
 
 import divco
-import numpy as np
 import published
 import pytest
 import torch
@@ -196,12 +195,10 @@ class TestTrainings:
 
     @pytest.mark.parametrize("name", published.GANS)
     def test_published_gans(self, name):
-        images = np.random.default_rng(0).integers(256, size=(16, 32, 32), dtype=np.uint8)
-        divco.write_pack("classes.pack", images, classes=[0, 1, 2, 3] * 4)
-        divco.write_pack("pairs.pack", images, inputs=255 - images)
         step = create_published(name)
-        source = "pairs.pack" if name == "unet" else "classes.pack"
-        best = divco.run(source, step=step, **self.SMALL).best
+        source = write_images("images", *("AB" if name == "unet" else "0123"))
+        channels = {"channels": 1, "input_channels": 1} if name == "unet" else {"channels": 1}
+        best = divco.run(source, step=step, model=channels, **self.SMALL).best
         trained = [create() for create in published.GANS[name]]
         best.load_into(*trained)
         assert_trained(step.G, trained[0])

@@ -85,7 +85,7 @@ def test_the_site_loads_nothing_from_other_hosts(visit, address):
 def test_the_reference_has_every_public_name(site):
     page = (site / "docs/api.html").read_text()
     names = (REPOSITORY / "tests/python/public_names.txt").read_text().split()
-    also_in_divco = ("divco.data.", "divco.packs.", "divco.steps.")
+    also_in_divco = ("divco.data.", "divco.steps.")
     expected = [name for name in names if "(" not in name and not name.startswith(also_in_divco)]
     assert [name for name in expected if not is_documented(name, page)] == []
 

@@ -1,9 +1,12 @@
 """Tests own steps with the real program."""
 
+import os
+
 import divco
 import hidden_steps
 import numpy as np
 import ordinary_steps
+import PIL.Image
 import pytest
 import step_peer
 import torch
@@ -36,9 +39,12 @@ class LateDiscriminator(ordinary_steps.LateStart):
 class TestAgainstPyTorch:
     def test_seven_steps_with_every_feature(self):
         torch.manual_seed(0)
-        rows = {"image": torch.rand(20, 1, 32, 32) * 2 - 1, "label": torch.arange(20) % 4}
-        divco.write_pack("rows.pack", rows["image"], classes=rows["label"].tolist())
-        source = {"dataset": {"name": "image-folder", "path": "rows.pack"}, "model": {"channels": 1}}
+        levels = torch.randint(256, (20, 1, 32, 32), dtype=torch.uint8)
+        rows = {"image": (levels - 127.5) / 127.5, "label": torch.arange(20) // 5}
+        for number, (image, label) in enumerate(zip(levels, rows["label"])):
+            os.makedirs(f"rows/{label}", exist_ok=True)
+            PIL.Image.fromarray(image[0].numpy()).save(f"rows/{label}/{number:02}.png")
+        source = {"dataset": {"name": "image-folder", "path": "rows"}, "model": {"channels": 1}}
         found = step_peer.compare(FourUpdates, source, rows=rows, steps=7, batch_size=6, shards=3, workers=(2,))
         assert np.max(found.errors) < 1e-3, found.errors
 

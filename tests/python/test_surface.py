@@ -71,7 +71,7 @@ class TestSurface:
         monkeypatch.setitem(sys.modules, "onnx", None)
         with pytest.raises(AttributeError, match="divco.onnx needs the module onnx"):
             _ = divco.onnx
-        assert "write_pack" in pydoc.plain(pydoc.render_doc(divco))
+        assert "log_uniform" in pydoc.plain(pydoc.render_doc(divco))
 
 
 if __name__ == "__main__":

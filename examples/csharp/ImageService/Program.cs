@@ -7,11 +7,7 @@ using SkiaSharp;
 var app = WebApplication.Create(args);
 var folder = app.Configuration["model"] ?? throw new ArgumentException("name an export's folder with --model");
 var model = JsonNode.Parse(File.ReadAllText(Path.Combine(folder, "model.json")))!;
-if (
-    (int?)model["classes"] is not { } classes
-    || model["attributes"] is not null
-    || (int?)model["channels"] is not (1 or 3)
-)
+if ((int?)model["classes"] is not { } classes || (int?)model["channels"] is not (1 or 3))
 {
     throw new ArgumentException($"expected a generator of classes with 1 or 3 channels, found {model}");
 }

@@ -48,7 +48,7 @@ internal static class Arguments
     public static readonly Argument<string> Source = new("file")
     {
         Description =
-            "Sweep file (YAML); or a folder of images or a pack, with the settings of divco init; or fields in braces, such as '{dataset: {name: modes}}'",
+            "Sweep file (YAML); or a folder of images, with the settings of divco init; or fields in braces, such as '{dataset: {name: modes}}'",
     };
 
     public static readonly Option<string[]> Set = Assignments(

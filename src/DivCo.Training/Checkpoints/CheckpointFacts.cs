@@ -31,9 +31,6 @@ public sealed record CheckpointFacts(
     ImagePreparation? Preparation = null
 )
 {
-    /// <inheritdoc cref="CheckpointManifest.LabelVectors"/>
-    public IReadOnlyList<float[]>? LabelVectors { get; init; }
-
     /// <inheritdoc cref="CheckpointManifest.PixelsSha256"/>
     public string? PixelsSha256 { get; init; }
 

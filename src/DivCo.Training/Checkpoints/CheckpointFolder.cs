@@ -461,7 +461,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         )
         {
             PairSize = facts.Preparation?.PairSize,
-            LabelVectors = facts.LabelVectors,
             PixelsSha256 = facts.PixelsSha256,
             Skips = facts.Skips,
             Timeline = facts.Timeline,

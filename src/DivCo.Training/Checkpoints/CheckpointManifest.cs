@@ -34,7 +34,7 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// SHA-256 of this manifest's JSON with this member empty, so that changes to other members, such as metrics, are detected.
 /// </param>
 /// <param name="DatasetSha256">SHA-256 of the training data. </param>
-/// <param name="ClassNames">Names of the classes or attributes, in order. Absent for data sets without classes.</param>
+/// <param name="ClassNames">Names of the classes, in order. Absent for data sets without classes.</param>
 /// <param name="Arithmetic">
 /// Version of the arithmetic that computed the weights: see <see cref="CurrentArithmetic"/>.
 /// </param>
@@ -45,7 +45,7 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// Height to which the images of an image folder were resized. Absent for other data sets.
 /// </param>
 /// <param name="Crop">True if only the centre of each image was used. Absent if <paramref name="LoadSize"/> is absent.</param>
-/// <param name="Format">Type, range or labels of the images that the model generates. Absent for ordinary 8-bit images.</param>
+/// <param name="Format">Channels or labels of the images that the model generates. Absent for ordinary images, grey or in colour.</param>
 /// <param name="InputFormat">The same for the inputs of pairs.</param>
 public sealed record CheckpointManifest(
     int FormatVersion,
@@ -68,7 +68,7 @@ public sealed record CheckpointManifest(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Crop = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PixelFormat? Format = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PixelFormat? InputFormat = null
-) : IJsonOnDeserialized
+)
 {
     /// <summary>
     /// Version of the arithmetic. It increases with each release that computes different bits for the same trial.
@@ -87,10 +87,6 @@ public sealed record CheckpointManifest(
     /// <inheritdoc cref="ImagePreparation.PairSize"/>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? PairSize { get; init; }
-
-    /// <summary>The vectors of attributes that sample pictures show. Absent if <see cref="ClassNames"/> doesn't name attributes.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public IReadOnlyList<float[]>? LabelVectors { get; init; }
 
     /// <summary>The training data's <see cref="Dataset.PixelsSha256"/>. Null if unknown.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
@@ -120,10 +116,15 @@ public sealed record CheckpointManifest(
     [JsonIgnore]
     public bool HasCurrentArithmetic => Arithmetic == CurrentArithmetic;
 
+    /// <summary>True if the file is intact, but says something that this release doesn't know. Its weights can still be exported.</summary>
+    [JsonIgnore]
+    public bool IsOfOtherVersion { get; private init; }
+
     private static readonly JsonSerializerOptions Json = new(JsonSerializerOptions.Strict)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         Converters = { new NonFiniteAsNullConverter() },
+        UnmappedMemberHandling = JsonUnmappedMemberHandling.Skip,
         WriteIndented = true,
         NewLine = "\n",
         TypeInfoResolver = UntrustedJson.WithoutNulls,
@@ -151,27 +152,29 @@ public sealed record CheckpointManifest(
     /// </summary>
     internal byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, Json), (byte)'\n'];
 
-    /// <summary>Decodes a manifest. Accepts only the exact output of <see cref="Encode()"/>.</summary>
+    /// <summary>Decodes a manifest. Accepts only one whose bytes match its <see cref="ContentSha256"/>.</summary>
     /// <exception cref="InvalidDataException">The manifest is invalid. The message says why.</exception>
     /// <exception cref="NotSupportedException">A release with another format wrote the manifest.</exception>
     internal static CheckpointManifest Decode(ReadOnlySpan<byte> bytes)
     {
         CheckVersion(Parse<JsonElement>(bytes));
         var manifest = Parse<CheckpointManifest>(bytes);
-        return bytes.SequenceEqual(manifest.WithContentHash().Encode())
-            ? manifest
-            : throw new InvalidDataException(
+        var unsigned = Encoding
+            .UTF8.GetString(bytes)
+            .Replace(
+                $"\"content_sha256\": \"{manifest.ContentSha256}\"",
+                "\"content_sha256\": \"\"",
+                StringComparison.Ordinal
+            );
+        if (Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(unsigned))) != manifest.ContentSha256)
+        {
+            throw new InvalidDataException(
                 "manifest was changed: its content_sha256 or its layout doesn't match its content"
             );
-    }
-
-    /// <summary>Refuses what JSON can hold, but <see cref="Encode"/> can't write again.</summary>
-    void IJsonOnDeserialized.OnDeserialized()
-    {
-        if (LabelVectors?.Any(vector => !Array.TrueForAll(vector, float.IsFinite)) == true)
-        {
-            throw new JsonException("label_vectors has a number that isn't finite");
         }
+
+        var hasKnownFormats = manifest.Format?.IsValid != false && manifest.InputFormat?.IsValid != false;
+        return manifest with { IsOfOtherVersion = !hasKnownFormats || !bytes.SequenceEqual(manifest.Encode()) };
     }
 
     private static T Parse<T>(ReadOnlySpan<byte> bytes)

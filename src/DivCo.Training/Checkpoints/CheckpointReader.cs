@@ -146,15 +146,6 @@ internal static class CheckpointReader
         }
     }
 
-    private static string? FindLabelFault(CheckpointManifest manifest) =>
-        manifest switch
-        {
-            { ClassNames: [] } or { LabelVectors: [] } => "has an empty list of class_names or label_vectors",
-            { LabelVectors: { } vectors } when vectors.Any(vector => vector.Length != manifest.ClassNames?.Count) =>
-                "has label_vectors without one number for each of its class_names",
-            _ => null,
-        };
-
     /// <summary>Returns the reason why a manifest contradicts itself. Null if it doesn't.</summary>
     private static string? FindDamage(CheckpointManifest manifest)
     {
@@ -172,9 +163,9 @@ internal static class CheckpointReader
             return "has a negative step or size";
         }
 
-        if (FindLabelFault(manifest) is { } fault)
+        if (manifest.ClassNames is [])
         {
-            return fault;
+            return "has an empty list of class_names";
         }
 
         var state = CheckpointManifest.StateHash(weights.Sha256, optimizer.Sha256, manifest.Step);

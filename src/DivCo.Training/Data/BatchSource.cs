@@ -190,27 +190,15 @@ public abstract class BatchSource
     }
 
     private sealed class Labelled(LabelledImages images)
-        : BatchSource([DescribeImage("image", images), DescribeLabel(images)], [images.Count])
+        : BatchSource([DescribeImage("image", images), new("label", [], IsInteger: true)], [images.Count])
     {
         private protected override int[][] GroupByLabel() => images.GroupByLabel();
 
         private protected override void Copy(int stream, int index, RowDraw? draw, BatchRow row)
         {
             images.CopyImage(index, ToAugmentation(draw), row.Values<float>(0));
-            if (images.Vectors is null)
-            {
-                row.Values<long>(1)[0] = images.Label(index);
-            }
-            else
-            {
-                images.CopyCondition(images.Label(index), row.Values<float>(1));
-            }
+            row.Values<long>(1)[0] = images.Label(index);
         }
-
-        private static TensorField DescribeLabel(LabelledImages images) =>
-            images.Vectors is null
-                ? new("label", [], IsInteger: true)
-                : new("label", images.ConditionShape, IsInteger: false);
     }
 
     private sealed class Pairs(ImagePairs pairs)

@@ -2,7 +2,7 @@ using DivCo.Protocol;
 
 namespace DivCo.Training.Data;
 
-/// <summary>The facts for the report on a trial's data. They are the same for a folder, a pack and a step's own Dataset, whose child collects them.</summary>
+/// <summary>The facts for the report on a trial's data. They are the same for a folder and a step's own Dataset, whose child collects them.</summary>
 /// <param name="HeldOut">Null if no rows are held out.</param>
 /// <param name="Repeated">The held-out rows that are also trained on.</param>
 /// <param name="Unreadable">The rows for which a Dataset raises an error.</param>
@@ -26,7 +26,7 @@ public sealed record DataSurvey(
 
     private const int TimesItsCrop = 16;
 
-    /// <summary>Reads some rows of a folder or a pack for their values, and compares all rows of the two splits.</summary>
+    /// <summary>Reads some rows of a folder for their values, and compares all rows of the two splits.</summary>
     /// <param name="heldOut">Null if there are no held-out rows.</param>
     /// <exception cref="DatasetException">A row is damaged.</exception>
     public static DataSurvey Create(Dataset training, Dataset? heldOut)
@@ -43,7 +43,7 @@ public sealed record DataSurvey(
         );
     }
 
-    /// <summary>Returns a warning if the rows of a folder or a pack are so much larger than their crops that training waits for them. Otherwise null.</summary>
+    /// <summary>Returns a warning if the rows of a folder are so much larger than their crops that training waits for them. Otherwise null.</summary>
     public static string? FindLongRows(Dataset training)
     {
         var stored = training.MeanRowBytes;

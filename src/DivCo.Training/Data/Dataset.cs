@@ -43,7 +43,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>Number of values in one image: channels * height * width.</summary>
     public int ImageLength => Channels * ImageSize.Pixels;
 
-    /// <summary>Shape of one condition: [classes] or [attributes], or [C, H, W] for an image.</summary>
+    /// <summary>Shape of one condition: [classes], or [C, H, W] for an image.</summary>
     internal abstract long[] ConditionShape { get; }
 
     /// <summary>True if divco draws the images itself, as plain shapes.</summary>
@@ -67,7 +67,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     internal T As<T>(string task)
         where T : Dataset => this as T ?? throw DatasetKinds.Mismatch(this, task);
 
-    /// <summary>Returns the name of a row for users: its file below the data set's folder, its name in a pack, or otherwise its number, as in "row 1844".</summary>
+    /// <summary>Returns the name of a row for users: its file below the data set's folder, or otherwise its number, as in "row 1844".</summary>
     /// <param name="stream">0, except for domain B.</param>
     internal virtual string NameRow(int stream, int index) => FindFile(stream, index) ?? $"row {index}";
 
@@ -77,13 +77,6 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>Returns the tensors of a row that training crops at their own scale, without that crop. Resized images aren't among them.</summary>
     /// <param name="index">A row of the <see cref="BatchSource"/>.</param>
     internal virtual IEnumerable<WholeTensor> ListWhole(int index) => [];
-
-    /// <summary>Returns true if divco itself scales a tensor of the batch to [-1, 1], so that its values needn't show their range.</summary>
-    internal bool IsScaled(string tensor)
-    {
-        var format = tensor == "input" ? Preparation?.InputFormat : Preparation?.Format;
-        return format is not { Type: PixelFormat.Floats, Range: null };
-    }
 
     /// <summary>Returns a line for each held-out row that equals one of these rows. It compares all rows.</summary>
     internal IEnumerable<string> FindRepeatedRows(Dataset heldOut)
@@ -99,7 +92,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
         static string NameSample(PackedImages images, int number) => images.FindFile(number) ?? $"row {number}";
     }
 
-    /// <summary>Copies a condition: a one-hot vector, a vector of attributes, or an image with values in [-1, 1].</summary>
+    /// <summary>Copies a condition: a one-hot vector, or an image with values in [-1, 1].</summary>
     internal abstract void CopyCondition(int condition, Span<float> values);
 
     private protected void Check(int index, int count, Span<float> destination, int length, string what = "images")

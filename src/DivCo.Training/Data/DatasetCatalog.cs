@@ -22,10 +22,9 @@ public static class DatasetCatalog
     /// <summary>Names that <see cref="Open(DatasetRequest)"/> accepts.</summary>
     public static IReadOnlyList<string> Names { get; } = KnownDataset.Names(_ => true);
 
-    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder, a pack or an upload.</summary>
+    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder or an upload.</summary>
     public static bool Exists(string path) =>
-        Directory.Exists(path)
-        || (Path.GetExtension(path) is Pack.Ending or UploadedImages.Ending && File.Exists(path));
+        Directory.Exists(path) || (Path.GetExtension(path) == UploadedImages.Ending && File.Exists(path));
 
     /// <summary>Returns the size of the packs that these data sets need in the cache, without reading images. Leaves out sets that are missing.</summary>
     public static long CountCacheBytes(IEnumerable<DatasetRequest> requests)
@@ -71,16 +70,6 @@ public static class DatasetCatalog
         config.Dataset.Name == ImageFolder.DatasetName
             ? ImageFolder.GetConditionShape(DatasetRequest.For(config, Split.Train, dataRoot))
             : Open(config, Split.Train, dataRoot).ConditionShape;
-
-    /// <summary>Reads all samples if a request names small packs. Training finds the damaged samples of large ones. Does nothing for other requests.</summary>
-    /// <exception cref="DatasetException">A pack is damaged.</exception>
-    public static void CheckSmallPacks(DatasetRequest request)
-    {
-        if (request.Path is not null)
-        {
-            DataPack.CheckIfSmall(Path.Combine(request.DataRoot ?? "", request.Path));
-        }
-    }
 
     /// <summary>Opens a data set without mirroring.</summary>
     /// <inheritdoc cref="Open(DatasetRequest)"/>

@@ -61,9 +61,6 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
     /// <summary><c>dataset.direction</c> of an image-folder with pairs: true if image B of each pair is the input and image A the target.</summary>
     public bool IsReversed { get; init; }
 
-    /// <summary><c>dataset.labels</c> of an image-folder, with its columns. Null if the folders are the classes.</summary>
-    public LabelSource? Labels { get; init; }
-
     /// <summary>True if the trial has a <c>step</c>. Only then may the images of a pair have different scales.</summary>
     public bool HasStep { get; init; }
 
@@ -103,7 +100,6 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
             InputFormat = dataset.InputFormat,
             Subfolders = dataset.Subfolders,
             Validation = dataset.Validation,
-            Labels = dataset.Labels,
             IsReversed = dataset.IsReversed,
             Flip = dataset.Flip && split == Split.Train,
         };

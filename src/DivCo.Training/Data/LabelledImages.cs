@@ -2,32 +2,25 @@ using DivCo.Protocol;
 
 namespace DivCo.Training.Data;
 
-/// <summary>Images with one label each. A label stands for a class, or for a vector of attributes.</summary>
+/// <summary>Images with one class each.</summary>
 public abstract class LabelledImages(string name, int channels, ImageSize imageSize, string sha256)
     : ConditionedImages(name, channels, imageSize, sha256)
 {
-    /// <summary>Names of the elements of a condition: the classes in the order of their labels, or the attributes.</summary>
+    /// <summary>Names of the classes, in the order of their labels.</summary>
     public abstract IReadOnlyList<string> ClassNames { get; }
 
-    /// <summary>Number of classes or attributes.</summary>
+    /// <summary>Number of classes.</summary>
     public int Classes => ClassNames.Count;
 
-    /// <summary>The attributes that each label stands for, the most common first. Null if labels are classes.</summary>
-    public virtual IReadOnlyList<float[]>? Vectors => null;
-
     /// <summary>Number of different labels.</summary>
-    public sealed override int Conditions => Vectors?.Count ?? Classes;
+    public sealed override int Conditions => Classes;
 
     /// <summary>
     /// Creates a data set with class names but no images. With such a data set, a model can generate images on machines that don't have the original
     /// images.
     /// </summary>
-    public static LabelledImages WithoutImages(
-        IReadOnlyList<string> names,
-        int channels,
-        ImageSize imageSize,
-        IReadOnlyList<float[]>? vectors = null
-    ) => new ClassNamesOnly(names, channels, imageSize, vectors);
+    public static LabelledImages WithoutImages(IReadOnlyList<string> names, int channels, ImageSize imageSize) =>
+        new ClassNamesOnly(names, channels, imageSize);
 
     internal sealed override long[] ConditionShape => [Classes];
 
@@ -35,12 +28,6 @@ public abstract class LabelledImages(string name, int channels, ImageSize imageS
 
     internal override void CopyCondition(int condition, Span<float> values)
     {
-        if (Vectors is not null)
-        {
-            Vectors[condition].CopyTo(values);
-            return;
-        }
-
         values.Clear();
         values[condition] = 1;
     }
@@ -51,17 +38,13 @@ public abstract class LabelledImages(string name, int channels, ImageSize imageS
         CopyImage(index, augmentation, image);
     }
 
-    /// <summary>Returns the name of a label: its class, or its attributes as <see cref="LabelVector"/> writes them.</summary>
-    public string NameOf(int label) =>
-        Vectors is null ? ClassNames[label] : LabelVector.Format(ClassNames, Vectors[label]);
-
     /// <summary>Returns the images of each label that has any.</summary>
     internal int[][] GroupByLabel() => [.. Enumerable.Range(0, Count).GroupBy(Label).Select(group => group.ToArray())];
 
     /// <summary>Returns the images of a label.</summary>
     internal int[] FindImages(int label) => [.. Enumerable.Range(0, Count).Where(index => Label(index) == label)];
 
-    /// <summary>Returns the one-hot class or the attributes of a label.</summary>
+    /// <summary>Returns the one-hot vector of a label.</summary>
     internal float[] GetVector(int label)
     {
         var vector = new float[Classes];
@@ -100,19 +83,13 @@ public abstract class LabelledImages(string name, int channels, ImageSize imageS
         }
     }
 
-    private sealed class ClassNamesOnly(
-        IReadOnlyList<string> names,
-        int channels,
-        ImageSize imageSize,
-        IReadOnlyList<float[]>? vectors
-    ) : LabelledImages("classes", channels, imageSize, sha256: "")
+    private sealed class ClassNamesOnly(IReadOnlyList<string> names, int channels, ImageSize imageSize)
+        : LabelledImages("classes", channels, imageSize, sha256: "")
     {
         /// <summary>Pretends to have one image for each class, because a task can't be created for an empty data set.</summary>
         public override int Count => Conditions;
 
         public override IReadOnlyList<string> ClassNames => names;
-
-        public override IReadOnlyList<float[]>? Vectors => vectors;
 
         public override int Label(int index) => index;
 

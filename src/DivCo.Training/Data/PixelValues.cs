@@ -32,15 +32,6 @@ internal static class PixelValues
         }
     }
 
-    /// <summary>Scales values in place, so that <paramref name="low"/> becomes -1 and <paramref name="high"/> becomes 1. Clips the others.</summary>
-    public static void Scale(Span<float> values, double low, double high)
-    {
-        foreach (ref var value in values)
-        {
-            value = (float)Math.Clamp((value - ((low + high) / 2)) / ((high - low) / 2), -1, 1);
-        }
-    }
-
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector<float> Scale(Vector<uint> levels) =>
         (Vector.ConvertToSingle(Vector.AsVectorInt32(levels)) - new Vector<float>(Middle)) / Middle;

@@ -1,7 +1,5 @@
 using System.Drawing;
-using System.Numerics;
 using System.Numerics.Tensors;
-using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Settings;
 
@@ -17,9 +15,9 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
         Blue = 7_471,
         Half = 1 << 15;
 
-    /// <summary>Creates an 8-bit image.</summary>
+    /// <summary>Creates an image that isn't a label map.</summary>
     public Pixels(int width, int height, int channels, byte[] levels)
-        : this(width, height, new PixelFormat(channels, PixelFormat.Bytes), levels) { }
+        : this(width, height, new PixelFormat(channels), levels) { }
 
     public int Channels => Format.Channels;
 
@@ -34,51 +32,29 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
     /// <summary>True if the values are indices into the file's palette.</summary>
     public bool IsIndexed { get; init; }
 
-    /// <summary>Creates an image. For an integer type, numbers are rounded and clipped, and NaN becomes 0.</summary>
+    /// <summary>Creates an image. Numbers are rounded and clipped, and NaN becomes 0.</summary>
     /// <param name="number">Returns the stored value at a position in [channels, height, width].</param>
     public static Pixels Create(ImageSize size, PixelFormat format, Func<int, double> number)
     {
-        var levels = new byte[checked(format.Channels * size.Pixels * format.ValueBytes)];
-        Action store = format.Type switch
+        var levels = new byte[checked(format.Channels * size.Pixels)];
+        for (var i = 0; i < levels.Length; i++)
         {
-            PixelFormat.Bytes => Store<byte>,
-            PixelFormat.Words => Store<ushort>,
-            PixelFormat.SignedWords => Store<short>,
-            _ => Store<float>,
-        };
-        store();
-        return new(size.Width, size.Height, format, levels);
-
-        void Store<T>()
-            where T : unmanaged, INumberBase<T>
-        {
-            var values = MemoryMarshal.Cast<byte, T>(levels.AsSpan());
-            for (var i = 0; i < values.Length; i++)
-            {
-                values[i] = T.CreateSaturating(typeof(T) == typeof(float) ? number(i) : Math.Floor(number(i) + 0.5));
-            }
+            levels[i] = byte.CreateSaturating(Math.Floor(number(i) + 0.5));
         }
+
+        return new(size.Width, size.Height, format, levels);
     }
 
     /// <summary>Converts a generated image to stored values. In a label map, each pixel gets the label with the largest value.</summary>
     /// <param name="values">[model channels, height, width] in [-1, 1].</param>
     public static Pixels FromValues(IReadOnlyList<float> values, ImageSize size, PixelFormat format)
     {
-        var (low, high) = format.Limits;
         return Create(size, format, format.Labels is null ? i => ToNumber(values[i]) : FindLargest);
 
-        double ToNumber(double value) => ((low + high) / 2) + (value * (high - low) / 2);
+        static double ToNumber(double value) => 127.5 + (value * 127.5);
 
         double FindLargest(int pixel) =>
             Enumerable.Range(0, format.ModelChannels).MaxBy(label => values[(label * size.Pixels) + pixel]);
-    }
-
-    /// <summary>Returns the stored values, [channels, height, width]. A float holds each of them exactly.</summary>
-    public float[] ToNumbers()
-    {
-        var numbers = new float[Levels.Count / Format.ValueBytes];
-        Widen(Levels, numbers);
-        return numbers;
     }
 
     /// <summary>Copies a window as the networks see it. A label's channel is 1 where the label is, and -1 elsewhere.</summary>
@@ -86,19 +62,17 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
     public void CopyTo(Span<float> values, Rectangle window)
     {
         var plane = window.Width * window.Height;
-        var bytes = Format.ValueBytes;
-        var isPlain = Format is { Type: PixelFormat.Bytes, Range: null, Labels: null };
         var run = window.Size == new Size(Width, Height) ? Channels * plane : window.Width;
         for (var start = 0; start < Channels * plane; start += run)
         {
-            var stored = Levels.AsSpan(FindRow(window, start / window.Width), run * bytes);
-            if (isPlain)
+            var stored = Levels.AsSpan(FindRow(window, start / window.Width), run);
+            if (Format.Labels is null)
             {
                 PixelValues.Scale(stored, values.Slice(start, run));
             }
             else
             {
-                Widen(stored, values.Slice(start, run));
+                TensorPrimitives.ConvertChecked(stored, values.Slice(start, run));
             }
         }
 
@@ -112,11 +86,6 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
                     values[(label * plane) + i] = values[i] == label ? 1 : -1;
                 }
             }
-        }
-        else if (!isPlain && Format is not { Type: PixelFormat.Floats, Range: null })
-        {
-            var (low, high) = Format.Limits;
-            PixelValues.Scale(values, low, high);
         }
     }
 
@@ -135,11 +104,10 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
             return this;
         }
 
-        var length = window.Width * Format.ValueBytes;
-        var part = new byte[Channels * window.Height * length];
+        var part = new byte[Channels * window.Height * window.Width];
         for (var row = 0; row < Channels * window.Height; row++)
         {
-            Levels.AsSpan(FindRow(window, row), length).CopyTo(part.AsSpan(row * length));
+            Levels.AsSpan(FindRow(window, row), window.Width).CopyTo(part.AsSpan(row * window.Width));
         }
 
         return this with
@@ -172,19 +140,13 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
             return this;
         }
 
-        if (Format.Labels is not null)
-        {
-            return WithLabelValues().ConvertTo(format);
-        }
-
-        var numbers = ToNumbers();
         var plane = Width * Height;
         var channels = format.HasColours ? 3 : format.Channels;
-        Func<int, double> stored = i => numbers[i];
+        Func<int, double> stored = i => Levels[i];
         Func<int, double> number = (Channels, channels) switch
         {
             _ when Channels == channels => stored,
-            (1, 3) => i => numbers[i % plane],
+            (1, 3) => i => Levels[i % plane],
             (3, 1) => i => Mix(stored, i, Red, Green, Blue) / (2 * Half),
             _ => throw new InvalidDataException($"has {CountText.Format(Channels, "channel")} instead of {channels}"),
         };
@@ -197,13 +159,7 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
             );
         }
 
-        // Next to 16-bit images, an 8-bit one would be nearly black. Without a range, a 16-bit one would be white.
-        var fits = Format.ValueBytes == 1 ? format.ValueBytes == 1 : format is not { ValueBytes: 1, Range: null };
-        return fits
-            ? Create(Size, format, number)
-            : throw new InvalidDataException(
-                $"has values of type {Format.Type}, but the trial reads {format.Type} from {format.Limits.Low} to {format.Limits.High}"
-            );
+        return Create(Size, format, number);
 
         double Mix(Func<int, double> read, int i, double red, double green, double blue) =>
             (red * read(i)) + (green * read(plane + i)) + (blue * read((2 * plane) + i));
@@ -219,10 +175,9 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
 
         var labels = Format.ListLabelValues();
         var plane = Width * Height;
-        var type = labels.Max() > byte.MaxValue ? PixelFormat.Words : PixelFormat.Bytes;
         return Format.HasColours
-            ? Create(Size, new(3, PixelFormat.Bytes), i => (labels[Levels[i % plane]] >> (16 - (i / plane * 8))) & 0xFF)
-            : Create(Size, new(1, type), i => labels[Levels[i]]);
+            ? Create(Size, new(3), i => (labels[Levels[i % plane]] >> (16 - (i / plane * 8))) & 0xFF)
+            : Create(Size, new(1), i => labels[Levels[i]]);
     }
 
     /// <summary>Returns a photo in grey (1 channel) or colour (3 channels). It's much faster than <see cref="ConvertTo"/>.</summary>
@@ -251,12 +206,10 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
         return new Pixels(Width, Height, channels, grey);
     }
 
-    /// <summary>Returns true unless the image has an unknown label, NaN or an infinite value.</summary>
+    /// <summary>Returns true unless the image has an unknown label.</summary>
     public bool IsValid() =>
-        Format.Labels is { } labels
-            ? !Levels.AsSpan().ContainsAnyExceptInRange((byte)0, (byte)(labels.Length - 1))
-            : Format.Type != PixelFormat.Floats
-                || TensorPrimitives.IsFiniteAll<float>(MemoryMarshal.Cast<byte, float>(Levels.AsSpan()));
+        Format.Labels is not { } labels
+        || !Levels.AsSpan().ContainsAnyExceptInRange((byte)0, (byte)(labels.Length - 1));
 
     private static int FindLabel(int[] labels, double value, bool isColour) =>
         double.IsInteger(value) && Array.IndexOf(labels, (int)value) is >= 0 and var position
@@ -267,36 +220,13 @@ internal sealed record Pixels(int Width, int Height, PixelFormat Format, ArraySe
 
     /// <summary>Returns the offset in bytes of a window's row. Rows are counted through all channels.</summary>
     private int FindRow(Rectangle window, int row) =>
-        ((((row / window.Height * Height) + window.Y + (row % window.Height)) * Width) + window.X) * Format.ValueBytes;
+        (((row / window.Height * Height) + window.Y + (row % window.Height)) * Width) + window.X;
 
     /// <param name="find">Gets a row or column of the result, and the length of that side before and after. Returns the row or column to copy.</param>
-    private Pixels Pick(ImageSize size, Func<int, int, int, int> find)
-    {
-        var numbers = ToNumbers();
-        return Create(size, Format, i =>
+    private Pixels Pick(ImageSize size, Func<int, int, int, int> find) => Create(size, Format, i =>
         {
             var y = find(i / size.Width % size.Height, Height, size.Height);
             var x = find(i % size.Width, Width, size.Width);
-            return numbers[(((i / size.Pixels * Height) + y) * Width) + x];
+            return Levels[(((i / size.Pixels * Height) + y) * Width) + x];
         });
-    }
-
-    private void Widen(ReadOnlySpan<byte> stored, Span<float> numbers)
-    {
-        switch (Format.Type)
-        {
-            case PixelFormat.Bytes:
-                TensorPrimitives.ConvertChecked(stored, numbers);
-                break;
-            case PixelFormat.Words:
-                TensorPrimitives.ConvertChecked(MemoryMarshal.Cast<byte, ushort>(stored), numbers);
-                break;
-            case PixelFormat.SignedWords:
-                TensorPrimitives.ConvertChecked(MemoryMarshal.Cast<byte, short>(stored), numbers);
-                break;
-            default:
-                MemoryMarshal.Cast<byte, float>(stored).CopyTo(numbers);
-                break;
-        }
-    }
 }

@@ -25,10 +25,9 @@ public sealed record ValueRange(double Low, double High)
     private double Width => High - Low;
 
     /// <summary>Returns why the values aren't in this range, and how to convert them. Null if they may be.</summary>
-    /// <param name="data">The folder or the pack that has the tensor. Null for a step's own Dataset.</param>
-    public string? FindError(TensorSurvey tensor, Dataset? data)
+    /// <param name="isScaled">True if divco has scaled the tensor to [-1, 1], as it does with images. False for a step's own Dataset.</param>
+    public string? FindError(TensorSurvey tensor, bool isScaled)
     {
-        var isScaled = data?.IsScaled(tensor.Name) ?? false;
         var expectsMore = Low < 0 || High > 2;
         var isUnscaled = expectsMore && !isScaled && tensor.Type != "int64" && LooksLikeZeroToOne(tensor);
         if (!isUnscaled && MeasureExcess(tensor) <= Tolerance)
@@ -37,7 +36,7 @@ public sealed record ValueRange(double Low, double High)
         }
 
         var found = isScaled ? new ValueRange(-1, 1) : Guess(tensor);
-        return $"expects {tensor.Name} in {this}, but it's {tensor.Type} {tensor.DescribeValues()}; {Advise(tensor, found, data)}";
+        return $"expects {tensor.Name} in {this}, but it's {tensor.Type} {tensor.DescribeValues()}; {Advise(tensor.Name, found, isScaled)}";
     }
 
     /// <summary>Returns a warning if values are beyond this range, but too little to be in another one. Otherwise null.</summary>
@@ -76,20 +75,14 @@ public sealed record ValueRange(double Low, double High)
 
     private double MeasureExcess(TensorSurvey tensor) => Math.Max(Low - tensor.Min, tensor.Max - High) / Width;
 
-    private string Advise(TensorSurvey tensor, ValueRange? found, Dataset? data)
-    {
-        var name = tensor.Name;
-        var limits = found is null ? "LOW, HIGH" : $"{found.Low}, {found.High}";
-        var canScale = (Low, High) == (-1, 1) && data?.IsScaled(name) == false;
-        return data switch
+    private string Advise(string name, ValueRange? found, bool isScaled) =>
+        found switch
         {
-            not null when canScale => $"set dataset.{(name == "input" ? "input_" : "")}range: [{limits}]",
-            not null => $"divco gives it in {found?.ToString() ?? "that range"}, so convert it inside the step",
-            _ when found is not null => $"let the Dataset return {WriteConversion(name, found)}",
+            _ when isScaled => $"divco gives it in {found}, so convert it inside the step",
+            not null => $"let the Dataset return {WriteConversion(name, found)}",
             _ => "if the Dataset standardises it, as Normalize does with ImageNet's mean and std, "
                 + $"scale it to {this} instead{((Low, High) == (-1, 1) ? ": after ToTensor, that is Normalize(0.5, 0.5)" : "")}",
         };
-    }
 
     /// <summary>Returns Python such as <c>image / 127.5 - 1</c>.</summary>
     private string WriteConversion(string name, ValueRange found)

@@ -13,7 +13,7 @@ internal enum FitKind
     /// <summary>Nothing that can be measured.</summary>
     None,
 
-    /// <summary>Its class or its attributes.</summary>
+    /// <summary>Its class.</summary>
     Label,
 
     /// <summary>The real image of its row.</summary>

@@ -32,7 +32,7 @@ public sealed class LooseImages : LabelledImages
 
         _files = [.. folders.SelectMany(folder => folder.Images).Where(file => !IsOverview(file))];
         ImageSize = size ?? FindUsualSize();
-        _form = new ImageForm([new PixelFormat(Channels, PixelFormat.Bytes)], ImageSize, Crop: false);
+        _form = new ImageForm([new PixelFormat(Channels)], ImageSize, Crop: false);
 
         // The hash of the files' paths and versions changes with their content.
         var versions = string.Join('\n', _files.Select(file => $"{file} {FileVersion.Of(file)}"));

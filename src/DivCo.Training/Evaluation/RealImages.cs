@@ -38,7 +38,7 @@ internal static class RealImages
             return RandomFillings(fills, stream);
         }
 
-        return training.Classes is { Vectors: null } labelled
+        return training.Classes is { } labelled
             ? ImagesOfClass(labelled, stream)
             : OtherTargets(training, test, stream);
     }
@@ -47,8 +47,7 @@ internal static class RealImages
     /// Returns true if the images of <see cref="CreateStandIns"/> are correct for their conditions. Otherwise they come from other conditions, and
     /// metrics that compare the images of one condition mean nothing.
     /// </summary>
-    public static bool StandInsFitConditions(Comparison test) =>
-        test is { Classes.Vectors: null } or { Fills: not null };
+    public static bool StandInsFitConditions(Comparison test) => test is { Classes: not null } or { Fills: not null };
 
     /// <summary>Returns how many of an evaluation's images from <see cref="CreateStandIns"/> are equal to an earlier one.</summary>
     public static int CountRepeats(Comparison training, Comparison test, int samples, ulong seed)

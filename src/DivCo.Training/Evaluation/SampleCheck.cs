@@ -86,7 +86,7 @@ public sealed record SampleCheck(
     {
         var (field, advice) = training.Dataset is null
             ? ("trial.step", "give divco.Data the argument validation")
-            : ("trial.dataset.path", "add a folder test (or testA and testB), or write test.pack beside train.pack");
+            : ("trial.dataset.path", "add a folder test (or testA and testB)");
         if (heldOut is null && probe.HasMeasure)
         {
             yield return $"{field}: there are no validation rows, so measure gets training rows and can't show overfitting; {advice}";

@@ -55,7 +55,6 @@ internal sealed class CheckpointRecorder : IDisposable
             Timeline = history.Timeline,
             RecentLoss = history.RecentLoss,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
-            LabelVectors = (run.Replica.Dataset as LabelledImages)?.Vectors?.Take(FixedSamples.LargestPicture).ToList(),
         };
 
     /// <summary>Copies the current state and queues it for writing. The caller has made sure that it has no <see cref="Divergence"/>.</summary>

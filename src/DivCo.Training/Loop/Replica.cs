@@ -305,7 +305,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     internal virtual ICheckpointContent CopyWithoutProof() => Copy();
 
     /// <summary>Returns the training rows, and the held-out ones if there are any.</summary>
-    /// <param name="heldOut">The test split of a folder or a pack. Null if there is none, or if a Python step has its own Dataset.</param>
+    /// <param name="heldOut">The test split of a folder. Null if there is none, or if a Python step has its own Dataset.</param>
     internal virtual (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut) =>
         (new(Dataset!), heldOut is null ? null : new(heldOut));
 

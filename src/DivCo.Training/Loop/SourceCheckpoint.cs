@@ -253,7 +253,7 @@ public abstract class SourceCheckpoint
 
         void Compare(string images, PixelFormat? before, PixelFormat? now)
         {
-            const string Usual = "8-bit images";
+            const string Usual = "ordinary images";
             if (before != now)
             {
                 parts.Add(

@@ -14,7 +14,7 @@ namespace DivCo.Training.Offline;
 /// <param name="Shards">The tensors of each shard or micro-batch in the file. Null if the file comes from <c>torch.save</c>, with a list of the shards.</param>
 public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadOnlyList<TensorEntry>>? Shards)
 {
-    /// <summary>Writes rows of a folder or a pack. Needs neither Python nor libtorch.</summary>
+    /// <summary>Writes rows of a folder. Needs neither Python nor libtorch.</summary>
     /// <param name="step">Counted from 1.</param>
     /// <exception cref="DatasetException">A row is damaged.</exception>
     public static StepBatch Write(FileStream file, TrainingConfig config, Dataset dataset, int step)

@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Pictures;
 
@@ -45,7 +44,7 @@ public static class DatasetPicture
             [
                 .. from label in Enumerable.Range(0, Math.Min(images.Conditions, MostRows))
                 let some = images.FindImages(label)
-                let name = SampleGrid.Label(images.NameOf(label), label)
+                let name = SampleGrid.Label(images.ClassNames[label], label)
                 select new Row(name, some.Length, images.Channels, (i, image) =>
                     images.CopyImage(some[i], varied.Draw(0, i), image)
                 ),
@@ -76,8 +75,7 @@ public static class DatasetPicture
     {
         var input = new float[pairs.InputLength];
         pairs.CopyPair(index, augmentation, input, new float[pairs.ImageLength]);
-        var pixels = Pixels.Create(pairs.InputSize, new(pairs.InputChannels, PixelFormat.Floats), i => input[i]);
-        pixels.ResizeNearest(pairs.ImageSize).ToNumbers().CopyTo(image, 0);
+        AreaResize.Apply(input, pairs.InputSize, pairs.ImageSize).CopyTo(image, 0);
     }
 
     /// <param name="Copy">Copies an image of the row, given its position.</param>

@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
@@ -13,9 +12,6 @@ namespace DivCo.Training.Pictures;
 /// <param name="Size">Width and height in the file's header. Null if the file isn't a usable image.</param>
 public sealed record InputImage(string Path, string Name, (int Width, int Height)? Size)
 {
-    /// <summary>Reads the image from the pack at <see cref="Path"/>. Null for an image file.</summary>
-    internal Func<Pixels>? ReadPacked { get; init; }
-
     /// <summary>0 for the left half of the file, 1 for the right one; <see cref="Size"/> is then the half's. Null for the whole file.</summary>
     public int? Half { get; init; }
 }
@@ -25,9 +21,9 @@ public sealed record InputImage(string Path, string Name, (int Width, int Height
 public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList<string> LeftOut)
 {
     /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too.</summary>
-    /// <param name="side">0 for A, 1 for B. Of a pack with pairs or domains, only these images are listed.</param>
+    /// <param name="side">0 for A, 1 for B.</param>
     /// <param name="pairSize">The training's <see cref="ImagePreparation.PairSize"/>. Of a file with this size, only the half of the side is used.</param>
-    /// <exception cref="DatasetException">A path doesn't exist, a pack is damaged, or two results would have the same name.</exception>
+    /// <exception cref="DatasetException">A path doesn't exist, an image has 16 bits, or two results would have the same name.</exception>
     public static InputImages Find(
         IReadOnlyList<string> paths,
         BatchRunner runner,
@@ -35,17 +31,10 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         string? pairSize = null
     )
     {
-        List<InputImage> packed = [];
         List<(string Path, string Name)> files = [];
         List<string> leftOut = [];
         foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))).Distinct())
         {
-            if (!Directory.Exists(path) && DatasetCatalog.Exists(path))
-            {
-                packed.AddRange(ListPack(path, paths.Count > 1 ? Path.GetFileNameWithoutExtension(path) : "", side));
-                continue;
-            }
-
             if (!Directory.Exists(path))
             {
                 files.Add(
@@ -86,7 +75,12 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
                         Half = side,
                     }
                     : image;
-            }), .. packed];
+            })];
+        if (images.Find(image => image.Size is not null && ImageDecoder.HasTooManyBits(image.Path)) is { } deep)
+        {
+            throw new DatasetException($"{deep.Path} {ImageDecoder.TooManyBits}");
+        }
+
         return
             images.GroupBy(image => image.Name).FirstOrDefault(same => same.Count() > 1)?.ToList()
                 is [var one, var other, ..]
@@ -125,8 +119,8 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
     /// <summary>Returns the format of a model's results, or of the images that it translates.</summary>
     internal static PixelFormat GetFormat(TrainingConfig config, bool ofInputs) =>
         ofInputs && config.Task == Tasks.Paired
-            ? config.Dataset.InputFormat ?? new(config.Model.InputChannels, PixelFormat.Bytes)
-            : config.Dataset.Format ?? new(config.Model.Channels, PixelFormat.Bytes);
+            ? config.Dataset.InputFormat ?? new(config.Model.InputChannels)
+            : config.Dataset.Format ?? new(config.Model.Channels);
 
     /// <summary>Returns the format in which a tensor is read and written as an image. Null if it isn't one of the trial's images.</summary>
     internal static PixelFormat? FindFormat(TensorField field, TrainingConfig config)
@@ -152,7 +146,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             isScaled && !dataset.HasPatches ? size : default(ImageSize?),
             dataset.Crop ?? true
         );
-        var image = input.ReadPacked?.Invoke() ?? ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format);
+        var image = ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format);
         if (input.Half is { } half)
         {
             var width = image.Width / 2;
@@ -161,23 +155,6 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 
         image = form.Prepare(image, part: 0).Extend(isScaled ? size : default);
         return isScaled ? image.Window(Augmentation.None.Window(image.Size, size)) : image;
-    }
-
-    /// <summary>Names each image after its sample: see <see cref="ResultNames"/>.</summary>
-    private static IEnumerable<InputImage> ListPack(string path, string folder, int side)
-    {
-        var pack = DataPack.Map(path, "--input");
-        var rows = pack.Index.Rows;
-        var kind = pack.Index.Description.Kind;
-        var names = ResultNames.Choose(pack.Index.Description.RowNames ?? new string[rows.Length]);
-        return from number in Enumerable.Range(0, rows.Length)
-            let row = rows[number]
-            where kind != DatasetKind.ImageDomains || row.Label == side
-            let size = row.Size.Multiply(pack.Index.Description.ScaleOf(side))
-            select new InputImage(path, Path.Combine(folder, names[number]), (size.Width, size.Height))
-            {
-                ReadPacked = () => DataPack.Read(pack, number, kind == DatasetKind.ImagePairs ? side : 0),
-            };
     }
 
     private static (int Width, int Height)? ReadSize(string path) =>

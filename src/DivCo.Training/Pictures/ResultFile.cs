@@ -1,22 +1,12 @@
-using System.Runtime.InteropServices;
 using System.Text;
 using DivCo.Training.Data;
-using DivCo.Training.Settings;
 using Sdcb.SimdCodecs.Png;
 
 namespace DivCo.Training.Pictures;
 
-/// <summary>Encodes a generated image in the units of the training images: as PNG if that can hold it, otherwise as a NumPy array.</summary>
+/// <summary>Encodes and writes generated images and arrays.</summary>
 internal static class ResultFile
 {
-    public static (string Ending, byte[] Bytes) Encode(Pixels image)
-    {
-        image = image.WithLabelValues();
-        return image.Format is { Type: PixelFormat.Bytes or PixelFormat.Words, Channels: <= 4 }
-            ? (".png", EncodePng(image))
-            : (".npy", EncodeArray(image));
-    }
-
     /// <summary>Writes a new file, and creates its folder. It never replaces a file.</summary>
     public static void Create(string path, byte[] bytes)
     {
@@ -25,31 +15,24 @@ internal static class ResultFile
         file.Write(bytes);
     }
 
-    private static byte[] EncodePng(Pixels image)
+    /// <summary>Encodes an image. A label map gets the numbers or colours of the training's files.</summary>
+    public static byte[] EncodePng(Pixels image)
     {
-        var numbers = image.ToNumbers();
+        image = image.WithLabelValues();
         var channels = image.Channels;
         var width = image.Width;
         var height = image.Height;
         var bytes = Pixels
-            .Create(image.Size, image.Format, i => numbers[(i % channels * width * height) + (i / channels)])
+            .Create(image.Size, image.Format, i => image.Levels[(i % channels * width * height) + (i / channels)])
             .Levels.AsSpan();
-        var words = MemoryMarshal.Cast<byte, ushort>(bytes);
-        return (image.Format.ValueBytes, channels) switch
+        return channels switch
         {
-            (1, 1) => PngWriter.EncodeGray8(bytes, width, height),
-            (1, 2) => PngWriter.EncodeGrayAlpha8(bytes, width, height),
-            (1, 3) => PngWriter.EncodeRgb8(bytes, width, height),
-            (1, _) => PngWriter.Encode(bytes, width, height),
-            (_, 1) => PngWriter.EncodeGray16(words, width, height),
-            (_, 2) => PngWriter.EncodeGrayAlpha16(words, width, height),
-            (_, 3) => PngWriter.EncodeRgb16(words, width, height),
-            _ => PngWriter.EncodeRgba16(words, width, height),
+            1 => PngWriter.EncodeGray8(bytes, width, height),
+            2 => PngWriter.EncodeGrayAlpha8(bytes, width, height),
+            3 => PngWriter.EncodeRgb8(bytes, width, height),
+            _ => PngWriter.Encode(bytes, width, height),
         };
     }
-
-    private static byte[] EncodeArray(Pixels image) =>
-        EncodeArray($"{image.Format.Type[0]}{image.Format.ValueBytes}", image.Size.Shape(image.Channels), image.Levels);
 
     /// <summary>Encodes an array in version 1.0 of NumPy's format, whose header ends at a multiple of 64 bytes.</summary>
     /// <param name="type">NumPy's code of the type, such as f4.</param>

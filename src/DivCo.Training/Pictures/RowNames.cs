@@ -79,13 +79,9 @@ internal sealed class RowNames
         }
     }
 
-    /// <summary>
-    /// Returns the label for a condition's row: its name, or its number if the name has letters that the font doesn't have, or is a list of
-    /// attributes that doesn't fit.
-    /// </summary>
+    /// <summary>Returns the label for a condition's row: its name, or its number if the name has letters that the font doesn't have.</summary>
     public static string Label(string name, int number) =>
         name.Any(letter => (char.IsLetter(letter) || char.IsSurrogate(letter)) && !_points.ContainsKey(letter))
-        || (name.Length > MaxLetters && name.Contains(','))
             ? $"{number}"
             : name;
 

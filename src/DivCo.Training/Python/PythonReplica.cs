@@ -171,7 +171,7 @@ public sealed class PythonReplica : Replica
     public void KeepForFirstTrial() => CheckedStep.Keep(_state, Dataset, _host);
 
     /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> before the training. The state stays the same.</summary>
-    /// <param name="heldOut">The held-out rows of a folder or a pack. Null if there are none, or if the step has its own Dataset.</param>
+    /// <param name="heldOut">The held-out rows of a folder. Null if there are none, or if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     /// <exception cref="DatasetException">The first row is damaged.</exception>
     public SampleCheck CheckSamples(Dataset? heldOut, CancellationToken cancel)

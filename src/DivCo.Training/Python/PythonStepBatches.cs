@@ -77,7 +77,7 @@ internal abstract class PythonStepBatches : IDisposable
     private IEnumerable<int> ListParts(int shard) =>
         Enumerable.Range(shard * _config.Accumulation, _config.Accumulation);
 
-    /// <summary>Rows of a folder or a pack. The file has room for each micro-batch in two steps, and a background thread fills the next one.</summary>
+    /// <summary>Rows of a folder. The file has room for each micro-batch in two steps, and a background thread fills the next one.</summary>
     private sealed class Served : PythonStepBatches
     {
         private readonly IReadOnlyList<TensorField> _fields;

@@ -61,11 +61,11 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
 
             // The held-out rows often have transforms of their own.
             var heldOut = own?.HeldOut?.Tensors.FirstOrDefault(one => one.Name == tensor);
-            if (range.FindError(trained, dataset) is { } error)
+            if (range.FindError(trained, isScaled: dataset is not null) is { } error)
             {
                 errors.Add($"{name} {error}");
             }
-            else if (heldOut is not null && range.FindError(heldOut, dataset) is { } heldOutError)
+            else if (heldOut is not null && range.FindError(heldOut, isScaled: dataset is not null) is { } heldOutError)
             {
                 errors.Add($"in the validation rows, {name} {heldOutError}");
             }

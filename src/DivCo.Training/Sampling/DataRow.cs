@@ -7,7 +7,7 @@ namespace DivCo.Training.Sampling;
 /// <param name="Caption">The text beside it in a picture.</param>
 public sealed record DataRow(string Name, string Caption)
 {
-    /// <summary>Name of the class or the attributes.</summary>
+    /// <summary>Name of the class.</summary>
     public const string Label = "label";
 
     /// <summary>Names of the images of two domains.</summary>
@@ -48,15 +48,13 @@ public sealed record DataRow(string Name, string Caption)
     public static DataRow CreateBlank(IReadOnlyList<TensorField> fields) =>
         new("blank", "") { Read = () => [.. fields.Select(RowTensor.CreateZeros)] };
 
-    /// <summary>Returns this row with one of the classes or the vectors of <paramref name="labels"/>.</summary>
+    /// <summary>Returns this row with one of the classes of <paramref name="labels"/>.</summary>
     public DataRow WithLabel(LabelledImages labels, int label)
     {
-        var tensor = labels.Vectors is null
-            ? new RowTensor(new(Label, [], IsInteger: true), BitConverter.GetBytes((long)label))
-            : RowTensor.FromFloats(Label, [labels.Classes], labels.Vectors[label]);
+        var tensor = new RowTensor(new(Label, [], IsInteger: true), BitConverter.GetBytes((long)label));
         return this with
         {
-            Caption = labels.NameOf(label),
+            Caption = labels.ClassNames[label],
             Class = label,
             Read = () => [.. Read().Where(other => other.Field.Name != Label), tensor],
         };

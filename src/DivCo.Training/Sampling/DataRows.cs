@@ -4,7 +4,7 @@ using DivCo.Training.Data;
 namespace DivCo.Training.Sampling;
 
 /// <summary>
-/// The rows of one split of the data, for samples and metrics. They come from a folder, a pack or a Python step's Dataset. A row has the training's size: the
+/// The rows of one split of the data, for samples and metrics. They come from a folder or a Python step's Dataset. A row has the training's size: the
 /// centre crop, not mirrored. It can also be read as a whole. All choices depend only on the data.
 /// </summary>
 public sealed class DataRows
@@ -23,7 +23,7 @@ public sealed class DataRows
     private List<(int Index, int Class)>? _classes;
     private int[]? _order;
 
-    /// <summary>Creates the rows of a folder or a pack.</summary>
+    /// <summary>Creates the rows of a folder.</summary>
     public DataRows(Dataset dataset)
     {
         var source = BatchSource.For(dataset);
@@ -72,7 +72,7 @@ public sealed class DataRows
         }
 
         var label = images.Label(index);
-        return row with { Caption = images.NameOf(label), Class = label };
+        return row with { Caption = images.ClassNames[label], Class = label };
     }
 
     /// <summary>Returns a name for the results of each of these rows, after its file.</summary>
@@ -97,7 +97,7 @@ public sealed class DataRows
 
     /// <summary>Returns the tensors of rows.</summary>
     /// <param name="names">The tensors to return, as far as the rows have them. Null for all.</param>
-    /// <exception cref="DatasetException">A row of a folder or a pack is damaged.</exception>
+    /// <exception cref="DatasetException">A row of a folder is damaged.</exception>
     /// <exception cref="ChildException">A row of a Dataset can't be read.</exception>
     internal List<IReadOnlyList<RowTensor>> Read(IReadOnlyList<int> indexes, IReadOnlyList<string>? names)
     {
@@ -171,7 +171,7 @@ public sealed class DataRows
     {
         return _classes ??= Dataset switch
         {
-            LabelledImages { Vectors: null } images => [.. Shuffle().Select(index => (index, images.Label(index)))],
+            LabelledImages images => [.. Shuffle().Select(index => (index, images.Label(index)))],
             _ when FindClass(_read([0], [DataRow.Label])[0]) is null => [.. Shuffle().Select(index => (index, 0))],
             _ => [.. Choose(MostSearchedRows).Chunk(RowsPerRead).SelectMany(ReadClasses)],
         };

@@ -1,6 +1,6 @@
 namespace DivCo.Training.Sampling;
 
-/// <summary>The names of the results for rows of the data. A pack may come from a stranger, so a name never becomes a path as it is.</summary>
+/// <summary>The names of the results for rows of the data. An upload may come from a stranger, so a name never becomes a path as it is.</summary>
 public static class ResultNames
 {
     /// <summary>Name of the overview picture, without its extension.</summary>
@@ -11,11 +11,8 @@ public static class ResultNames
     private const int MaxLetters = 60;
 
     /// <summary>Returns each row's file name without its extension. If a row has none, or two are equal, all names begin with their numbers.</summary>
-    /// <param name="files">Null for a row without a name.</param>
-    public static string[] Choose(IReadOnlyList<string?> files) =>
-        Choose([.. Enumerable.Range(0, files.Count)], files.Count, row => files[row]);
-
-    /// <summary>Returns such names for some of <paramref name="count"/> rows.</summary>
+    /// <param name="count">Number of rows in the data.</param>
+    /// <param name="findFile">Returns null for a row without a name.</param>
     public static string[] Choose(IReadOnlyList<int> rows, int count, Func<int, string?> findFile)
     {
         string[] stems = [.. rows.Select(findFile).Select(FindStem)];

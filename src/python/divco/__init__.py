@@ -45,10 +45,9 @@ __all__ = [
     "run",
     "uniform",
     "update",
-    "write_pack",
 ]
 
-_SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "packs", "recipes", "steps"}
+_SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "recipes", "steps"}
 _IMPORTED_LATER = {
     "after": ".steps",
     "iteration": ".steps",
@@ -58,7 +57,6 @@ _IMPORTED_LATER = {
     "no_sync": ".steps",
     "number": ".steps",
     "update": ".steps",
-    "write_pack": ".packs",
 }
 
 if typing.TYPE_CHECKING:
@@ -68,12 +66,10 @@ if typing.TYPE_CHECKING:
     from divco import metrics as metrics
     from divco import models as models
     from divco import onnx as onnx
-    from divco import packs as packs
     from divco import recipes as recipes
     from divco import steps as steps
     from divco._client.local_worker import load_data, manual_seed
     from divco._client.weights import load_export
-    from divco.packs import write_pack
     from divco.steps import after, iteration, no_sync, number, update
 else:
 

@@ -81,8 +81,6 @@ def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> lis
 
     facts = read_facts(folder / "model.json")
     about = {"task": facts["task"], "class_names": json.dumps(facts["class_names"] or [])}
-    if facts["attributes"]:
-        about["attributes"] = json.dumps(facts["attributes"])
 
     networks = _load_built_in(folder, facts)
     for name, (network, inputs) in networks.items():
@@ -212,7 +210,7 @@ def _load_built_in(folder: pathlib.Path, facts: Json) -> dict[str, tuple[nn.Modu
 
     latents = draw(facts["latent_dim"])
     if facts["task"] == "class_conditional":
-        labels = draw(facts["classes"]) if facts["attributes"] else torch.arange(3) % facts["classes"]
+        labels = torch.arange(3) % facts["classes"]
         return {"generator.onnx": (network, {"latents": latents, "labels": labels})}
 
     image = draw(facts["input_channels"], *facts["image_size"])

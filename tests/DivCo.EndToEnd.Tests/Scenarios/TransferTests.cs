@@ -133,48 +133,31 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task Patches_ranges_and_own_packs_travel_too()
+    public async Task Patches_travel_too()
     {
         await using var scenario = new Scenario();
         var spec = Searching.Replace("[32, 64]", "[32]");
         var laptop = new Laptop(scenario, spec, images: 8);
         await scenario.Server("only");
 
-        // The cluster resizes this pack at every read.
-        await laptop.Run("validate", "sweep.yaml");
-        var pack = new DirectoryInfo(Path.Combine(laptop.Folder, "cache", "packs"))
-            .GetFiles("*.pack")
-            .MaxBy(file => file.Length)!;
-        Directory.CreateDirectory(Path.Combine(laptop.Folder, "packs"));
-        pack.CopyTo(Path.Combine(laptop.Folder, "packs", "train.pack"));
-        pack.CopyTo(Path.Combine(laptop.Folder, "packs", "test.pack"));
-        foreach (
-            var (id, dataset) in new[]
-            {
-                ("patches", "photos, crop: random, range: [0, 200]"),
-                ("packs", "packs, load_size: 40"),
-            }
-        )
-        {
-            laptop.Write("sweep.yaml", spec.Replace("path: photos", $"path: {dataset}"));
-            var local = await laptop.Run(
-                "run",
-                "sweep.yaml",
-                "--devices",
-                "cpu:1",
-                "--results",
-                "local",
-                "--output",
-                "json"
-            );
-            await laptop.Run("submit", "sweep.yaml", "--id", id);
-            Assert.Equal(
-                Results(ResultsJson.Read<Sweep>(local.Json.GetRawText())),
-                Results(await scenario.Sweep(id).WaitForSuccess())
-            );
-            await laptop.Run("download", id);
-            await laptop.Run("evaluate", $"results/{id}", "--metrics", "l1_error", "--samples", "100");
-        }
+        laptop.Write("sweep.yaml", spec.Replace("path: photos", "path: photos, crop: random"));
+        var local = await laptop.Run(
+            "run",
+            "sweep.yaml",
+            "--devices",
+            "cpu:1",
+            "--results",
+            "local",
+            "--output",
+            "json"
+        );
+        await laptop.Run("submit", "sweep.yaml", "--id", "patches");
+        Assert.Equal(
+            Results(ResultsJson.Read<Sweep>(local.Json.GetRawText())),
+            Results(await scenario.Sweep("patches").WaitForSuccess())
+        );
+        await laptop.Run("download", "patches");
+        await laptop.Run("evaluate", "results/patches", "--metrics", "l1_error", "--samples", "100");
     }
 
     [Fact]

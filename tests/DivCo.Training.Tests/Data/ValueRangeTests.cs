@@ -20,12 +20,17 @@ public sealed class ValueRangeTests
         double min,
         double max,
         string conversion
-    ) => Assert.Mentions(new ValueRange(-1, 1).FindError(new("x", type, [], min, max), data: null)!, type, conversion);
+    ) =>
+        Assert.Mentions(
+            new ValueRange(-1, 1).FindError(new("x", type, [], min, max), isScaled: false)!,
+            type,
+            conversion
+        );
 
     [Fact]
     public void Images_without_their_mean_are_not_taken_for_sound() =>
         Assert.Mentions(
-            new ValueRange(-1, 1).FindError(new("x", "float32", [3, 8, 8], -124, 151), data: null)!,
+            new ValueRange(-1, 1).FindError(new("x", "float32", [3, 8, 8], -124, 151), isScaled: false)!,
             "Normalize"
         );
 
@@ -39,7 +44,7 @@ public sealed class ValueRangeTests
     {
         var range = new ValueRange(-1, 1);
         var tensor = new TensorSurvey("x", "float32", [], min, max);
-        Assert.Null(range.FindError(tensor, data: null));
+        Assert.Null(range.FindError(tensor, isScaled: false));
         Assert.Equal(hasWarning, range.FindWarning(tensor) is not null);
     }
 
@@ -49,7 +54,7 @@ public sealed class ValueRangeTests
     public void A_step_can_declare_any_range(double low, double high, double min, string conversion) =>
         Assert.EndsWith(
             conversion,
-            new ValueRange(low, high).FindError(new("x", "float32", [], min, 1), data: null),
+            new ValueRange(low, high).FindError(new("x", "float32", [], min, 1), isScaled: false),
             StringComparison.Ordinal
         );
 }

@@ -14,14 +14,14 @@ public sealed class BuiltInExperimentsTests(ITestOutputHelper output)
     [InlineData(false, Norm.Batch, 2, "variance of the layer discriminator.layer2.norm")]
     [InlineData(false, Norm.None, 1, "gradient of discriminator.layer")]
     public void A_bad_row_is_named_with_its_step_and_the_layer(
-        bool isInAttribute,
+        bool isInCondition,
         Norm norm,
         int batches,
         string origin
     )
     {
         var config = OutlierImages.Config with { Steps = 3, CheckpointEvery = 3, DiscriminatorUpdates = batches };
-        using var folder = new TrainingFolder { Data = new OutlierImages(isInAttribute) };
+        using var folder = new TrainingFolder { Data = new OutlierImages(isInCondition) };
         folder.Run(config with { Model = config.Model with { Norm = norm } }, workers: 2);
 
         var skip = folder.Skips[0];

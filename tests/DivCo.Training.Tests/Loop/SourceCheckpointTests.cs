@@ -228,11 +228,11 @@ public sealed class SourceCheckpointTests : IDisposable
                 ClassNames: TestTrials.Modes.ClassNames
             )
             {
-                Preparation = new(32, false, new PixelFormat(1, PixelFormat.Words, [100, 4000])),
+                Preparation = new(32, false, new PixelFormat(1, ["100", "200"])),
             }
         );
         using var child = Start(source, _config, TestTrials.Modes, out var taken);
-        Assert.Mentions(taken, "100", "4000", "8-bit", "new: generator");
+        Assert.Mentions(taken, "100", "200", "ordinary", "new: generator");
     }
 
     [Fact]

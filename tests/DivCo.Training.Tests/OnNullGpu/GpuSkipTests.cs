@@ -8,7 +8,7 @@ namespace DivCo.Training.Tests.OnNullGpu;
 /// <summary>GPUs skip updates without the host, which learns of that later.</summary>
 public sealed class GpuSkipTests : NullGpuTest
 {
-    private static readonly OutlierImages _images = new(isInAttribute: true);
+    private static readonly OutlierImages _images = new(isInCondition: true);
 
     [Fact]
     public void A_replayed_step_whose_updates_are_skipped_changes_no_bit_and_the_average_goes_on()

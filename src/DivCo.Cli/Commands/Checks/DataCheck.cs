@@ -25,8 +25,6 @@ internal static class DataCheck
         "dataset.flip",
         "dataset.subfolders",
         "dataset.validation",
-        "dataset.labels",
-        "dataset.class_column",
         "dataset.direction",
         "model.image_size",
         "model.input_channels",
@@ -43,7 +41,6 @@ internal static class DataCheck
     /// <param name="withNamed">
     /// True to also check that this machine has data sets such as fashion-mnist. False if the sweep is for another machine.
     /// </param>
-    /// <param name="withPixels">True to read all of a pack that has no source files. Otherwise, training finds its damaged images.</param>
     /// <param name="withDetails">True to also say how training changes the images.</param>
     /// <param name="stepCheck">The check of the sweep's step, whose results come first. It has read the step's own Dataset. Null if there is none.</param>
     public static async Task<(ExitCode Code, JsonArray? Found)> RunAsync(
@@ -52,7 +49,6 @@ internal static class DataCheck
         CancellationToken cancel,
         string? preview = null,
         bool withNamed = false,
-        bool withPixels = false,
         bool withDetails = false,
         Task<SweepFile>? stepCheck = null
     )
@@ -82,7 +78,7 @@ internal static class DataCheck
             }
 
             var picture = preview is null || number == 0 ? preview : Numbered(preview, number);
-            var reading = Task.Run(() => DataReport.Create(trial, needsTest, picture, withPixels, withDetails), cancel);
+            var reading = Task.Run(() => DataReport.Create(trial, needsTest, picture, withDetails), cancel);
             if (stepCheck is not null)
             {
                 await stepCheck;

@@ -12,7 +12,7 @@ namespace DivCo.Cli.Commands;
 
 /// <summary>
 /// The report on a trial's data: the numbers of rows, each tensor's type and values, the files that are left out, and warnings. It has the same form
-/// for a folder, a pack and a step's own Dataset.
+/// for a folder and a step's own Dataset.
 /// </summary>
 internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IReadOnlyList<string> Warnings)
 {
@@ -32,19 +32,12 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         return new(JsonOutput.ToJson(new { survey, warnings }), [.. lines.OfType<string>()], warnings);
     }
 
-    /// <summary>Reads a trial's folder or pack, in the same way as for training. Null for a data set with a name, because there is nothing to describe.</summary>
+    /// <summary>Reads a trial's folder, in the same way as for training. Null for a data set with a name, because there is nothing to describe.</summary>
     /// <param name="needsTest">True if test images are required, because the metrics that compare trials need them.</param>
     /// <param name="preview">PNG file to write with the first images, as training sees them. Null for no picture.</param>
-    /// <param name="withPixels">True to check each image of a pack.</param>
     /// <param name="withDetails">True to also say how training changes the images.</param>
     /// <exception cref="DatasetException">The trial can't train on these images.</exception>
-    public static DataReport? Create(
-        TrialSpec trial,
-        bool needsTest,
-        string? preview,
-        bool withPixels,
-        bool withDetails
-    )
+    public static DataReport? Create(TrialSpec trial, bool needsTest, string? preview, bool withDetails)
     {
         var request = CreateRequest(trial, Split.Train);
         if (trial.Dataset.Name != KnownDataset.ImageFolder)
@@ -53,11 +46,10 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
             return null;
         }
 
-        DatasetCatalog.CheckSmallPacks(request);
-        var (images, training) = FolderReport.Open(request, withPixels);
+        var (images, training) = FolderReport.Open(request);
         WritePreview(preview, images, trial);
         CheckBatch(trial, training);
-        var (heldOut, test, missing) = InspectTestImages(trial, training, needsTest, withPixels);
+        var (heldOut, test, missing) = InspectTestImages(trial, training, needsTest);
         var survey = DataSurvey.Create(images, heldOut);
         var text = new FolderReportText(trial);
         var changes = new ImageChanges(request, training);
@@ -117,7 +109,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     private static string DescribeHeldOut(DataSurvey survey) =>
         survey.HeldOut is { } rows ? $"{CountText.Format(rows.Count, "row")} held out for validation" : NoneHeldOut;
 
-    private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded, bool withPixels)
+    private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded)
     {
         if (trial.HasStep)
         {
@@ -126,20 +118,18 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
                 return new(Rows: null, Report: null, NoneHeldOut);
             }
 
-            var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+            var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test));
             return new(rows, report, Missing: null);
         }
 
         if (trial.Evaluation is null)
         {
-            return training.HeldBack > 0
-                ? InspectUnevaluated(trial, training.HeldBack, withPixels)
-                : new(null, null, null);
+            return training.HeldBack > 0 ? InspectUnevaluated(trial, training.HeldBack) : new(null, null, null);
         }
 
         try
         {
-            var (rows, test) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+            var (rows, test) = FolderReport.Open(CreateRequest(trial, Split.Test));
             var images = trial.Task == "unpaired" ? test.Folders.Min(folder => folder.Value) : test.Count;
             var leftOut = MetricNames.Evaluated.Where(metric => images < EvaluationSettings.MinTestImages(metric));
             List<string> warnings = [];
@@ -165,9 +155,9 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     }
 
     /// <summary>Checks the test images of a built-in task that only needs them for its pictures and its default metric.</summary>
-    private static TestImages InspectUnevaluated(TrialSpec trial, int count, bool withPixels)
+    private static TestImages InspectUnevaluated(TrialSpec trial, int count)
     {
-        var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test), withPixels);
+        var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test));
         var held =
             $"{count} more {CountText.Verb(count, "is", "are")} held back for testing; for more metrics than {MetricNames.ImageDistance}, add evaluation: {{}} to trial";
         return new(rows, Report: null, string.Join('\n', FolderReportText.DescribeSkipped(report).Prepend(held)));

@@ -11,9 +11,9 @@ using DivCo.Training.Settings;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// The sweep that a command line describes: a sweep file, a folder of images, a pack or fields in braces, with the changes of <c>--set</c>.
+/// The sweep that a command line describes: a sweep file, a folder of images or fields in braces, with the changes of <c>--set</c>.
 /// </summary>
-/// <param name="Proposal">The settings for a folder or a pack. Null for other sources.</param>
+/// <param name="Proposal">The settings for a folder. Null for other sources.</param>
 internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
 {
     /// <summary>The user's choice about an earlier sweep. Null for the default.</summary>
@@ -23,8 +23,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
             : null;
 
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
-    public static bool NamesImages(ParseResult arguments) =>
-        DatasetCatalog.Exists(arguments.GetValue(Arguments.Source)!);
+    public static bool NamesImages(ParseResult arguments) => Directory.Exists(arguments.GetValue(Arguments.Source)!);
 
     /// <summary>Returns true if a command line names images, or if its sweep may start from a step that has to be recomputed.</summary>
     public static bool MayCompute(ParseResult arguments)

@@ -52,7 +52,6 @@ internal static class ValidateCommand
                 cancel,
                 preview,
                 withNamed: !SpecInput.NamesOtherMachine(arguments),
-                withPixels: true,
                 withDetails: true,
                 stepCheck: Task.FromResult(file)
             )

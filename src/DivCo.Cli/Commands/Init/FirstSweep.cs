@@ -71,23 +71,6 @@ internal static class FirstSweep
             var workers => workers,
         };
 
-    /// <summary>Returns the lines for a table of labels, each with its comment.</summary>
-    public static IEnumerable<(string Field, string Comment)> DescribeLabels(LabelSource? labels)
-    {
-        if (labels is not null)
-        {
-            yield return ($"labels: {Quote(labels.Table)}", "folders makes each subfolder a class instead");
-        }
-
-        if (labels?.ClassColumn is { } column)
-        {
-            yield return (
-                $"class_column: {Quote(column)}",
-                "a guess; for columns with numbers, write attributes: [...] instead"
-            );
-        }
-    }
-
     private static string Quote(string path) =>
         path.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '/' or '.' or '_' or '-')
         && !double.TryParse(path, out _)

@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -10,11 +9,6 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
 {
     /// <summary>Largest share of an image's area that may be cut off without a warning. A square of a 4:3 photo loses a quarter.</summary>
     private const double MostUnseen = 0.4;
-
-    /// <summary>Images that use less of their range look nearly flat to the networks.</summary>
-    private const double LeastUsed = 1.0 / 8;
-
-    private bool IsPack => report.ResizedInPack is not null;
 
     /// <summary>Returns a line for each change, with the field that controls it.</summary>
     public IEnumerable<string> Describe()
@@ -47,7 +41,6 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
         (int Count, string One, string Many, string Text)[] counts =
         [
             (report.Small, "is", "are", "smaller than a patch, and mirrored at the right and lower edges to fill it"),
-            (report.ResizedInPack ?? 0, "is", "are", "scaled again at every read; a pack of that size is faster"),
             (report.Converted, "is", "are", "converted between grey and RGB, to fit the model's channels"),
             (report.Transparent, "has", "have", "transparent pixels, which become white"),
             (report.Animated, "is", "are", "animated, and only the first frame is used"),
@@ -73,17 +66,9 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
 
         foreach (var (name, _, values) in ListParts())
         {
-            var format = values.Format;
-            var (low, high) = values.Format.Limits;
-            var clipped =
-                format.Range is not null && values.Clipped > 0 ? $", and about {values.Clipped:0.#%} are clipped" : "";
-            yield return format switch
-            {
-                { Labels: { } labels } =>
-                    $"{name}: label maps, never blended, with one channel for each of {labels.Length} labels",
-                { Type: PixelFormat.Floats, Range: null } => $"{name}: {format}, whose values stay as they are",
-                _ => $"{name}: {format.Channels} x {format.Type}; values from {low} to {high} become -1 to 1{clipped}",
-            };
+            yield return values.Format.Labels is { } labels
+                ? $"{name}: label maps, never blended, with one channel for each of {labels.Length} labels"
+                : $"{name}: {values.Format}; values from 0 to 255 become -1 to 1";
         }
     }
 
@@ -108,34 +93,15 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
             _ => report.Values.Select(values => ("images", "", values)),
         };
 
-    private string? FindLoss(string name, string prefix, ValueSurvey values)
-    {
-        var format = values.Format;
-        var (low, high) = values.Format.Limits;
-        var used = (Math.Min(high, values.Max) - Math.Max(low, values.Min)) / (high - low);
-        var range =
-            $"a sample of them has values from {(float)values.Min} to {(float)values.Max}; set dataset.{prefix}range to the values that matter";
-        return values switch
+    private static string? FindLoss(string name, string prefix, ValueSurvey values) =>
+        values switch
         {
-            _ when format.Labels is not null => null,
-            { Labels: { } labels } when format.Range is null =>
+            { Format.Labels: not null } => null,
+            { Labels: { } labels } =>
                 $"the {name} look like label maps, but are blended and scaled like photos; if they are, "
-                    + (
-                        IsPack
-                            ? $"write the pack with {prefix}label_map"
-                            : $"set dataset.{prefix}label_map: {ImageChoices.FormatLabels(labels)} and model.{prefix}channels: {labels.Count}"
-                    ),
-            { HasExtraBand: true } when values.Channels != format.Channels =>
+                    + $"set dataset.{prefix}label_map: {ImageChoices.FormatLabels(labels)} and model.{prefix}channels: {labels.Count}",
+            { HasExtraBand: true } when values.Channels != values.Format.Channels =>
                 $"the last channel of the {name} is taken for transparency, which makes them pale; if it's data, set model.{prefix}channels: {values.Channels}",
-            { Type: PixelFormat.Words } when format is { Type: PixelFormat.Bytes, Range: null } =>
-                $"the {name} have 16 bits, but only the upper 8 are used: {range}",
-            { IsIndexed: true } => null,
-            { Min: >= 0, Max: > 0 and <= 1 } when format is { Type: PixelFormat.Floats, Range: null } =>
-                $"the {name} seem to be in [0, 1], but the networks work in [-1, 1]; set dataset.{prefix}range: [0, 1]",
-            { Clipped: > 0.5 } => $"{values.Clipped:0%} of the {name}' values are outside {low} to {high}: {range}",
-            _ when used < LeastUsed && values.Max > values.Min =>
-                $"the {name} use only {used:0.#%} of the range from {low} to {high}: {range}",
             _ => null,
         };
-    }
 }

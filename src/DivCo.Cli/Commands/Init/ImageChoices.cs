@@ -1,7 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -12,13 +11,7 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
 {
     /// <param name="parts">The values of the images: those of A and B of pairs, or just one.</param>
     /// <param name="crop">The value of <c>dataset.crop</c>.</param>
-    public static ImageChoices Propose(
-        FolderGuess guess,
-        IReadOnlyList<ValueSurvey> parts,
-        bool isPack,
-        string crop,
-        ImageSize size
-    )
+    public static ImageChoices Propose(FolderGuess guess, IReadOnlyList<ValueSurvey> parts, string crop, ImageSize size)
     {
         // Grey images are often digits, letters or scans, in which left and right differ.
         var isColour = parts[^1] is { Channels: >= 3, Labels: null };
@@ -36,9 +29,7 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
         ];
 
         var heldOut =
-            guess.HeldBack > 0 || isPack
-                ? 0
-                : TrainingRecipe.ChooseHeldOut(guess.Parts, guess.Kind == DatasetKind.ImageDomains);
+            guess.HeldBack > 0 ? 0 : TrainingRecipe.ChooseHeldOut(guess.Parts, guess.Kind == DatasetKind.ImageDomains);
         if (heldOut > 0)
         {
             dataset.Add(($"validation: {heldOut:0.###}", "share of the images that only the metrics see"));
@@ -71,8 +62,7 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
 
         foreach (var (values, prefix) in parts.Zip(parts.Count == 2 ? ["input_", ""] : (string[])[""]))
         {
-            var labels = isPack ? null : values.Labels;
-            var hasRange = values.Type != PixelFormat.Bytes && values.Format.Range is null;
+            var labels = values.Labels;
             if (labels is not null)
             {
                 dataset.Add(
@@ -82,19 +72,9 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
                     )
                 );
             }
-            else if (hasRange && values.Max > values.Min)
-            {
-                dataset.Add(
-                    (
-                        $"{prefix}range: [{values.Min}, {values.Max}]",
-                        "the lowest and the highest value; they become -1 and 1"
-                    )
-                );
-            }
 
             var channels = values switch
             {
-                _ when isPack => values.Format.ModelChannels,
                 _ when labels is not null => labels.Count,
                 { HasExtraBand: true } => values.Channels,
                 { Channels: 1 or 2 } => 1,
@@ -103,7 +83,7 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
             model.Add($"{prefix}channels: {channels}");
         }
 
-        return new([.. FirstSweep.DescribeLabels(guess.Labels), .. dataset], model);
+        return new(dataset, model);
     }
 
     public static string FormatLabels(IEnumerable<string> labels) =>

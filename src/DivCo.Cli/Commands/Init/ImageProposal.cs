@@ -7,7 +7,7 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The first sweep for a folder of images or a pack. <c>divco init</c> writes it into a file, and <c>divco run FOLDER</c> trains it.</summary>
+/// <summary>The first sweep for a folder of images. <c>divco init</c> writes it into a file, and <c>divco run FOLDER</c> trains it.</summary>
 /// <param name="Folder">Full path of the images.</param>
 /// <param name="HasGpus">True if the sizes are meant for GPUs.</param>
 internal sealed record ImageProposal(
@@ -37,11 +37,7 @@ internal sealed record ImageProposal(
     public bool HasFewImages { get; init; }
 
     /// <summary>Returns the name of a sweep for these images.</summary>
-    public static string ChooseName(string folder)
-    {
-        var stem = Directory.Exists(folder) ? Path.GetFileName(folder) : Path.GetFileNameWithoutExtension(folder);
-        return SweepId.NameFrom(stem) ?? "images";
-    }
+    public static string ChooseName(string folder) => SweepId.NameFrom(Path.GetFileName(folder)) ?? "images";
 
     /// <summary>Looks at some of the images, and chooses the task and the sizes. The time of a step is an estimate.</summary>
     /// <exception cref="CommandException">The images can't be used.</exception>
@@ -106,7 +102,7 @@ internal sealed record ImageProposal(
     {
         var hours = options.Hours ?? UsualHours;
         var guess = FolderGuess.Create(folder, options.Task);
-        var (values, isPack) = guess.Survey(folder);
+        var values = guess.Survey(folder);
 
         // Resizing would remove the blur and the noise that a model should learn to undo.
         var crop = options.Crop ?? (guess.Scales is null ? null : "random");
@@ -119,7 +115,7 @@ internal sealed record ImageProposal(
             size = size with { Image = size.Image.Divide(scale).Multiply(scale) };
         }
 
-        return new(folder, guess, size, ImageChoices.Propose(guess, values, isPack, crop, size.Image), hasGpus)
+        return new(folder, guess, size, ImageChoices.Propose(guess, values, crop, size.Image), hasGpus)
         {
             HasFewImages = TrainingRecipe.HasFewImages(size, guess.Images),
         };

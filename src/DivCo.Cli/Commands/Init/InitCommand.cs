@@ -14,10 +14,7 @@ namespace DivCo.Cli.Commands;
 /// <summary><c>divco init</c>: writes a first sweep file for a folder of images.</summary>
 internal static class InitCommand
 {
-    public static readonly Argument<string> Folder = new("folder")
-    {
-        Description = "Folder with your images, or a pack",
-    };
+    public static readonly Argument<string> Folder = new("folder") { Description = "Folder with your images" };
 
     public static readonly Option<string?> File = new("--file")
     {
@@ -48,11 +45,11 @@ internal static class InitCommand
     {
         using var snapshot = new FolderSnapshot();
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(arguments.GetValue(Folder)!));
-        if (!DatasetCatalog.Exists(folder))
+        if (!Directory.Exists(folder))
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"there is no folder {folder}{UserPath.ExplainMissing(folder)}; give the folder that holds your images, or a .pack file"
+                $"there is no folder {folder}{UserPath.ExplainMissing(folder)}; give the folder that holds your images"
             );
         }
 
@@ -82,13 +79,6 @@ internal static class InitCommand
         }
 
         var task = DatasetKinds.TaskOf(proposal.Guess.Kind);
-        if (options.Task is not null && options.Task != task)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--task {options.Task}: {folder} is a pack for task {task}; remove --task"
-            );
-        }
 
         proposal = proposal.SpreadOver(machine.Count);
         var path = PathFrom(Path.GetDirectoryName(file)!, folder);

@@ -24,13 +24,7 @@ internal static class ExportCommand
             ? null
             : PythonStepExport.Write(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder);
         var files = own?.Files
-            ?? PyTorchExport.Write(
-                checkpoint.Config,
-                checkpoint.LoadWeights(),
-                folder,
-                checkpoint.Manifest.ClassNames,
-                areAttributes: checkpoint.Manifest.LabelVectors is not null
-            );
+            ?? PyTorchExport.Write(checkpoint.Config, checkpoint.LoadWeights(), folder, checkpoint.Manifest.ClassNames);
         files = [.. files, .. PyTorchExport.WriteValues(checkpoint.Manifest, folder)];
         string?[] remarks = [checkpoint.VersionWarning, own?.Warning];
         remarks.OfType<string>().ToList().ForEach(terminal.WriteRemark);

@@ -22,8 +22,7 @@ internal static class GenerateCommand
 
     public static readonly Option<string[]> Condition = new("--condition")
     {
-        Description =
-            "Name or number of a condition, attributes such as Male,age=0.3, or all; can be repeated (default: a few representative ones)",
+        Description = "Name or number of a condition, or all; can be repeated (default: a few representative ones)",
         HelpName = "condition",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -31,7 +30,7 @@ internal static class GenerateCommand
     public static readonly Option<string[]> Input = new("--input")
     {
         Description =
-            "Image, WAV file, pack, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired, and for own steps",
+            "Image, WAV file, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired, and for own steps",
         HelpName = "path",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -171,7 +170,7 @@ internal static class GenerateCommand
             ? FindInputs(paths, side, checkpoint, inference.Runner, terminal)
             : null;
         var dataset = inputs is null
-            ? Data(checkpoint, arguments.GetValue(Part)!, arguments.GetValue(Condition) ?? [])
+            ? Data(checkpoint, arguments.GetValue(Part)!)
             : InputImages.CreatePlaceholder(config);
         using var model = checkpoint.CreateModel(dataset, inference.Device);
         var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed)
@@ -244,7 +243,6 @@ internal static class GenerateCommand
                 checkpoint = checkpoint.Folder,
                 step = checkpoint.Manifest.Step,
                 folder,
-                attributes = generator.HasAttributes ? generator.ConditionNames : null,
                 grid,
                 animation,
                 images,
@@ -297,23 +295,11 @@ internal static class GenerateCommand
         }
     }
 
-    /// <summary>Returns the classes of a checkpoint, or the vectors of attributes that the user named. Null if the trial has no labels.</summary>
-    internal static LabelledImages? CreateLabels(OfflineCheckpoint checkpoint, string[] conditions)
-    {
-        if (checkpoint.Manifest.ClassNames is not { } names)
-        {
-            return null;
-        }
-
-        return LabelledImages.WithoutImages(
-            names,
-            checkpoint.Config.Model.Channels,
-            checkpoint.Config.Model.ImageSize,
-            checkpoint.Manifest.LabelVectors is not null && conditions.Length > 0
-                ? ConditionNames.ParseVectors(conditions, names)
-                : checkpoint.Manifest.LabelVectors
-        );
-    }
+    /// <summary>Returns the classes of a checkpoint. Null if the trial has none.</summary>
+    internal static LabelledImages? CreateLabels(OfflineCheckpoint checkpoint) =>
+        checkpoint.Manifest.ClassNames is { } names
+            ? LabelledImages.WithoutImages(names, checkpoint.Config.Model.Channels, checkpoint.Config.Model.ImageSize)
+            : null;
 
     internal static InputImages FindInputs(
         string[] paths,
@@ -336,7 +322,7 @@ internal static class GenerateCommand
             : throw new CommandException(
                 ExitCode.Usage,
                 [
-                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", paths)}; for other formats, write a pack with divco.write_pack in Python, and name its file",
+                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", paths)}; convert other formats to one of these",
                     .. inputs.LeftOut.Take(MaxNamed),
                 ]
             );
@@ -410,9 +396,9 @@ internal static class GenerateCommand
     /// Returns the data set that defines the conditions. Reads the images only if the checkpoint contains no class names, because the conditions are
     /// images.
     /// </summary>
-    private static Dataset Data(OfflineCheckpoint checkpoint, string split, string[] conditions)
+    private static Dataset Data(OfflineCheckpoint checkpoint, string split)
     {
-        if (CreateLabels(checkpoint, conditions) is { } labels)
+        if (CreateLabels(checkpoint) is { } labels)
         {
             return labels;
         }
@@ -443,26 +429,10 @@ internal static class ConditionNames
         var names = generator.ConditionNames;
         var numbers = given switch
         {
-            _ when generator.HasAttributes => Enumerable.Range(0, generator.Conditions), // those of ParseVectors
             [] => generator.PictureConditions,
             _ => given.SelectMany(name => Resolve(name, names, generator.Conditions)),
         };
         return [.. numbers.Distinct().Select(number => new ImageCondition(number, FileNameOf(number, names?[number])))];
-    }
-
-    /// <summary>Returns the vectors that words mean. <c>all</c> means each attribute on its own.</summary>
-    /// <exception cref="CommandException">A word names no attribute.</exception>
-    public static List<float[]> ParseVectors(string[] given, IReadOnlyList<string> names)
-    {
-        try
-        {
-            var words = given.SelectMany(word => word == "all" && !names.Contains(word) ? names : [word]);
-            return [.. words.Distinct().Select(word => LabelVector.Parse(names, word))];
-        }
-        catch (FormatException e)
-        {
-            throw new CommandException(ExitCode.Usage, $"--condition: {e.Message}");
-        }
     }
 
     /// <summary>Returns the conditions that a word means. If a class is named by a number, no number means a position.</summary>

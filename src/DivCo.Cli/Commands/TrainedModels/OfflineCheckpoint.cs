@@ -144,6 +144,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             var checkpoints = new CheckpointFolder(Path.GetDirectoryName(folder)!);
             var hash = unknown is null ? TrialHash.Of(trial) : null;
             var manifest = checkpoints.Verify(folder, hash, anyName: true);
+            unknown ??= manifest.IsOfOtherVersion ? "its manifest has unknown content" : null;
             if (unknown is not null && !onlyWeights)
             {
                 throw new InvalidDataException(
@@ -162,7 +163,12 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 trial = complete;
             }
 
-            if (SweepSpecRules.CheckResolved(trial) is [_, ..] violations)
+            // An export takes the labels from the manifest, and another version may have allowed other ones.
+            var violations = SweepSpecRules
+                .CheckResolved(trial)
+                .Where(one => !onlyWeights || !one.Field.EndsWith("label_map", StringComparison.Ordinal))
+                .ToList();
+            if (violations.Count > 0)
             {
                 throw new CommandException(ExitCode.Failed, [.. violations.Select(one => $"{file} is invalid: {one}")]);
             }
@@ -172,7 +178,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             // A checkpoint has no code. See LocateCode.
             var config = TrainingConfig.Parse(trial, locate: _ => "");
 
-            // Read and write images as in training, even if the image folder or the pack is gone.
+            // Read and write images as in training, even if the image folder is gone.
             var dataset = config.Dataset with
             {
                 Crop = manifest.Crop ?? config.Dataset.Crop,

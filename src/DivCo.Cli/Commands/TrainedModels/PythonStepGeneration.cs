@@ -66,9 +66,7 @@ internal sealed class PythonStepGeneration(
 
         if (checkpoint.Config.Task != Tasks.Tensors)
         {
-            return DataRow.CreateBlank(
-                CreateLabels(checkpoint, []) ?? InputImages.CreatePlaceholder(checkpoint.Config)
-            );
+            return DataRow.CreateBlank(CreateLabels(checkpoint) ?? InputImages.CreatePlaceholder(checkpoint.Config));
         }
 
         return arguments.GetValue(Input) switch
@@ -102,7 +100,7 @@ internal sealed class PythonStepGeneration(
             throw new CommandException(ExitCode.Usage, errors);
         }
 
-        var series = ChooseSeries();
+        var rows = ChooseLabelledRows();
         var usual = Probe.IsRandom && !arguments.IsGiven(Input) ? UsualCount : 1;
         var draws = arguments.IsGiven(Count) ? arguments.GetValue(Count) : usual;
         var outputs = Probe.Outputs.Select(output => output.Name).Concat(Probe.Strings).ToList();
@@ -118,7 +116,7 @@ internal sealed class PythonStepGeneration(
         );
         var seed = arguments.GetValue(Seed) ?? Config.Seed;
         var writer = new PythonStepWriter(step, outputs, draws) { Tiled = _tiled };
-        var files = writer.Write(series, seed, folder, terminal.ShowProgress);
+        var files = writer.Write(rows, seed, folder, terminal.ShowProgress);
         if (writer.ClippedSounds > 0)
         {
             terminal.WriteRemark(
@@ -191,8 +189,7 @@ internal sealed class PythonStepGeneration(
         return Config.Task == Tasks.Tensors || (Images.Count == Data.Count && (Data.Count == 1 || translates));
     }
 
-    /// <summary>Returns lists of rows that all get the same random numbers.</summary>
-    private List<List<DataRow>> ChooseSeries()
+    private List<DataRow> ChooseLabelledRows()
     {
         var rows = ChooseRows();
         var addsLabels = Data.Count == 0 || arguments.IsGiven(Input) || Conditions.Length > 0;
@@ -201,7 +198,7 @@ internal sealed class PythonStepGeneration(
             return AddLabels(rows);
         }
 
-        return [rows ?? [new DataRow("sample", "")]];
+        return rows ?? [new DataRow("sample", "")];
     }
 
     /// <summary>Returns null if the step reads nothing, or only a label.</summary>
@@ -266,32 +263,23 @@ internal sealed class PythonStepGeneration(
 
     /// <summary>Returns each row with each label of --condition.</summary>
     /// <param name="rows">Null if a label is all that the step reads.</param>
-    private List<List<DataRow>> AddLabels(List<DataRow>? rows)
+    private List<DataRow> AddLabels(List<DataRow>? rows)
     {
-        var labels = CreateLabels(inference.Checkpoint, Conditions)
+        var labels = CreateLabels(inference.Checkpoint)
             ?? throw new CommandException(
                 ExitCode.Failed,
                 $"{inference.Checkpoint.Folder} lacks the names of its classes"
             );
         var numbers = Conditions switch
         {
-            _ when labels.Vectors is not null => Enumerable.Range(0, labels.Conditions),
             [] => Enumerable.Range(0, Math.Min(labels.Conditions, UsualLabels)),
             _ => ResolveConditions(labels.ClassNames, labels.Classes),
         };
-        var labelled = numbers.Select(label => NameRows(label).ConvertAll(row => row.WithLabel(labels, label)));
-
-        // All attributes get the same random numbers, so that their samples can be compared.
-        return labels.Vectors is null
-            ?
-            [
-                [.. labelled.SelectMany(list => list)],
-            ]
-            : [.. labelled];
+        return [.. numbers.SelectMany(label => NameRows(label).ConvertAll(row => row.WithLabel(labels, label)))];
 
         List<DataRow> NameRows(int label)
         {
-            var name = ConditionNames.FileNameOf(label, labels.NameOf(label));
+            var name = ConditionNames.FileNameOf(label, labels.ClassNames[label]);
             return rows?.ConvertAll(row => row with { Name = $"{name}/{row.Name}" }) ?? [new DataRow(name, "")];
         }
     }

@@ -219,7 +219,6 @@ internal sealed class SweepAdmission(
                         foreach (var request in sets)
                         {
                             record.Check(request, moved.GetValueOrDefault(request.Path ?? ""));
-                            DatasetCatalog.CheckSmallPacks(request);
                         }
                     },
                     ended

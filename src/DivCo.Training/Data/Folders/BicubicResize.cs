@@ -4,7 +4,6 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 
@@ -31,24 +30,6 @@ internal static class BicubicResize
 
         var across = Kernel(part.Width, size.Width);
         var down = Kernel(part.Height, size.Height);
-        if (image.Format.Type != PixelFormat.Bytes)
-        {
-            // Wider types aren't rounded between the two passes.
-            var numbers = image.Window(part).ToNumbers();
-            var width = size.Width;
-            var rows = Pixels
-                .Create(new(part.Height, width), new(image.Channels, PixelFormat.Floats), i =>
-                    Blend(numbers.AsSpan(i / width * part.Width), stride: 1, across[i % width])
-                )
-                .ToNumbers();
-            return Pixels.Create(size, image.Format, i =>
-                Blend(
-                    rows.AsSpan((i / size.Pixels * part.Height * width) + (i % width)),
-                    width,
-                    down[i / width % size.Height]
-                )
-            );
-        }
 
         var narrow = ArrayPool<byte>.Shared.Rent((part.Height * size.Width) + Vector<byte>.Count);
         var resized = new byte[image.Channels * size.Pixels];
@@ -68,20 +49,6 @@ internal static class BicubicResize
 
         ArrayPool<byte>.Shared.Return(narrow);
         return new Pixels(size.Width, size.Height, image.Format, resized);
-    }
-
-    /// <summary>Divides by the sum of the rounded weights, so that a flat image stays flat at any precision.</summary>
-    private static double Blend(ReadOnlySpan<float> numbers, int stride, (int First, int[] Weights) taps)
-    {
-        var sum = 0.0;
-        var total = 0L;
-        for (var j = 0; j < taps.Weights.Length; j++)
-        {
-            sum += (double)numbers[(taps.First + j) * stride] * taps.Weights[j];
-            total += taps.Weights[j];
-        }
-
-        return sum / total;
     }
 
     /// <summary>Resizes several rows at a time, each in one lane of the vectors.</summary>

@@ -1,4 +1,3 @@
-using DivCo.Training.Data.Packs;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
@@ -14,29 +13,21 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
 {
     private const int MostFiles = 50;
 
-    /// <summary>Number of training images of each class or domain. Empty for a pack.</summary>
+    /// <summary>Number of training images of each class or domain.</summary>
     public IReadOnlyList<int> Parts { get; private init; } = [];
-
-    /// <summary>The table that labels the images. Null if there is none.</summary>
-    public LabelSource? Labels { get; private init; }
 
     /// <summary>True if each file holds both images of a pair, so that no folder's name says which one is the input.</summary>
     public bool AreHalves { get; private init; }
 
     /// <inheritdoc cref="ImageForm.Scales"/>
-    public PairScales? Scales { get; internal init; }
+    public PairScales? Scales { get; private init; }
 
-    /// <summary>Guesses the kind of data in a folder, or reads it from a pack.</summary>
-    /// <param name="path">Absolute path of the folder or the pack.</param>
-    /// <param name="task">The task that the user chose, if any. It decides the kind of a folder; a pack keeps its own.</param>
+    /// <summary>Guesses the kind of data in a folder.</summary>
+    /// <param name="path">Absolute path of the folder.</param>
+    /// <param name="task">The task that the user chose, if any. It decides the kind.</param>
     /// <exception cref="DatasetException">The folder can't be used for training. The message says how to fix the folder.</exception>
     public static FolderGuess Create(string path, string? task = null)
     {
-        if (DataPack.IsAt(path))
-        {
-            return DataPack.Guess(path);
-        }
-
         var root = FolderTree.Open(Path.TrimEndingDirectorySeparator(path));
         var request = CreateRequest(path);
         if (task == Tasks.Unpaired)
@@ -59,14 +50,6 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
             SuspectFolders.CheckLetters(root, a);
         }
 
-        if (domains is null && TableLayout.Guess(root) is { } labels)
-        {
-            return Create(root, request with { Kind = DatasetKind.LabelledImages, Labels = labels }) with
-            {
-                Labels = labels,
-            };
-        }
-
         if (!areClasses && Read(root, asPairs, layout => ArePairs(layout, domains)) is { } pairs)
         {
             return pairs with { AreHalves = domains is null };
@@ -82,29 +65,23 @@ public sealed record FolderGuess(DatasetKind Kind, bool Subfolders, int Images, 
     }
 
     /// <summary>
-    /// Measures the values of the training images, for each image of a sample. If the result decides on a range or on labels, it comes from all images.
+    /// Measures the values of the training images, for each image of a sample. If the result decides on labels, it comes from all images.
     /// </summary>
     /// <inheritdoc cref="Create(string, string)"/>
-    public (IReadOnlyList<ValueSurvey> Values, bool IsPack) Survey(string path)
+    public IReadOnlyList<ValueSurvey> Survey(string path)
     {
-        var source = ImageFolder.Find(
+        var source = new FolderSource(
+            FolderTree.Open(Path.TrimEndingDirectorySeparator(path)),
             CreateRequest(path) with
             {
                 Kind = Kind,
                 ImageSize = Scales?.Factor ?? 1,
                 HasStep = true, // the trial isn't known yet
                 Subfolders = Subfolders,
-                Labels = Labels,
             }
         );
-        var some = Measure(isComplete: false);
-        var areUnusual = some.Any(values => values.Type != PixelFormat.Bytes || values.Labels is not null);
-        return (areUnusual ? Measure(isComplete: true) : some, source is DataPack);
-
-        ValueSurvey[] Measure(bool isComplete) =>
-            source is DataPack pack
-                ? pack.Survey(pack.Description.Parts, isComplete)
-                : ((FolderSource)source).Survey(isComplete);
+        var some = source.Survey();
+        return some.Any(values => values.Labels is not null) ? source.Survey(isComplete: true) : some;
     }
 
     private static DatasetRequest CreateRequest(string path) =>

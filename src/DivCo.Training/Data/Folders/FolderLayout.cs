@@ -1,5 +1,3 @@
-using DivCo.Training.Settings;
-
 namespace DivCo.Training.Data.Folders;
 
 /// <summary>
@@ -13,9 +11,8 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     /// <param name="root">The folder that <c>dataset.path</c> names.</param>
     /// <exception cref="DatasetException">The folder doesn't fit the task. The message says how to change the folder or the settings.</exception>
     public static FolderLayout Read(FolderTree root, DatasetRequest request) =>
-        FolderSnapshot.GetOrRead(
-            (root, request.Kind, request.Split, request.Validation, request.Subfolders, request.Labels),
-            () => Group(root, request)
+        FolderSnapshot.GetOrRead((root, request.Kind, request.Split, request.Validation, request.Subfolders), () =>
+            Group(root, request)
         );
 
     /// <summary>Like <see cref="Read"/>, but returns null if the folder doesn't fit.</summary>
@@ -31,9 +28,6 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
         }
     }
 
-    /// <summary>Null unless <c>dataset.labels</c> decides the labels.</summary>
-    public TableLabels? Labels { get; init; }
-
     public IEnumerable<ImageFile> Files => Parts.SelectMany(part => part.Files);
 
     private static FolderLayout Group(FolderTree root, DatasetRequest request)
@@ -48,7 +42,6 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
         {
             { Kind: DatasetKind.ImagePairs } => new([reader.FindPairs()]),
             { Kind: DatasetKind.ImageDomains } => new(reader.FindDomains()),
-            { Labels: { } labels } => reader.FindLabelled(labels),
             _ => new(reader.FindClasses()),
         };
     }
@@ -92,28 +85,11 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         {
             throw Refusal(
                 OtherFormats.Advise(train)
-                    ?? $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class, {FileKinds.OrPack}."
+                    ?? $"{train.Path} has no images and no folders with images; add PNG, JPEG or WebP files, in one folder for each class, {FileKinds.OrDataset}."
             );
         }
 
         return request.Split == Split.Train ? training : FindTestClasses([.. training.Select(part => part.Name)]);
-    }
-
-    /// <summary>Finds the images of the split in all its subfolders, and labels them by a table.</summary>
-    public FolderLayout FindLabelled(LabelSource labels)
-    {
-        var split = FindSplit(request.Split)
-            ?? throw Missing($"{root.Path} has no folder named test or val with test images; create one.");
-        ThrowIfUnreadable(split);
-        var layout = TableLayout.Read(
-            root,
-            labels,
-            [.. split.Images, .. ClassFoldersIn(split).SelectMany(ImagesOf)],
-            PlaceOf(split)
-        );
-        return layout.Parts.Count > 0
-            ? layout
-            : throw Missing($"{split.Path} has no images that dataset.labels: {labels.Table} labels.");
     }
 
     /// <summary>Finds files that hold both images side by side, or folders A and B, or LR and HR, whose files have the same names.</summary>
@@ -304,13 +280,12 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     /// <exception cref="DatasetException">The folder can't be read, has no images, or would mix training and test images.</exception>
     private List<string> ImagesOf(FolderTree folder)
     {
-        List<FolderTree> folders =
-            request.Subfolders || request.Labels is not null ? [.. folder.WithSubfolders()] : [folder];
+        List<FolderTree> folders = request.Subfolders ? [.. folder.WithSubfolders()] : [folder];
         folders.ForEach(ThrowIfUnreadable);
         if (folders.Skip(1).FirstOrDefault(inner => IsSplit(inner.Name) && HoldsImages(inner)) is { } split)
         {
             throw Refusal(
-                $"{split.Path} is named like a split, but dataset.{(request.Labels is null ? "subfolders" : "labels")} would mix its images with others; put the training images into {root.Path}/train, and the test images into {root.Path}/test."
+                $"{split.Path} is named like a split, but dataset.subfolders would mix its images with others; put the training images into {root.Path}/train, and the test images into {root.Path}/test."
             );
         }
 
@@ -329,7 +304,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             folder.Folders.FirstOrDefault(HoldsImages) is { } deeper
                 ? $"{folder.Path} has no images itself, but its subfolder {deeper.Name} has; set dataset.subfolders: true to include subfolders, or use {folder.Path} as the data set's folder."
                 : OtherFormats.Advise(folder)
-                    ?? $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it, {FileKinds.OrPack}."
+                    ?? $"{folder.Path} has no images; put PNG, JPEG or WebP files directly into it, {FileKinds.OrDataset}."
         );
     }
 

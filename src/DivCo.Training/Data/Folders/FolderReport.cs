@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
 
 namespace DivCo.Training.Data.Folders;
 
@@ -41,9 +40,6 @@ public sealed record FolderReport(
     /// <inheritdoc cref="ImageForm.Scales"/>
     public PairScales? Scales { get; init; }
 
-    /// <summary>Number of a pack's images that every read has to resize. Null for image files, which are resized once.</summary>
-    public int? ResizedInPack { get; init; }
-
     /// <summary>The values of each image of a sample, A before B. Empty in the report on test images.</summary>
     public IReadOnlyList<ValueSurvey> Values { get; init; } = [];
 
@@ -52,9 +48,6 @@ public sealed record FolderReport(
 
     /// <inheritdoc cref="ImagePreparation.PairSize"/>
     public string? PairSize { get; init; }
-
-    /// <summary>The table and the columns that the labels come from. Null if the folders are the classes.</summary>
-    public string? Labels { get; init; }
 
     /// <summary>A warning if the folders that became classes may only store images, or if one side lacks test images. Otherwise null.</summary>
     public string? Doubt { get; init; }
@@ -70,33 +63,19 @@ public sealed record FolderReport(
     public static FolderReport Create(DatasetRequest request) => Open(request).Report;
 
     /// <summary>Reads a user's folder of images as for training, and returns the images together with the report.</summary>
-    /// <param name="withPixels">True to also check each image of a pack.</param>
     /// <inheritdoc cref="Create(DatasetRequest)"/>
-    public static (Dataset Images, FolderReport Report) Open(DatasetRequest request, bool withPixels = false)
+    public static (Dataset Images, FolderReport Report) Open(DatasetRequest request)
     {
         var source = ImageFolder.Find(request);
         var images = source.Open();
-        if (withPixels)
-        {
-            images.CheckPixels();
-        }
-
         var small = request.HasPatches ? images.Index.Rows.Count(row => !row.Size.Covers(images.Form.Patch)) : 0;
         var report = images.Facts.Report! with { Small = small, Scales = images.Form.Scales };
-        return (
-            images.ToDataset(),
-            (request.Split, source) switch
-            {
-                (Split.Train, FolderSource folder) => folder.AddOtherFiles(report),
-                (Split.Train, DataPack pack) => pack.AddOtherFiles(
-                    report with
-                    {
-                        Values = pack.Survey(images.Form.Formats),
-                    }
-                ),
-                _ => report,
-            }
-        );
+        if (request.Split == Split.Train && source is FolderSource folder)
+        {
+            report = folder.AddOtherFiles(report);
+        }
+
+        return (images.ToDataset(), report);
     }
 
     internal static KeyValuePair<string, int>[] CountSizes(IEnumerable<ImageSize> sizes) =>

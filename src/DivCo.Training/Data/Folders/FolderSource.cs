@@ -44,31 +44,13 @@ internal sealed class FolderSource : CachedSource
         var scales = isPairs && _files[0].Target is not null ? PairScales.Find(_training.Parts[0].Files) : null;
         _form = ImageForm.For(request, crop: false, scales) with { IsSideBySide = isPairs && _files[0].Target is null };
         var names = _training.Parts.Select(part => part.Name).ToList();
-        var table = _layout.Labels;
-        if (table is not null && _layout.Parts.Select(part => part.Name).Except(names).ToList() is [_, ..] strangers)
-        {
-            throw new DatasetException(
-                $"dataset.labels: only test images have the classes {CountText.List(strangers)}; add training images, or remove these rows."
-            );
-        }
-
-        Description = new(
-            kind,
-            isPairs || table?.Vectors is not null ? [] : names,
-            _form.Formats,
-            table?.Attributes,
-            table?.Vectors,
-            scales
-        );
+        Description = new(kind, isPairs ? [] : names, _form.Formats, scales);
     }
 
     public override PackDescription Description { get; }
 
     public override string ReadFingerprint() =>
-        _fingerprint ??=
-            Hash(ReadStamps())
-            + (_training == _layout ? "" : Hash(Stamp(_training)))
-            + $"{_layout.Labels?.Sha256}{_training.Labels?.Sha256}";
+        _fingerprint ??= Hash(ReadStamps()) + (_training == _layout ? "" : Hash(Stamp(_training)));
 
     public override string Title =>
         $"{_root.Path}, {Request.Split.ToString().ToLowerInvariant()}, {DatasetKinds.TaskOf(Description.Kind)}, {_form}"
@@ -79,8 +61,7 @@ internal sealed class FolderSource : CachedSource
             null => "",
         }
         + (Request.Subfolders ? ", with subfolders" : "")
-        + (Request.Validation > 0 ? $", validation: {Request.Validation}" : "")
-        + (Request.Labels is null ? "" : $", {Request.Labels}");
+        + (Request.Validation > 0 ? $", validation: {Request.Validation}" : "");
 
     public override long Bytes =>
         _bytes ??= _form.Size is { } size
@@ -99,8 +80,10 @@ internal sealed class FolderSource : CachedSource
         var test = FindLayout(Split.Test);
         return report with
         {
-            Labels = _layout.Labels?.Origin,
-            Doubt = Description.Kind == DatasetKind.LabelledImages ? DoubtClasses() : DoubtSides(),
+            Doubt =
+                Description.Kind == DatasetKind.LabelledImages
+                    ? SuspectFolders.DoubtClasses(_root, _layout.Parts)
+                    : DoubtSides(),
             HeldBack = test?.Files.Count() ?? 0,
             LeftOut = IgnoredFiles.Find(_root, test is null ? [_layout] : [_layout, test]),
         };
@@ -151,20 +134,19 @@ internal sealed class FolderSource : CachedSource
         base.IsCurrent(entry)
         && entry.Facts.Skipped.All(file => ImageScan.Read(_files[file.Number], _form).Fault is not null);
 
-    /// <exception cref="DatasetException">Too many files are unusable, or a class or domain has no usable file. The message names some.</exception>
+    /// <exception cref="DatasetException">Too many files are unusable, one has 16 bits, or a class or domain has no usable file. The message names some.</exception>
     protected override SourceFacts WriteTo(PackWriter writer)
     {
         using var journal = new ScanJournal(writer);
         var stamps = ReadStamps();
         var form = _form with { Crop = Request.Crop ?? DifferInSize(journal) };
         var labels = Description.Names.Index().ToDictionary(name => name.Item, name => name.Index);
-        var labelOfFile = _layout.Labels?.OfFiles
-            ??
-            [
-                .. _layout.Parts.SelectMany(part =>
-                    Enumerable.Repeat(labels.GetValueOrDefault(part.Name), part.Files.Count)
-                ),
-            ];
+        int[] labelOfFile =
+        [
+            .. _layout.Parts.SelectMany(part =>
+                Enumerable.Repeat(labels.GetValueOrDefault(part.Name), part.Files.Count)
+            ),
+        ];
 
         var images = new List<ScannedImage>(_files.Length);
         var skipped = new List<SkippedFile>();
@@ -188,6 +170,7 @@ internal sealed class FolderSource : CachedSource
         // Fail before the previous pack is replaced. The files may be on a disk that is gone, and that pack may be their only copy.
         if (
             skipped.Count > Math.Max(1, _files.Length / ImageLimits.FilesPerSkipped)
+            || skipped.Exists(file => file.Fault == ImageDecoder.TooManyBits)
             || facts.Report!.Folders.Any(folder => folder.Value == 0)
         )
         {
@@ -242,8 +225,6 @@ internal sealed class FolderSource : CachedSource
             : CountText.List(sorted.ConvertAll(file => $"{file}"), MostNamed);
     }
 
-    private string? DoubtClasses() => _layout.Labels is null ? TableLayout.DoubtFolders(_root, _layout) : null;
-
     private string? DoubtSides() =>
         new LayoutReader(_root, Request with { Split = Split.Test }).FindLoneSide() is var (folder, missing)
             ? $"{Path.GetRelativePath(_root.Path, folder.Path)} isn't used, because test images need both sides; add a folder {missing}"
@@ -289,7 +270,7 @@ internal sealed class FolderSource : CachedSource
         Dictionary<string, int> labels
     )
     {
-        var counts = images.CountBy(image => Description.Vectors is null ? image.Row.Label : 0).ToDictionary();
+        var counts = images.CountBy(image => image.Row.Label).ToDictionary();
         var report = new FolderReport(
             [
                 .. _layout.Parts.Select(part =>
@@ -319,7 +300,7 @@ internal sealed class FolderSource : CachedSource
         {
             DatasetKind.ImagePairs => form.IsSideBySide ? "pairs" : "pairs of files",
             DatasetKind.ImageDomains => "domains",
-            _ => $"classes{_layout.Labels?.Sha256}",
+            _ => "classes",
         };
         return new SourceFacts(
             Identify(kind, usable, images),

@@ -92,8 +92,7 @@ internal sealed class FolderTree(string path)
 internal static class FileKinds
 {
     /// <summary>The end of the advice for formats that divco can't read.</summary>
-    public const string OrPack =
-        "or write a pack with divco.write_pack in Python, which takes TIFF, NumPy, DICOM and any other arrays (docs/images.md)";
+    public const string OrDataset = "or read such data with a torch Dataset (docs/datasets.md)";
 
     private static readonly string[] _images = [".png", ".jpg", ".jpeg", ".webp"];
     private static readonly string[] _foreign = [".gif", ".bmp", ".tif", ".tiff", ".heic", ".heif", ".avif"];
@@ -136,6 +135,11 @@ internal static class FileKinds
 
     /// <summary>Returns true if a file is a placeholder for an image that iCloud hasn't downloaded yet.</summary>
     public static bool IsInCloud(string path) => EndingOf(path) == ".icloud";
+
+    /// <summary>Returns true if a file is named like a table of labels.</summary>
+    public static bool IsTable(string path) =>
+        !IsSystemFile(path)
+        && (EndingOf(path) is ".csv" or ".tsv" || Path.GetFileName(path) is "dataset.json" or "list_attr_celeba.txt");
 
     public static bool IsSystemFolder(string name) =>
         name.StartsWith('.') || _systemFolders.Contains(name, StringComparer.OrdinalIgnoreCase);

@@ -34,14 +34,7 @@ internal static class HeldOutImages
             };
         }
 
-        if (all.Labels is null)
-        {
-            return new(parts);
-        }
-
-        var paths = parts.SelectMany(part => part.Files).Select(file => file.Path).Order(StringComparer.Ordinal);
-        var layout = TableLayout.Read(root, request.Labels!, [.. paths], all.Parts[0].Place);
-        return layout with { Labels = layout.Labels! with { Seen = all.Labels.Seen, LeftOut = all.Labels.LeftOut } };
+        return new(parts);
     }
 
     private static FolderPart Select(FolderTree root, FolderPart part, DatasetRequest request)

@@ -13,14 +13,8 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
     public override string ToString() => $"{CountText.Format(Count, What)} {Reason}: {string.Join(", ", Examples)}";
 
     /// <param name="places">All that is ignored.</param>
-    /// <param name="count">Null if each place counts once.</param>
-    internal static IgnoredFiles Create(string what, string reason, List<string> places, int? count = null) =>
-        new(
-            count ?? places.Count,
-            what,
-            reason,
-            places.Count > MostExamples ? [.. places.Take(MostExamples), "..."] : places
-        );
+    private static IgnoredFiles Create(string what, string reason, List<string> places, int count) =>
+        new(count, what, reason, places.Count > MostExamples ? [.. places.Take(MostExamples), "..."] : places);
 
     /// <summary>Counts the files and subfolders of a data set's folder that neither training nor evaluation uses.</summary>
     /// <param name="layouts">The images that training and evaluation use.</param>
@@ -28,9 +22,8 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
     {
         var taken = new HashSet<string>();
         var entered = new HashSet<string> { root.Path };
-        var tables = layouts.Select(layout => layout.Labels).OfType<TableLabels>().ToList();
         var used = layouts.SelectMany(layout => layout.Files).SelectMany(file => file.Paths);
-        foreach (var path in used.Concat(tables.SelectMany(table => table.Seen)))
+        foreach (var path in used)
         {
             taken.Add(path);
             var folder = Path.GetDirectoryName(path)!;
@@ -46,7 +39,6 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
             group found by (found.What, found.Reason) into alike
             let places = alike.Select(found => Path.GetRelativePath(root.Path, found.Path)).ToList()
             select Create(alike.Key.What, alike.Key.Reason, places, alike.Sum(found => found.Count)),
-            .. tables.SelectMany(table => table.LeftOut).DistinctBy(files => $"{files}"),
         ];
     }
 

@@ -15,18 +15,22 @@ namespace DivCo.Training.Data.Folders;
 /// </summary>
 internal static class ImageDecoder
 {
+    /// <summary>The fault of a PNG file with 16 bits. Dropping 8 of them can turn a scan black.</summary>
+    public const string TooManyBits =
+        $"has 16 bits for each value, but divco reads only 8; convert it, {FileKinds.OrDataset}";
+
     private const int PngDepth = 24, // positions in the header
         PngColourType = 25,
         Palette = 3;
 
-    /// <summary>Decodes a file with the precision and the channels that a format needs. The result still has to be converted to it.</summary>
+    /// <summary>Decodes a file with the channels that a format needs. The result still has to be converted to it.</summary>
     /// <inheritdoc cref="Decode(byte[], ArrayPool{byte})"/>
     public static Pixels Decode(byte[] file, PixelFormat format, ArrayPool<byte>? pool = null) =>
         format.IsPhoto
             ? Decode(file, pool)
             : DecodeExactly(file, format.Channels is 2 or 4, format is { Labels: not null, HasColours: false });
 
-    /// <summary>Decodes a file with all its bits. Skia can't do that for PNG, so another library does.</summary>
+    /// <summary>Decodes a file with the values that it stores. Skia can't do that for PNG, so another library does.</summary>
     /// <param name="keepsAlpha">True to return the transparency of a PNG as its last channel.</param>
     /// <param name="keepsIndices">True to return the indices of a PNG with a palette, instead of their colours.</param>
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
@@ -35,11 +39,11 @@ internal static class ImageDecoder
         using var codec = Open(file);
         if (
             codec.EncodedFormat != SKEncodedImageFormat.Png
-            || (file[PngDepth], file[PngColourType]) switch
+            || file[PngColourType] switch
             {
-                (_, Palette) => !keepsIndices,
-                (16, _) => false,
-                (_, var type) => !keepsAlpha || type is not (4 or 6),
+                Palette => !keepsIndices,
+                4 or 6 => !keepsAlpha,
+                _ => true,
             }
         )
         {
@@ -50,29 +54,15 @@ internal static class ImageDecoder
             ? read
             : throw new InvalidDataException("is damaged or cut off");
         var samples = png.Pixels;
-        var stored = png.SamplesPerPixel;
+        var channels = png.SamplesPerPixel;
         var plane = png.Width * png.Height;
-        var isWide = png.BitDepth == 16;
-        var blends = stored is 2 or 4 && !keepsAlpha;
-        var format = new PixelFormat(blends ? stored - 1 : stored, isWide ? PixelFormat.Words : PixelFormat.Bytes);
-        var white = format.Limits.High;
-        var image = Pixels.Create(new(png.Height, png.Width), format, i =>
-            white - ((white - Sample(i % plane, i / plane)) * (blends ? Sample(i % plane, stored - 1) / white : 1))
+        var image = Pixels.Create(new(png.Height, png.Width), new(channels), i =>
+            samples[(i % plane * channels) + (i / plane)]
         );
-        return image with
-        {
-            IsIndexed = png.ColorType == Palette,
-            OnWhite = blends && Enumerable.Range(0, plane).Any(pixel => Sample(pixel, stored - 1) < white),
-        };
-
-        int Sample(int pixel, int channel)
-        {
-            var at = (pixel * stored) + channel;
-            return isWide ? (samples[2 * at] << 8) | samples[(2 * at) + 1] : samples[at];
-        }
+        return image with { IsIndexed = png.ColorType == Palette };
     }
 
-    /// <summary>Decodes a file as a photo: grey or in colour, with the upper 8 bits of each value.</summary>
+    /// <summary>Decodes a file as a photo: grey or in colour.</summary>
     /// <param name="pool">Provides the array of a photo's levels. Null for a new array.</param>
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
     public static Pixels Decode(byte[] file, ArrayPool<byte>? pool = null)
@@ -115,9 +105,25 @@ internal static class ImageDecoder
             : (codec.Info.Width, codec.Info.Height);
     }
 
+    /// <summary>Returns true if the header of a file says that it's a PNG with 16 bits.</summary>
+    public static bool HasTooManyBits(string path)
+    {
+        using var file = File.OpenHandle(path);
+        Span<byte> header = stackalloc byte[PngDepth + 1];
+        return HasTooManyBits(header[..RandomAccess.Read(file, header, 0)]);
+    }
+
+    private static bool HasTooManyBits(ReadOnlySpan<byte> file) =>
+        file.Length > PngDepth && file[1..].StartsWith("PNG"u8) && file[PngDepth] == 16;
+
     /// <summary>Reads the header of a file, and checks its format and size.</summary>
     private static SKCodec Open(byte[] file)
     {
+        if (HasTooManyBits(file))
+        {
+            throw new InvalidDataException(TooManyBits);
+        }
+
         using var data = SKData.CreateCopy(file);
         var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
         var format = codec.EncodedFormat;
@@ -151,7 +157,7 @@ internal static class ImageDecoder
                 "is a git-annex pointer, not the image itself: run 'git annex get' in its repository",
             _ when start.StartsWith('<') => "is a web page or another text, not an image: download it again",
             _ when FormatOf(file) is { } format =>
-                $"is {format}, despite its name; convert it to JPEG or PNG, {FileKinds.OrPack}",
+                $"is {format}, despite its name; convert it to JPEG or PNG, {FileKinds.OrDataset}",
             _ => "is not an image",
         };
     }
@@ -199,7 +205,7 @@ internal static class ImageDecoder
         }
 
         var used = new ArraySegment<byte>(levels, 0, channels * pixels.Length);
-        return new Pixels(width, height, new PixelFormat(channels, PixelFormat.Bytes), used) { OnWhite = onWhite };
+        return new Pixels(width, height, new PixelFormat(channels), used) { OnWhite = onWhite };
     }
 
     private static void CopyChannel(ReadOnlySpan<uint> pixels, int shift, Span<byte> plane)

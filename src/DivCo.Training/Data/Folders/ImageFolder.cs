@@ -9,7 +9,7 @@ internal static class ImageFolder
 {
     public const string DatasetName = "image-folder";
 
-    /// <summary>Finds the training or test images: the files of a folder, or a pack.</summary>
+    /// <summary>Finds the training or test images: the files of a folder, or an upload.</summary>
     /// <exception cref="DatasetException">The folder can't be used. The message says why and what to do.</exception>
     public static IImageSource Find(DatasetRequest request)
     {
@@ -17,15 +17,6 @@ internal static class ImageFolder
         if (root.EndsWith(UploadedImages.Ending, StringComparison.Ordinal) && File.Exists(root))
         {
             return UploadedImages.Find(root, request);
-        }
-
-        if (DataPack.IsAt(root))
-        {
-            return request.Validation == 0
-                ? new DataPack(root, request)
-                : throw new DatasetException(
-                    $"dataset.validation is {request.Validation}, but {root} is a pack, which has its own test rows; remove the field, and write them into test.pack beside train.pack."
-                );
         }
 
         return new FolderSource(FolderTree.Open(root), request);
@@ -36,7 +27,7 @@ internal static class ImageFolder
     public static long[] GetConditionShape(DatasetRequest request)
     {
         var labels = request.Kind == DatasetKind.ImagePairs ? null : Find(request).Description;
-        return labels is null ? request.ImageSize.Shape(request.InputChannels) : [labels.ElementNames.Count];
+        return labels is null ? request.ImageSize.Shape(request.InputChannels) : [labels.Names.Count];
     }
 
     private static string RootOf(DatasetRequest request)

@@ -5,7 +5,7 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 
-/// <summary>Settings that turn the images of a folder or a pack into those from which training crops its windows.</summary>
+/// <summary>Settings that turn the images of a folder into those from which training crops its windows.</summary>
 /// <param name="Formats">Format of each image of a sample, in the order of the files: A before B.</param>
 /// <param name="Size">Size after resizing; of the smaller image, if a pair has two scales. Null if images keep their own.</param>
 /// <param name="Crop">True to resize the largest middle part that has the proportions of the size. False to resize all, which can distort it.</param>
@@ -156,24 +156,17 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
     /// <param name="prefix">Start of the names of this image's fields.</param>
     private static PixelFormat ChooseFormat(string prefix, int channels, PixelFormat? wanted, PixelFormat? packed)
     {
-        var format = packed is null
-            ? wanted ?? new(channels, PixelFormat.Bytes)
-            : packed with
-            {
-                Range = wanted?.Range ?? packed.Range,
-            };
+        var format = wanted ?? new(channels);
         var field = $"model.{prefix}channels";
         var has = format.ModelChannels;
         var problem = format switch
         {
-            _ when wanted?.Labels is not null && wanted != format =>
-                $"dataset.{prefix}label_map differs from the pack, which has {packed}; remove it, or write the pack with {prefix}label_map",
-            { Labels: not null, Range: not null } => $"dataset.{prefix}range can't scale the pack's labels; remove it",
             { Labels: not null } when has != channels =>
                 $"{field} is {channels}, but each of the {has} labels needs a channel; set {field}: {has}",
-            _ when has != channels => $"{field} is {channels}, but the pack has {has}; set {field}: {has}",
-            { Channels: > 4 } when packed is null =>
-                $"{field} is {channels}, but image files have 1 to 4 channels; use fewer, list labels in dataset.{prefix}label_map, {FileKinds.OrPack}",
+            { Channels: > PixelFormat.MaxChannels } =>
+                $"{field} is {channels}, but image files have 1 to {PixelFormat.MaxChannels} channels; use fewer, list labels in dataset.{prefix}label_map, {FileKinds.OrDataset}",
+            _ when packed is not null && packed != format =>
+                $"dataset.path: expected a pack with {format}, found {packed}",
             _ => null,
         };
         return problem is null ? format : throw new DatasetException($"{problem}.");

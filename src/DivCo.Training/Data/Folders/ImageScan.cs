@@ -97,7 +97,7 @@ internal static class ImageScan
     {
         if (FileKinds.IsUnsupportedFormat(path))
         {
-            throw new InvalidDataException($"is not PNG, JPEG or WebP; convert it, {FileKinds.OrPack}");
+            throw new InvalidDataException($"is not PNG, JPEG or WebP; convert it, {FileKinds.OrDataset}");
         }
 
         if (!HasContent(path))

@@ -31,7 +31,7 @@ internal static class OtherFormats
             ".wav" or ".flac" or ".mp3" or ".ogg" or ".opus" or ".m4a" => $"for audio, {ForStep}",
             ".mp4" or ".avi" or ".mkv" or ".mov" or ".webm" => $"for video, {ForStep}",
             ".npy" or ".npz" or ".pt" or ".h5" or ".hdf5" or ".mat" or ".nii" or ".nrrd" or ".mha" or ".dcm" =>
-                $"if they are images, write them into a pack with divco.write_pack (docs/images.md); for volumes and other arrays, {ForStep}",
+                $"for arrays and volumes, {ForStep}",
             ".tar" or ".tgz" or ".zip" or ".gz" or ".7z" or ".rar" =>
                 $"if they are archives of images, unpack them; otherwise, {ForStep}",
             ".parquet" or ".arrow" or ".tfrecord" or ".mdb" =>

@@ -14,7 +14,7 @@ internal static partial class SuspectFolders
     private const int MostCompared = 32;
     private const int Side = 32;
 
-    private static readonly PixelFormat _grey = new(1, PixelFormat.Bytes);
+    private static readonly PixelFormat _grey = new(Channels: 1);
     private static readonly ImageForm _thumbnail = new([_grey], new ImageSize(Side, Side), Crop: false);
 
     /// <summary>What the names of two partners may share: everything, their numbers, or the first of these.</summary>
@@ -60,6 +60,28 @@ internal static partial class SuspectFolders
                     + "Set task to class_conditional, or to paired or unpaired for only A and B (divco init --task TASK)."
             );
         }
+    }
+
+    /// <summary>Returns a warning if the folders that became classes may only store images. Null if nothing suggests that.</summary>
+    public static string? DoubtClasses(FolderTree root, IReadOnlyList<FolderPart> classes)
+    {
+        var names = classes.Select(part => part.Name).ToList();
+        var splits = root.Folders.Where(folder => LayoutReader.IsSplit(folder.Name));
+        var table = splits.Prepend(root).SelectMany(folder => folder.Files).FirstOrDefault(FileKinds.IsTable);
+        var areStorage = names.Count > 1 && names.TrueForAll(StorageName().IsMatch);
+        var found =
+            names.Count == 1
+                ? "all images are one class"
+                : $"the classes are the folders {CountText.List(names, most: 3)}";
+        if (table is not null && (names.Count == 1 || areStorage))
+        {
+            return $"{found}, because divco doesn't read {Path.GetRelativePath(root.Path, table)}; "
+                + $"if it has labels, put each class into its own folder, {FileKinds.OrDataset}";
+        }
+
+        return areStorage
+            ? $"{found}, which are named like storage folders; to make all images one class, move them into one folder, and set dataset.subfolders: true"
+            : null;
     }
 
     /// <summary>Says how to name folders that aren't classes.</summary>
@@ -172,6 +194,9 @@ internal static partial class SuspectFolders
         RegexOptions.IgnoreCase
     )]
     private static partial Regex SplitWord();
+
+    [GeneratedRegex(@"\A[0-9]{5,}\z|(part|batch|shard|chunk|images)[-_ ]?[0-9]+\z", RegexOptions.IgnoreCase)]
+    private static partial Regex StorageName();
 
     /// <summary>A number without its leading zeros.</summary>
     [GeneratedRegex("[1-9][0-9]*|0(?![0-9])")]

@@ -1,36 +1,21 @@
-using System.Numerics.Tensors;
 using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;
 
-/// <summary>The values that images have before training changes them. Warnings and the proposals of <c>divco init</c> come from it.</summary>
+/// <summary>The channels, labels and shapes that images have before training changes them. Warnings and the proposals of <c>divco init</c> come from it.</summary>
 /// <param name="Format">The format in which training reads the images.</param>
 /// <param name="Channels">The most channels that an image has, including transparency. 0 if no image could be read.</param>
-/// <param name="Type">The widest type that an image has.</param>
-/// <param name="Clipped">Share of the values outside the range of <paramref name="Format"/>.</param>
 /// <param name="Translucent">Share of the pixels whose second or fourth channel is neither transparent nor opaque.</param>
 /// <param name="Labels">The numbers or colours of the images, if they look like label maps. Otherwise null.</param>
-public sealed record ValueSurvey(
-    PixelFormat Format,
-    int Channels,
-    string Type,
-    double Min,
-    double Max,
-    double Clipped,
-    double Translucent,
-    IReadOnlyList<string>? Labels
-)
+public sealed record ValueSurvey(PixelFormat Format, int Channels, double Translucent, IReadOnlyList<string>? Labels)
 {
     private const int Files = 24;
     private const int MostSide = 1024;
 
     /// <summary>More values than this are taken for the shades of a drawing.</summary>
     private const int MostLabels = 200;
-
-    /// <summary>True if an image has a palette. Its values are then indices.</summary>
-    public bool IsIndexed { get; init; }
 
     /// <summary>Mean of width divided by height.</summary>
     public double Aspect { get; init; } = 1;
@@ -71,7 +56,7 @@ public sealed record ValueSurvey(
                 var image = read((int)((long)i * samples / count), part);
                 var middle = new ImageSize(Math.Min(image.Height, MostSide), Math.Min(image.Width, MostSide));
                 var seen = isComplete ? image : image.Window(Augmentation.None.Window(image.Size, middle));
-                return Measure.Of(seen, formats[part]) with { Size = image.Size };
+                return Measure.Of(seen) with { Size = image.Size };
             }
             catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
             {
@@ -84,30 +69,24 @@ public sealed record ValueSurvey(
     {
         if (images.Count == 0)
         {
-            return new(format, 0, format.Type, format.Limits.Low, format.Limits.High, 0, 0, null);
+            return new(format, Channels: 0, Translucent: 0, Labels: null);
         }
 
         // Label maps have flat areas of few values, and the same values in many images. A black and white mask is fine as an image.
         var values = images.SelectMany(image => image.Values).Distinct().Order().ToList();
-        var isColour = images[0].Format.Channels == 3;
+        var isColour = images[0].Channels == 3;
         var areLabels =
-            values is { Count: >= 2 and <= MostLabels } and not [0, 0xFF or 0xFFFF or 0xFFFFFF]
-            && images.TrueForAll(image => image.Values.Length > 0 && image.Format.Channels == images[0].Format.Channels)
+            values is { Count: >= 2 and <= MostLabels } and not [0, 0xFF or 0xFFFFFF]
+            && images.TrueForAll(image => image.Values.Length > 0 && image.Channels == images[0].Channels)
             && images.Average(image => image.Flat) > 0.75
-            && (isColour || values[^1] <= byte.MaxValue)
             && images.Sum(image => image.Values.Length) > 2.5 * values.Count;
         return new(
             format,
-            images.Max(image => image.IsIndexed ? 3 : image.Format.Channels),
-            images.MaxBy(image => image.Format.ValueBytes)!.Format.Type,
-            images.Min(image => image.Min),
-            images.Max(image => image.Max),
-            images.Average(image => image.Clipped),
+            images.Max(image => image.IsIndexed ? 3 : image.Channels),
             images.Average(image => image.Translucent),
             areLabels ? values.ConvertAll(value => isColour ? $"#{value:x6}" : $"{value}") : null
         )
         {
-            IsIndexed = images.Exists(image => image.IsIndexed),
             Aspect = images.Average(image => (double)image.Size.Width / image.Size.Height),
             Smooth = images.Average(image => image.Smooth),
             ShortestSide = images.Min(image => image.Size.Shorter),
@@ -118,10 +97,7 @@ public sealed record ValueSurvey(
     /// <param name="Flat">Share of the pixels that equal the one before.</param>
     /// <param name="Values">The different numbers or colours. Empty if the image can't be a label map.</param>
     private sealed record Measure(
-        PixelFormat Format,
-        float Min,
-        float Max,
-        double Clipped,
+        int Channels,
         double Translucent,
         double Flat,
         double Smooth,
@@ -130,48 +106,38 @@ public sealed record ValueSurvey(
         ImageSize Size
     )
     {
-        public static Measure Of(Pixels image, PixelFormat used)
+        public static Measure Of(Pixels image)
         {
             // Many programs write an alpha channel that is opaque everywhere. It says nothing about the values.
-            var numbers = image.ToNumbers();
+            var levels = image.Levels;
             var plane = image.Size.Pixels;
-            var white = image.Format.Limits.High;
-            var mayHaveAlpha = image.Channels is 2 or 4 && image.Format.Type is PixelFormat.Bytes or PixelFormat.Words;
-            var alpha = mayHaveAlpha ? numbers[^plane..] : [];
-            var format = image.Format with
-            {
-                Channels = image.Channels - (mayHaveAlpha && alpha.All(value => value == white) ? 1 : 0),
-            };
-            numbers = format.Channels == image.Channels ? numbers : numbers[..^plane];
+            var mayHaveAlpha = image.Channels is 2 or 4;
+            var alpha = mayHaveAlpha ? levels[^plane..] : ArraySegment<byte>.Empty;
+            var channels = image.Channels - (mayHaveAlpha && alpha.All(value => value == byte.MaxValue) ? 1 : 0);
 
             var values = new HashSet<int>();
             var flat = 0;
             var last = -1;
-            var mayHaveLabels =
-                format is { Channels: 1, Type: not PixelFormat.Floats } or { Channels: 3, ValueBytes: 1 };
+            var mayHaveLabels = channels is 1 or 3;
             for (var i = 0; mayHaveLabels && i < plane && values.Count <= MostLabels; i++)
             {
                 var value = 0;
-                for (var channel = 0; channel < format.Channels; channel++)
+                for (var channel = 0; channel < channels; channel++)
                 {
-                    value = (value << 8) + (int)numbers[(channel * plane) + i];
+                    value = (value << 8) + levels[(channel * plane) + i];
                 }
 
                 flat += value == last ? 1 : 0;
                 values.Add(last = value);
             }
 
-            var (low, high) = used.Limits;
-            var smooth = Enumerable.Range(1, plane - 1).Count(i => Math.Abs(numbers[i] - numbers[i - 1]) < white / 64);
+            var smooth = Enumerable.Range(1, plane - 1).Count(i => Math.Abs(levels[i] - levels[i - 1]) < 4);
             return new(
-                format,
-                TensorPrimitives.Min<float>(numbers),
-                TensorPrimitives.Max<float>(numbers),
-                (double)numbers.Count(value => value < low || value > high) / numbers.Length,
-                (double)alpha.Count(value => value > 0 && value < white) / plane,
+                channels,
+                (double)alpha.Count(value => value > 0 && value < byte.MaxValue) / plane,
                 (double)flat / plane,
                 (double)smooth / plane,
-                values.Count <= MostLabels && values.All(value => value >= 0) ? [.. values] : [],
+                values.Count <= MostLabels ? [.. values] : [],
                 image.IsIndexed,
                 image.Size
             );

@@ -1,4 +1,3 @@
-using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Settings;
@@ -6,35 +5,25 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Data.Packs;
 
 /// <summary>The meaning of a pack's samples.</summary>
-/// <param name="Names">Names of the classes or domains. Empty for pairs, and with attributes.</param>
+/// <param name="Names">Names of the classes or domains. Empty for pairs.</param>
 /// <param name="Parts">The images of a sample: two for pairs, otherwise one.</param>
-/// <param name="Attributes">Names of the elements of the vectors. Null if labels are no vectors.</param>
-/// <param name="Vectors">The different vectors of attributes, the most common first. Null without attributes.</param>
 /// <param name="Scales">Null unless the images of a pair differ in size. A row then has the smaller size.</param>
-/// <param name="RowNames">The name of each sample for users, such as its file. Null if samples have only their numbers.</param>
 internal sealed record PackDescription(
     DatasetKind Kind,
     IReadOnlyList<string> Names,
     IReadOnlyList<PixelFormat> Parts,
-    IReadOnlyList<string>? Attributes = null,
-    IReadOnlyList<float[]>? Vectors = null,
-    PairScales? Scales = null,
-    IReadOnlyList<string>? RowNames = null
+    PairScales? Scales = null
 )
 {
-    /// <summary>Names of the elements of a condition: the attributes, or the classes.</summary>
-    [JsonIgnore]
-    public IReadOnlyList<string> ElementNames => Attributes ?? Names;
-
-    /// <summary>Returns the description of 8-bit images.</summary>
+    /// <summary>Returns the description of images that aren't label maps.</summary>
     public static PackDescription For(DatasetKind kind, IReadOnlyList<string> names, int channels) =>
-        new(kind, names, [.. Enumerable.Repeat(new PixelFormat(channels, PixelFormat.Bytes), CountParts(kind))]);
+        new(kind, names, [.. Enumerable.Repeat(new PixelFormat(channels), CountParts(kind))]);
 
     public long BytesOf(ImageSize size) => Enumerable.Range(0, Parts.Count).Sum(part => BytesOf(size, part));
 
     /// <summary>Returns the bytes of one image of a sample.</summary>
     public long BytesOf(ImageSize size, int part) =>
-        (long)size.Pixels * ScaleOf(part) * ScaleOf(part) * Parts[part].Channels * Parts[part].ValueBytes;
+        (long)size.Pixels * ScaleOf(part) * ScaleOf(part) * Parts[part].Channels;
 
     public long BytesOf(PackRow row) => BytesOf(row.Size);
 
@@ -53,7 +42,7 @@ internal sealed record PackDescription(
         row.Size.Shorter > 0
         && row.Size.Longer <= ImageLimits.MaxSide / (Scales?.Factor ?? 1)
         && BytesOf(row) <= ImageLimits.MaxSampleBytes
-        && (uint)row.Label < Math.Max(1, Vectors?.Count ?? Names.Count);
+        && (uint)row.Label < Math.Max(1, Names.Count);
 
     /// <summary>Returns what is wrong with the description, or what this version can't read. Null if there is nothing.</summary>
     public string? FindFault() =>
@@ -62,12 +51,8 @@ internal sealed record PackDescription(
             _ when Parts.Count != CountParts(Kind) => $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
             { Scales.IsValid: false } or { Scales: not null, Kind: not DatasetKind.ImagePairs } =>
                 $"has the scales {Scales}; they need kind pairs, a 1, and a factor from 2 to {PairScales.MaxFactor}",
-            { Kind: DatasetKind.LabelledImages, Names.Count: 0, Attributes.Count: > 0, Vectors.Count: > 0 }
-                when Vectors.All(vector =>
-                    vector.Length == Attributes.Count && Array.TrueForAll(vector, float.IsFinite)
-                ) => null,
-            not { Attributes: null, Vectors: null } =>
-                "has attributes or vectors that don't fit; they need kind classes, no names, and a finite number in each vector for each attribute",
+            _ when Parts.FirstOrDefault(part => !part.IsValid) is { } part =>
+                $"has a part that no image file can have: {part}",
             { Kind: DatasetKind.LabelledImages, Names.Count: 0 }
             or { Kind: DatasetKind.ImagePairs, Names.Count: > 0 }
             or { Kind: DatasetKind.ImageDomains, Names.Count: not 2 } =>

@@ -9,7 +9,7 @@ using DivCo.Training.Data.Folders;
 
 namespace DivCo.Training.Data.Packs;
 
-/// <summary>Everything in a pack after its pixels: a row for each sample, the description and the footer. docs/pack-format.md defines the format.</summary>
+/// <summary>Everything in a pack after its pixels: a row for each sample, the description as JSON, and the footer.</summary>
 /// <param name="Sha256">Hash of rows and description. The rows have the hashes of the samples, so it identifies the whole pack.</param>
 internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Digest Sha256)
 {
@@ -60,10 +60,6 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         }
 
         Require(offset == start, $"has {start} bytes before its index, but its rows describe {offset}");
-        Require(
-            description.RowNames is null || description.RowNames.Count == rows.Length,
-            $"has {description.RowNames?.Count} row_names for {rows.Length} rows"
-        );
         return new PackIndex(rows, description, footer.Sha256);
     }
 
@@ -115,13 +111,6 @@ internal sealed record PackIndex(PackRow[] Rows, PackDescription Description, Di
         try
         {
             description = UntrustedJson.Parse<PackDescription>(json, _json);
-        }
-        catch (InvalidDataException e) when (e.InnerException is JsonException { Path: "$.kind" })
-        {
-            throw new InvalidDataException(
-                "has an unknown kind; a pack holds images as classes, pairs or domains. For other data, give your step a Dataset",
-                e
-            );
         }
         catch (InvalidDataException e)
         {

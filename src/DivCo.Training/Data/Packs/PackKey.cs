@@ -25,17 +25,15 @@ public static class PackKey
             ("subfolders", IfSet(request.Subfolders)),
             ("held_out", request.Validation > 0 ? ToJson(request.Validation) : null),
             ("reversed", IfSet(request.IsReversed)),
-            ("labels", ToJson(request.Labels?.Table)),
-            ("class_column", ToJson(request.Labels?.ClassColumn)),
-            ("attributes", ToJson(request.Labels?.Attributes)),
         ];
         return string.Join(' ', settings.Where(one => one.Value is not null).Select(one => $"{one.Name}={one.Value}"));
     }
 
     private static string Format(ImageSize size) => $"{size.Height}x{size.Width}";
 
+    /// <summary>The third element is always null, but the keys of running sweeps have it.</summary>
     private static string? Format(PixelFormat? format) =>
-        format is null ? null : ToJson(new object?[] { format.Channels, format.Type, format.Range, format.Labels });
+        format is null ? null : ToJson(new object?[] { format.Channels, format.Type, null, format.Labels });
 
     private static string? IfSet(bool flag) => flag ? "true" : null;
 

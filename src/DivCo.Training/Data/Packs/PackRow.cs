@@ -4,7 +4,7 @@ using DivCo.Protocol;
 namespace DivCo.Training.Data.Packs;
 
 /// <summary>The row of a sample in a pack's index, with the same layout as in the file. A sample is one image or a pair.</summary>
-/// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>, or of its vector.</param>
+/// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>.</param>
 /// <param name="Checksum">CRC-32 of the sample. Unlike the SHA-256, it's cheap enough to check at every read.</param>
 internal readonly record struct PackRow(long Offset, int Height, int Width, int Label, uint Checksum, Digest Sha256)
 {

@@ -7,7 +7,7 @@ namespace DivCo.Training.Data.Packs;
 
 /// <summary>The samples of a data set, as training reads them. A sample that the pack can't deliver intact comes from the source. Thread-safe.</summary>
 /// <param name="pack">Null if the cache couldn't take the pack.</param>
-/// <param name="source">Null if the pack has no source files.</param>
+/// <param name="source">Null for an upload, which has no source files.</param>
 internal sealed class PackedImages(
     DatasetRequest request,
     PackIndex index,
@@ -24,7 +24,7 @@ internal sealed class PackedImages(
     public DatasetRequest Request => request;
 
     /// <summary>The name of each sample, unless the samples come from a folder on this machine. Null if they have only their numbers.</summary>
-    public IReadOnlyList<string>? RowNames { get; init; } = index.Description.RowNames;
+    public IReadOnlyList<string>? RowNames { get; init; }
 
     public PackIndex Index => index;
 
@@ -61,9 +61,6 @@ internal sealed class PackedImages(
 
     private int InputPart => request.IsReversed ? 1 : 0;
 
-    private string Remedy =>
-        StoredFile.IsStored(pack!.Path) ? StoredFileException.Remedy : "restore the file from a copy";
-
     public Dataset ToDataset() =>
         index.Description.Kind switch
         {
@@ -72,12 +69,12 @@ internal sealed class PackedImages(
             _ => new Labelled(this),
         };
 
-    /// <summary>Returns the name of a sample: its file below the data set's folder, or the name that its pack has for it. Null if it has none.</summary>
+    /// <summary>Returns the name of a sample: its file below the data set's folder. Null if it has none.</summary>
     public string? FindFile(int number) =>
         source?.FindFile(facts, number) ?? (RowNames is null ? null : CleanName(RowNames[number]));
 
-    /// <summary>Returns a pack's name for a sample as one line, which is short enough for messages. The pack may come from a stranger.</summary>
-    public static string CleanName(string name)
+    /// <summary>Returns an upload's name for a sample as one line, which is short enough for messages. The upload may come from a stranger.</summary>
+    private static string CleanName(string name)
     {
         const int MaxLength = 200;
         var end = name.Length <= MaxLength ? name : $"...{name[^MaxLength..]}";
@@ -105,19 +102,8 @@ internal sealed class PackedImages(
             select (row.Index, first[row.Item.Sha256]);
     }
 
-    /// <summary>Reads all samples of a pack that has no source files. Others need no check, because training repairs them.</summary>
-    /// <exception cref="DatasetException">A sample is damaged.</exception>
-    public void CheckPixels()
-    {
-        var count = source is null ? index.Rows.Length : 0;
-        for (var number = 0; number < count; number++)
-        {
-            Copy(number, Augmentation.None, first: []);
-        }
-    }
-
     /// <summary>Copies a sample, cropped to the model's size, as values in [-1, 1].</summary>
-    /// <param name="first">Gets the sample's first image. Empty to only check the sample.</param>
+    /// <param name="first">Gets the sample's first image.</param>
     /// <param name="second">Gets the second image of a pair. Empty for other samples.</param>
     /// <exception cref="DatasetException">Neither the pack nor its source has the sample any more.</exception>
     private void Copy(int number, Augmentation augmentation, Span<float> first, Span<float> second = default)
@@ -130,15 +116,12 @@ internal sealed class PackedImages(
         {
             var image = Slice(buffer, number, part);
             var values = part == 0 ? first : second;
-            if (!values.IsEmpty)
-            {
-                var scale = Form.ScaleOf(part);
-                var size = Form.Patch.Multiply(scale);
-                image = (Form.Size ?? row.Size) == row.Size ? image.Extend(size) : Form.Prepare(image, part);
-                var window = augmentation.Window(image.Size.Divide(scale), Form.Patch);
-                image.CopyTo(values, Form.Enlarge(window, part));
-                Augmentation.Mirror(request.Flip && augmentation.Flip ? values : [], size.Width);
-            }
+            var scale = Form.ScaleOf(part);
+            var size = Form.Patch.Multiply(scale);
+            image = (Form.Size ?? row.Size) == row.Size ? image.Extend(size) : Form.Prepare(image, part);
+            var window = augmentation.Window(image.Size.Divide(scale), Form.Patch);
+            image.CopyTo(values, Form.Enlarge(window, part));
+            Augmentation.Mirror(request.Flip && augmentation.Flip ? values : [], size.Width);
         }
 
         ArrayPool<byte>.Shared.Return(buffer);
@@ -168,11 +151,11 @@ internal sealed class PackedImages(
     /// <summary>Returns one image of a sample, whose bytes it shares.</summary>
     private Pixels Slice(byte[] sample, int number, int part)
     {
-        var image = index.Description.Slice(sample, index.Rows[number], part) with { Format = Form.Formats[part] };
+        var image = index.Description.Slice(sample, index.Rows[number], part);
         return image.IsValid()
             ? image
             : throw new DatasetException(
-                $"dataset.path: {pack?.Path} is invalid: sample {number} has an unknown label, NaN or an infinite value; write it again with divco.write_pack."
+                $"dataset.path: {pack?.Path} is invalid: sample {number} has an unknown label."
             );
     }
 
@@ -189,7 +172,7 @@ internal sealed class PackedImages(
         var sample = source is not null
             ? _fromSource.Value(number)
             : throw new DatasetException(
-                $"dataset.path: {pack!.Path} is damaged: sample {number} is missing or doesn't match its checksum; {Remedy}."
+                $"dataset.path: {pack!.Path} is damaged: sample {number} is missing or doesn't match its checksum; {StoredFileException.Remedy}."
             );
         sample.CopyTo(levels);
         if (pack is not null)
@@ -204,9 +187,7 @@ internal sealed class PackedImages(
     {
         public override int Count => images.Index.Rows.Length;
 
-        public override IReadOnlyList<string> ClassNames => images.Index.Description.ElementNames;
-
-        public override IReadOnlyList<float[]>? Vectors => images.Index.Description.Vectors;
+        public override IReadOnlyList<string> ClassNames => images.Index.Description.Names;
 
         private protected override PackedImages Packed => images;
 

@@ -93,7 +93,7 @@ public static class UploadedImages
             var named = entries.Values.FirstOrDefault(one => one.Sha256 == entry.Sha256 && one.RowNames?.Count == rows);
             var images = new PackedImages(request, pack.Index, pack, entry.ToFacts(pack.Index), source: null)
             {
-                RowNames = named?.RowNames ?? pack.Index.Description.RowNames,
+                RowNames = named?.RowNames,
             };
             return new Source(images);
         }
@@ -107,9 +107,9 @@ public static class UploadedImages
         }
     }
 
-    /// <summary>Returns the file of each sample. Null if the samples come from a pack, which has its own names.</summary>
+    /// <summary>Returns the file of each sample. Null if they come from an upload without names.</summary>
     private static List<string>? ListFiles(PackedImages images) =>
-        images.RowNames is null && images.FindFile(0) is not null
+        images.FindFile(0) is not null
             ? [.. Enumerable.Range(0, images.Index.Rows.Length).Select(number => images.FindFile(number)!)]
             : null;
 

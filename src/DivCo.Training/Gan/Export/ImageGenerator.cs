@@ -22,13 +22,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     public int Conditions => model.Task.Conditions;
 
     /// <summary>Names of the conditions. Null if conditions are images without names.</summary>
-    public IReadOnlyList<string>? ConditionNames { get; } =
-        model.Dataset is LabelledImages labelled
-            ? [.. Enumerable.Range(0, labelled.Conditions).Select(labelled.NameOf)]
-            : null;
-
-    /// <inheritdoc cref="GanTask.HasAttributes"/>
-    public bool HasAttributes => model.Task.HasAttributes;
+    public IReadOnlyList<string>? ConditionNames { get; } = (model.Dataset as LabelledImages)?.ClassNames;
 
     /// <summary>The few conditions that sample pictures show.</summary>
     public IReadOnlyList<int> PictureConditions => model.Task.PictureConditions;

@@ -156,7 +156,7 @@ public sealed class ImageWriter(
         }
         catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
         {
-            return $"{file!.Path}{(file.ReadPacked is null ? "" : $" (image {name})")} {e.Message}";
+            return $"{file!.Path} {e.Message}";
         }
 
         var indices = Enumerable.Range(first, Math.Min(generator.Rows, count - first)).ToList();
@@ -174,8 +174,7 @@ public sealed class ImageWriter(
             var digits = $"{index}".PadLeft(Math.Max(4, $"{count - 1}".Length), '0');
             var suffix = file is not null && count == 1 ? "" : $"-{digits}";
             var result = Pixels.FromValues(image, size, _results);
-            var (ending, bytes) = ResultFile.Encode(result);
-            ResultFile.Create(FolderBounds.Resolve(folder, $"{name}{suffix}{ending}"), bytes);
+            ResultFile.Create(FolderBounds.Resolve(folder, $"{name}{suffix}.png"), ResultFile.EncodePng(result));
             if (index % Stride == 0)
             {
                 Show(_first + (index / Stride), result.ToValues);

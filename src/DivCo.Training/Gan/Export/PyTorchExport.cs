@@ -21,15 +21,13 @@ public static partial class PyTorchExport
 
     /// <summary>Writes the files to an existing folder.</summary>
     /// <param name="classNames">Names of the classes, in order. Null if they are unknown or the task has none.</param>
-    /// <param name="areAttributes">True if the names are those of attributes, so that the generator takes vectors.</param>
     /// <exception cref="CheckpointException">The checkpoint has no generator, or belongs to another task.</exception>
     /// <returns>Names of the files written.</returns>
     public static IReadOnlyList<string> Write(
         TrainingConfig config,
         TrainingSnapshot snapshot,
         string folder,
-        IReadOnlyList<string>? classNames = null,
-        bool areAttributes = false
+        IReadOnlyList<string>? classNames = null
     )
     {
         CheckNames(config, snapshot.Weights);
@@ -52,8 +50,7 @@ public static partial class PyTorchExport
             config.Task == Tasks.ClassConditional ? null : config.Model.InputChannels,
             config.Model.LatentDim,
             ClassesOf(config, snapshot),
-            areAttributes ? null : classNames,
-            areAttributes ? classNames : null
+            classNames
         );
         File.WriteAllText(Path.Combine(folder, Added("model.json")), JsonSerializer.Serialize(facts, _json) + "\n");
         File.WriteAllText(
@@ -71,17 +68,19 @@ public static partial class PyTorchExport
         }
     }
 
-    /// <summary>Writes the range or the labels of a model's images, unless they are ordinary 8-bit images.</summary>
+    /// <summary>Writes the labels of a model's images, if they are label maps.</summary>
     /// <returns>Names of the files written.</returns>
     public static IReadOnlyList<string> WriteValues(CheckpointManifest manifest, string folder)
     {
         const string Name = "values.json";
-        if ((manifest.Format ?? manifest.InputFormat) is null)
+        var format = manifest.Format is { Labels: not null } ? manifest.Format : null;
+        var inputFormat = manifest.InputFormat is { Labels: not null } ? manifest.InputFormat : null;
+        if ((format ?? inputFormat) is null)
         {
             return [];
         }
 
-        var values = new { manifest.Format, manifest.InputFormat };
+        var values = new { format, inputFormat };
         File.WriteAllText(Path.Combine(folder, Name), JsonSerializer.Serialize(values, _json) + "\n");
         return [Name];
     }
@@ -153,7 +152,7 @@ public static partial class PyTorchExport
 /// <param name="Step">Number of steps for which the model was trained.</param>
 /// <param name="ImageSize">Height and width of the images in the training.</param>
 /// <param name="InputChannels">Channels of the input image. Null if conditions are classes.</param>
-/// <param name="Classes">Number of classes or attributes. Null if conditions are images.</param>
+/// <param name="Classes">Number of classes. Null if conditions are images.</param>
 internal sealed record ExportedModel(
     string Task,
     int Step,
@@ -163,8 +162,7 @@ internal sealed record ExportedModel(
     int? InputChannels,
     int LatentDim,
     int? Classes,
-    IReadOnlyList<string>? ClassNames,
-    IReadOnlyList<string>? Attributes = null
+    IReadOnlyList<string>? ClassNames
 );
 
 /// <summary>Writes the README.md of an export: metadata for model hubs, and example code that runs as is.</summary>
@@ -231,23 +229,14 @@ internal static class ModelCard
     private static string Onnx(ExportedModel model) => model.Task == "unpaired" ? "a_to_b.onnx" : "generator.onnx";
 
     private static string Classes(ExportedModel model) =>
-        model switch
-        {
-            { Attributes: { } names } => $"\n\nAttributes, in the order of a vector: {string.Join(", ", names)}.",
-            { ClassNames: { Count: > 0 } names } =>
-                $"\n\nClasses, numbered from 0: {string.Join(", ", names.Select(name => name.ReplaceLineEndings(" ")))}.",
-            _ => "",
-        };
-
-    private static string Labels(ExportedModel model, string library) =>
-        model.Attributes is null
-            ? $"{library}.arange(4) % {model.Classes}"
-            : $"{library}.eye(4, {model.Classes}, dtype={library}.float32)";
+        model.ClassNames is { Count: > 0 } names
+            ? $"\n\nClasses, numbered from 0: {string.Join(", ", names.Select(name => name.ReplaceLineEndings(" ")))}."
+            : "";
 
     private static string PyTorch(ExportedModel model) =>
         model.Classes is not null
             ? $"""
-                labels = {Labels(model, "torch")}    # one for each image
+                labels = torch.arange(4) % {model.Classes}    # one for each image
                 with torch.no_grad():
                     images = model(torch.randn(4, {model.LatentDim}), labels)
                 """
@@ -264,7 +253,7 @@ internal static class ModelCard
         var latents =
             model.LatentDim > 0 ? $"\"latents\": numpy.random.randn(4, {model.LatentDim}).astype(\"float32\"), " : "";
         return model.Classes is not null
-            ? $$"""images = session.run(None, {{{latents}}"labels": {{Labels(model, "numpy")}}})[0]"""
+            ? $$"""images = session.run(None, {{{latents}}"labels": numpy.arange(4) % {{model.Classes}}})[0]"""
             : $$"""images = session.run(None, {{{latents}}"image": numpy.zeros((4, {{model.InputChannels}}, {{model.ImageSize[0]}}, {{model.ImageSize[1]}}), "float32")})[0]""";
     }
 }

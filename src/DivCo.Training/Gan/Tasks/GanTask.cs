@@ -66,12 +66,9 @@ internal abstract class GanTask : IDisposable
     /// <summary>Number of conditions for which <see cref="Generate"/> can generate images.</summary>
     public int Conditions => Dataset.Conditions;
 
-    /// <summary>True if conditions are vectors of attributes. Pictures then use the same latents for all, to show what the attributes change.</summary>
-    public bool HasAttributes => Dataset is LabelledImages { Vectors: not null };
-
     /// <summary>
     /// The conditions shown in a sample picture, one for each row. If there are more than ten conditions, ten are selected at equal distances. Two
-    /// domains get half of the rows each, regardless of their sizes. Of vectors of attributes, pictures show the most common ones.
+    /// domains get half of the rows each, regardless of their sizes.
     /// </summary>
     public IReadOnlyList<int> PictureConditions =>
         Dataset switch
@@ -82,7 +79,6 @@ internal abstract class GanTask : IDisposable
                 .. EvenlySpread(domains.CountB, FixedSamples.LargestPicture / 2)
                     .Select(image => domains.CountA + image),
             ],
-            _ when HasAttributes => [.. Enumerable.Range(0, Math.Min(Conditions, FixedSamples.LargestPicture))],
             _ => [.. EvenlySpread(Conditions, FixedSamples.LargestPicture)],
         };
 
@@ -174,8 +170,7 @@ internal abstract class GanTask : IDisposable
         var dim = LatentDim;
         for (var i = 0; i * dim < latents.Length; i++)
         {
-            var sample = HasAttributes ? 0 : condition;
-            NormalDistribution.Draw(stream, 0, sample, first + i, latents.Slice(i * dim, dim));
+            NormalDistribution.Draw(stream, 0, condition, first + i, latents.Slice(i * dim, dim));
         }
     }
 

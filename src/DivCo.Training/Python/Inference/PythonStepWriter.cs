@@ -21,40 +21,23 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
     public int ClippedSounds { get; private set; }
 
     /// <summary>Writes all files, and returns their number without the picture. After a cancellation, the files so far are complete.</summary>
-    /// <param name="series">Lists of rows. All lists get the same random numbers.</param>
     /// <param name="progress">Gets the activity, and the share of it that is done.</param>
-    public long Write(
-        IReadOnlyList<IReadOnlyList<DataRow>> series,
-        ulong seed,
-        string folder,
-        Action<string, double> progress
-    )
+    public long Write(IReadOnlyList<DataRow> rows, ulong seed, string folder, Action<string, double> progress)
     {
-        var picture = new SamplePicture(
-            step.Config,
-            step.Probe.SampleRates,
-            series.SelectMany(rows => rows),
-            step.Probe.Fps
-        );
+        var picture = new SamplePicture(step.Config, step.Probe.SampleRates, rows, step.Probe.Fps);
         var request = new SampleRequest(seed, SampleRequest.Shown) { Names = outputs };
         var files = 0L;
-        var earlierRows = 0;
-        foreach (var rows in series)
+        var wanted =
+            from draw in Enumerable.Range(0, draws)
+            from row in rows.Index()
+            select new Draw(row.Item, row.Index, draw);
+        var position = 0L;
+        foreach (var sample in (Tiled ?? step).Sample(wanted, request))
         {
-            var wanted =
-                from draw in Enumerable.Range(0, draws)
-                from row in rows.Index()
-                select new Draw(row.Item, row.Index, draw);
-            var position = 0L;
-            foreach (var sample in (Tiled ?? step).Sample(wanted, request))
-            {
-                progress("generating samples", (double)position / rows.Count / draws);
-                var (draw, row) = Math.DivRem(position++, rows.Count);
-                files += WriteSample(sample, rows[(int)row], draw, folder);
-                picture.AddDraw(earlierRows + (int)row, sample.Tensors, sample.Strings);
-            }
-
-            earlierRows += rows.Count;
+            progress("generating samples", (double)position / rows.Count / draws);
+            var (draw, row) = Math.DivRem(position++, rows.Count);
+            files += WriteSample(sample, rows[(int)row], draw, folder);
+            picture.AddDraw((int)row, sample.Tensors, sample.Strings);
         }
 
         ResultFile.Create(Path.Combine(folder, $"{ResultNames.Grid}.png"), picture.EncodePng());
@@ -88,7 +71,8 @@ public sealed class PythonStepWriter(PythonStepSampler step, IReadOnlyList<strin
         var shape = tensor.Field.Shape;
         if (InputImages.FindFormat(tensor.Field, step.Config) is { } format)
         {
-            return ResultFile.Encode(Pixels.FromValues(tensor.ToFloats(), new((int)shape[1], (int)shape[2]), format));
+            var image = Pixels.FromValues(tensor.ToFloats(), new((int)shape[1], (int)shape[2]), format);
+            return (".png", ResultFile.EncodePng(image));
         }
 
         if (Sound.Find(tensor, step.Probe.SampleRates) is { } sound)

@@ -8,7 +8,7 @@ public sealed record DatasetConfig
 {
     [Setting(
         "dataset.name",
-        "Data set to train on; image-folder means your own images or pack, and python the Dataset of your own step.",
+        "Data set to train on; image-folder means your own images, and python the Dataset of your own step.",
         RuleFrom = nameof(NameRule),
         DefaultFrom = nameof(NameDefault),
         OtherNames = ["data", "dataset", "dataset_name"]
@@ -46,7 +46,7 @@ public sealed record DatasetConfig
     /// <summary>True if images keep their scale, and each step takes a random patch of the model's size.</summary>
     public bool HasPatches { get; init; }
 
-    /// <summary>Format of the images that the model generates. Null for 8-bit images, or for the format that a pack has.</summary>
+    /// <summary>Format of the images that the model generates. Null unless they are label maps.</summary>
     public PixelFormat? Format { get; init; }
 
     /// <summary>Like <see cref="Format"/>, for the inputs of pairs.</summary>
@@ -70,12 +70,9 @@ public sealed record DatasetConfig
     )]
     public double Validation { get; init; }
 
-    /// <summary>Null if the folders are the classes.</summary>
-    public LabelSource? Labels { get; init; }
-
     [Setting(
         "dataset.balance",
-        "Draw the images of rare classes as often as those of common ones. With attributes, each combination counts as a class.",
+        "Draw the images of rare classes as often as those of common ones.",
         WhenAbsent = false,
         When = nameof(FieldConditions.Classes),
         OtherNames = ["balanced", "class_balance", "oversample", "class_weights", "weighted_sampler"]
@@ -130,7 +127,6 @@ public sealed record DatasetConfig
             HasPatches = trial.Dataset.Crop == "random",
             Format = images,
             InputFormat = inputs,
-            Labels = LabelSource.Parse(trial.Dataset),
             IsReversed = trial.Dataset.Direction == "BtoA",
         };
     }

@@ -25,11 +25,8 @@ internal static class DatasetRules
             CheckUse(space, "dataset.direction", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.subfolders", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.validation", set => set.Name == KnownDataset.ImageFolder),
-            CheckUse(space, "dataset.range", set => set.Name == KnownDataset.ImageFolder),
-            CheckUse(space, "dataset.input_range", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.label_map", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.input_label_map", set => set.Name == KnownDataset.ImageFolder),
-            CheckUse(space, "dataset.labels", set => set.Name == KnownDataset.ImageFolder),
             CheckLoadSize(space),
             CheckBatchSize(space),
         }.OfType<Violation>();

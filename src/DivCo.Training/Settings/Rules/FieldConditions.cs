@@ -53,18 +53,6 @@ internal static class FieldConditions
             "belongs to task paired; task unpaired translates in both directions, so both domains have model.channels: remove it",
     };
 
-    public static readonly FieldCondition NoLabelMap = new(
-        "without dataset.label_map",
-        trial => trial.Dataset?.LabelMap is null,
-        "can't be used with dataset.label_map, because labels aren't scaled; remove one of them"
-    );
-
-    public static readonly FieldCondition NoInputLabelMap = new(
-        "with task paired, without dataset.input_label_map",
-        trial => trial.Task == Tasks.Paired && trial.Dataset?.InputLabelMap is null,
-        "belongs to inputs of task paired that aren't label maps; remove it, or use dataset.range"
-    );
-
     public static readonly FieldCondition Resized = new(
         "without dataset.crop: random",
         trial => trial.Dataset?.Crop != "random",

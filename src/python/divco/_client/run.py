@@ -78,7 +78,7 @@ def run(
     The same call then continues the sweep. After the sweep has finished, it trains anew. See docs/reuse.md.
 
     Args:
-        source: A folder of images or a pack, which gets the task and the settings of `divco init`.
+        source: A folder of images, which gets the task and the settings of `divco init`.
             Or a sweep file, or a dictionary with its content.
             With `step`, also a Dataset or a `divco.Data`, or nothing if the step has the method `load_data`.
         step: Your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.

@@ -1,4 +1,4 @@
-"""Finds the names that users know for the rows of their Dataset, such as files. Works without PyTorch, for packs."""
+"""Finds the names that users know for the rows of their Dataset, such as files."""
 
 import bisect
 import os

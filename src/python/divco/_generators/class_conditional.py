@@ -35,9 +35,7 @@ class Layer(nn.Module):
 
 
 class Generator(nn.Module):
-    """forward(latents [rows, latent_dim], labels [rows] of int64 or [rows, attributes] of float32) -> images [rows, C,
-    H, W] in [-1, 1].
-    """
+    """forward(latents [rows, latent_dim], labels [rows] of int64) -> images [rows, C, H, W] in [-1, 1]."""
 
     def __init__(self, state, norm, classes, image_size):
         super().__init__()
@@ -58,7 +56,7 @@ class Generator(nn.Module):
         self.eval()
 
     def forward(self, latents, labels):
-        vectors = labels if labels.dim() == 2 else nn.functional.one_hot(labels, self.classes)
+        vectors = nn.functional.one_hot(labels, self.classes)
         x = torch.cat([latents, self.label_gain * vectors.float()], 1)[:, :, None, None]
         for i in range(1, self.layers):
             x = torch.relu(getattr(self, f"layer{i}")(x))

@@ -1,6 +1,5 @@
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Data.Folders;
 
@@ -104,29 +103,21 @@ public sealed class BicubicResizeTests
     }
 
     [Fact]
-    public void Rectangles_and_16_bits_are_resized_as_by_Pillow()
+    public void Rectangles_are_resized_as_by_Pillow()
     {
         TestPython.Require("PIL", "numpy");
         using var folder = new TemporaryFolder();
-        var narrow = Picture(100, 37);
-        var wide = Pixels.Create(narrow.Size, new(1, PixelFormat.Words), i => 9000 + (narrow.Levels[i] * 131));
-        foreach (var image in (Pixels[])[narrow, wide])
-        {
-            File.WriteAllBytes(folder.File(image.Format.Type), image.Levels.AsSpan());
-            File.WriteAllBytes(
-                folder.File($"{image.Format.Type}.out"),
-                BicubicResize.Apply(image, new(50, 31)).Levels.AsSpan()
-            );
-        }
+        var image = Picture(100, 37);
+        File.WriteAllBytes(folder.File("given"), image.Levels.AsSpan());
+        File.WriteAllBytes(folder.File("resized"), BicubicResize.Apply(image, new(50, 31)).Levels.AsSpan());
 
         TestPython.Run(
             folder.Path,
             """
             import numpy as np, PIL.Image
-            for name, computed, tolerance in (("uint8", "uint8", 0), ("uint16", "float32", 0.55)):
-                image = PIL.Image.fromarray(np.fromfile(name, name).reshape(37, 100).astype(computed))
-                expected = np.asarray(image.resize((31, 50), PIL.Image.BICUBIC), float)
-                assert abs(np.fromfile(f"{name}.out", name).reshape(50, 31) - expected).max() <= tolerance, name
+            image = PIL.Image.fromarray(np.fromfile("given", "uint8").reshape(37, 100))
+            expected = np.asarray(image.resize((31, 50), PIL.Image.BICUBIC))
+            assert (np.fromfile("resized", "uint8").reshape(50, 31) == expected).all()
             """
         );
     }

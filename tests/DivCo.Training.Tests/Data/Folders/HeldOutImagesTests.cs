@@ -1,4 +1,3 @@
-using System.Text;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 
@@ -29,24 +28,6 @@ public sealed class HeldOutImagesTests : IDisposable
         Assert.NotEqual(
             DatasetCatalog.Open(request with { Validation = 0 }).Sha256,
             DatasetCatalog.Open(request).Sha256
-        );
-    }
-
-    [Fact]
-    public void A_rare_class_of_a_table_stays_in_the_training_and_labels_follow_their_images()
-    {
-        Add("all", 9);
-        var rows = Enumerable.Range(0, 9).Select(i => $"{i}.png,{(i == 0 ? "a" : "b")},{i}\n");
-        _tree.Add("t.csv", Encoding.UTF8.GetBytes($"file,kind,number\n{string.Concat(rows)}"));
-        var request = Request(DatasetKind.LabelledImages) with { Split = Split.Test };
-        var classes = (LabelledImages)DatasetCatalog.Open(request with { Labels = new("t.csv", "kind") });
-        Assert.Equal(["b", "b"], Enumerable.Range(0, classes.Count).Select(i => classes.ClassNames[classes.Label(i)]));
-
-        request = request with { Labels = new("t.csv", Attributes: "number") };
-        var vectors = (LabelledImages)DatasetCatalog.Open(request);
-        Assert.Equal(
-            List(request).Select(Path.GetFileName),
-            Enumerable.Range(0, vectors.Count).Select(i => $"{vectors.GetVector(vectors.Label(i))[0]}.png")
         );
     }
 

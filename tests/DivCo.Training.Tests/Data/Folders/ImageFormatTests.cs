@@ -9,74 +9,71 @@ using Sdcb.SimdCodecs.Png;
 
 namespace DivCo.Training.Tests.Data.Folders;
 
-/// <summary>Folders of images that aren't square photos: rectangles, patches, 16 bits, label maps and four channels.</summary>
+/// <summary>Folders of images that aren't square photos: rectangles, patches, label maps and four channels.</summary>
 public sealed class ImageFormatTests : IDisposable
 {
     private static readonly ImageSize _size = new(6, 10);
-    private static readonly PixelFormat _labels = new(1, PixelFormat.Bytes, Labels: ["0", "7", "1"]);
+    private static readonly PixelFormat _labels = new(1, Labels: ["0", "7", "1"]);
 
     private readonly ImageTree _tree = new();
 
     public void Dispose() => _tree.Dispose();
 
     [Theory]
-    [InlineData(1, 16)]
-    [InlineData(2, 16)]
-    [InlineData(3, 16)]
-    [InlineData(4, 16)]
-    [InlineData(1, 8)]
-    [InlineData(2, 8)]
-    [InlineData(3, 8)]
-    [InlineData(4, 8)]
-    public void With_a_range_every_value_reaches_the_networks_and_comes_back(int channels, int bits)
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void Every_value_reaches_the_networks_and_comes_back(int channels)
     {
-        var (low, type) = bits == 16 ? (32_800, PixelFormat.Words) : (20, PixelFormat.Bytes);
-        var file = ImagePng.Draw(10, 6, channels, bits, Value);
+        var file = ImagePng.Draw(10, 6, channels, 8, Value);
         _tree.Add("a/0.png", file);
-        var format = new PixelFormat(channels, type, [low, low + 200]);
-        var image = Read(Request(channels) with { Format = format });
-        Assert.Equal(Draw(channels, (channel, x, y) => (float)((Value(channel, x, y) - low - 100) / 100.0)), image);
+        var image = Read(Request(channels));
+        Assert.Equal(Draw(channels, (channel, x, y) => (float)((Value(channel, x, y) / 127.5) - 1)), image);
 
-        var (ending, written) = ResultFile.Encode(Pixels.FromValues(image, _size, format));
         var given = Decode(file);
-        var back = Decode(written);
-        Assert.Equal((".png", bits, given.ColorType), (ending, back.BitDepth, back.ColorType));
+        var back = Decode(ResultFile.EncodePng(Pixels.FromValues(image, _size, new(channels))));
+        Assert.Equal(given.ColorType, back.ColorType);
         Assert.Equal(given.Pixels, back.Pixels);
 
-        int Value(int channel, int x, int y) => low + (channel * 40) + (y * 10) + x;
+        static int Value(int channel, int x, int y) => 20 + (channel * 40) + (y * 10) + x;
     }
 
-    [Fact]
-    public void Without_a_range_only_the_upper_bits_count_and_values_outside_a_range_are_clipped()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void One_image_with_16_bits_is_an_error_although_a_broken_one_is_left_out(bool areLabels)
     {
-        _tree.Add("a/0.png", ImagePng.Draw(10, 6, 1, 16, (_, x, _) => (x * 1000) + 255));
-        Assert.Equal(Draw(1, (_, x, _) => (float)(((((x * 1000) + 255) >> 8) / 127.5) - 1)), Read(Request(1)));
+        for (var i = 0; i < 20; i++)
+        {
+            _tree.Add($"a/{i}.png", ImagePng.Draw(10, 6, 1, i == 7 ? 16 : 8, (_, _, _) => 1));
+        }
 
-        var window = Request(1) with { Format = new(1, PixelFormat.Words, [2255, 4255]) };
-        Assert.Equal(Draw(1, (_, x, _) => Math.Clamp(x - 3, -1, 1)), Read(window));
-        Assert.Equal(0.7, Assert.Single(FolderReport.Create(window).Values).Clipped, 1e-9);
+        var request = Request(3) with { Format = areLabels ? _labels : null };
+        var refusal = Assert.Throws<DatasetException>(() => DatasetCatalog.Open(request));
+        Assert.Mentions(refusal.Message, "a/7.png", "16 bits", "docs/datasets.md");
+    }
 
-        _tree.Add("a/1.png", 1, 10, 6, grey: true);
-        Assert.Mentions(Assert.Single(FolderReport.Create(window).Skipped), "a/1.png", "uint8", "uint16");
+    [Theory]
+    [InlineData(256, false)]
+    [InlineData(2048, true)]
+    public void Images_that_are_much_larger_than_a_patch_get_a_warning(int side, bool hasWarning)
+    {
+        _tree.Add("a/0.png", ImagePng.Draw(side, side, 1, 8, (_, _, _) => 0));
+        var images = DatasetCatalog.Open(Request(1) with { HasPatches = true });
+        Assert.Equal(hasWarning, DataSurvey.FindLongRows(images) is not null);
     }
 
     [Theory]
     [InlineData("grey")]
-    [InlineData("16 bits")]
     [InlineData("palette")]
     [InlineData("colours")]
     public void Labels_are_never_blended_and_come_back_as_their_values(string kind)
     {
-        int[] values = kind switch
-        {
-            "16 bits" => [0, 26_000, 1],
-            "colours" => [0x000000, 0xFF8000, 0x0000FF],
-            _ => [0, 7, 1],
-        };
+        int[] values = kind == "colours" ? [0x000000, 0xFF8000, 0x0000FF] : [0, 7, 1];
         var channels = kind == "colours" ? 3 : 1;
-        var bits = kind == "16 bits" ? 16 : 8;
         var palette = kind == "palette" ? Enumerable.Range(0, 24).Select(i => (byte)(200 - i)).ToArray() : null;
-        _tree.Add("a/0.png", ImagePng.Draw(30, 18, channels, bits, Value, palette));
+        _tree.Add("a/0.png", ImagePng.Draw(30, 18, channels, 8, Value, palette));
         var format = _labels with { Labels = [.. values.Select(value => channels == 3 ? $"#{value:x6}" : $"{value}")] };
 
         // Each pixel of the result is the middle one of 3 x 3.
@@ -84,8 +81,8 @@ public sealed class ImageFormatTests : IDisposable
         Assert.Equal(Draw(3, (label, x, y) => Label((3 * x) + 1, (3 * y) + 1) == label ? 1 : -1), image);
         var blurred = Array.ConvertAll(image, value => (value / 10) - 0.5f);
         Assert.Equal(
-            Decode(ImagePng.Draw(10, 6, channels, bits, (c, x, y) => Value(c, (3 * x) + 1, (3 * y) + 1))).Pixels,
-            Decode(ResultFile.Encode(Pixels.FromValues(blurred, _size, format)).Bytes).Pixels
+            Decode(ImagePng.Draw(10, 6, channels, 8, (c, x, y) => Value(c, (3 * x) + 1, (3 * y) + 1))).Pixels,
+            Decode(ResultFile.EncodePng(Pixels.FromValues(blurred, _size, format))).Pixels
         );
 
         static int Label(int x, int y) => ((x / 2) + (y / 5)) % 3;
@@ -104,7 +101,7 @@ public sealed class ImageFormatTests : IDisposable
             "9"
         );
         Assert.Mentions(Refuse(Request(1) with { Format = _labels }), "model.channels: 3");
-        Assert.Mentions(Refuse(Request(5)), "model.channels", "5", "write_pack");
+        Assert.Mentions(Refuse(Request(5)), "model.channels", "5", "Dataset");
         Assert.Mentions(Refuse(Request(4)), "a/0.png", "1 channel", "4");
 
         static string Refuse(DatasetRequest request) =>
@@ -119,23 +116,21 @@ public sealed class ImageFormatTests : IDisposable
     {
         if (isSideBySide)
         {
-            _tree.Add("train/0.png", ImagePng.Draw(20, 6, 1, 16, (_, x, _) => x < 10 ? x % 2 * 7 : 990 + x));
+            _tree.Add("train/0.png", ImagePng.Draw(20, 6, 1, 8, (_, x, _) => x < 10 ? x % 2 * 7 : 90 + x));
         }
         else
         {
             _tree.Add(isReversed ? "B/0.png" : "A/0.png", ImagePng.Draw(10, 6, 1, 8, (_, x, _) => x % 2 * 7));
-            _tree.Add(isReversed ? "A/0.png" : "B/0.png", ImagePng.Draw(10, 6, 1, 16, (_, x, _) => 1000 + x));
+            _tree.Add(isReversed ? "A/0.png" : "B/0.png", ImagePng.Draw(10, 6, 1, 8, (_, x, _) => 100 + x));
         }
 
-        var scans = new PixelFormat(1, PixelFormat.Words, [1000, 1016]);
-        var pairs = (ImagePairs)
-            DatasetCatalog.Open(Pairs(_size) with { Format = scans, IsReversed = isReversed, Flip = true });
+        var pairs = (ImagePairs)DatasetCatalog.Open(Pairs(_size) with { IsReversed = isReversed, Flip = true });
         var input = new float[pairs.InputLength];
         var target = new float[pairs.ImageLength];
         pairs.CopyPair(0, new(0, 0, Flip: true), input, target);
         Assert.Equal(Draw(3, (label, x, _) => (9 - x) % 2 == label ? 1 : -1), input);
-        Assert.Equal(Draw(1, (_, x, _) => (1 - x) / 8f), target);
-        Assert.Equal((scans, _labels), (pairs.Preparation!.Format, pairs.Preparation.InputFormat));
+        Assert.Equal(Draw(1, (_, x, _) => (float)(((109 - x) / 127.5) - 1)), target);
+        Assert.Equal((null, _labels), (pairs.Preparation!.Format, pairs.Preparation.InputFormat));
     }
 
     [Fact]
@@ -172,7 +167,7 @@ public sealed class ImageFormatTests : IDisposable
     }
 
     [Fact]
-    public void Patches_of_label_maps_and_16_bits_give_one_hash_for_one_and_three_workers()
+    public void Patches_of_label_maps_give_one_hash_for_one_and_three_workers()
     {
         for (var i = 0; i < 7; i++)
         {
@@ -180,12 +175,11 @@ public sealed class ImageFormatTests : IDisposable
             var width = 20 + (5 * i);
             var height = 60 - (3 * i);
             _tree.Add($"A/{i}.png", ImagePng.Draw(width, height, 1, 8, (_, x, y) => (x + y + seed) / 9 % 2 * 7));
-            _tree.Add($"B/{i}.png", ImagePng.Draw(width + (i / 6), height, 1, 16, (_, x, y) => 300 + (x * y) + seed));
+            _tree.Add($"B/{i}.png", ImagePng.Draw(width + (i / 6), height, 1, 8, (_, x, y) => ((x * y) + seed) % 256));
         }
 
         var size = new ImageSize(24, 28);
-        var scans = new PixelFormat(1, PixelFormat.Words, [300, 2500]);
-        var data = DatasetCatalog.Open(Pairs(size) with { Format = scans, HasPatches = true, Flip = true });
+        var data = DatasetCatalog.Open(Pairs(size) with { HasPatches = true, Flip = true });
         Assert.Mentions(Assert.Single(data.Skipped), "A/6.png", "50 x 42", "51 x 42");
         var config = PairedTrials.Config().With(NetworkArchitecture.Pix2Pix).With(Terms.None);
         config = config with

@@ -53,7 +53,7 @@ public sealed class UsualFolderTests : IDisposable
 
     [Theory]
     [InlineData("speaker/0.wav", "1 .wav file", "Dataset", "divco.run")]
-    [InlineData("0.npy", "1 .npy file", "write_pack", "Dataset")]
+    [InlineData("0.npy", "1 .npy file", "Dataset")]
     [InlineData("000.tar", "1 .tar file", "unpack")]
     [InlineData("train-00000.parquet", "1 .parquet file", "load_dataset")]
     public void A_folder_of_another_format_is_refused_with_advice_for_that_format(string file, params string[] named)

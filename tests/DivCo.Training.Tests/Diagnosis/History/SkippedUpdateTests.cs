@@ -11,7 +11,7 @@ public sealed class SkippedUpdateTests
     [Fact]
     public void A_step_whose_updates_are_skipped_changes_no_bit_and_the_training_goes_on()
     {
-        using var folder = new TrainingFolder { Data = new OutlierImages(isInAttribute: true) };
+        using var folder = new TrainingFolder { Data = new OutlierImages(isInCondition: true) };
         folder.Run(OutlierImages.Config, workers: 1);
 
         AssertOnlyBadStepsChangeNothing(folder);
@@ -26,7 +26,7 @@ public sealed class SkippedUpdateTests
     {
         var config = OutlierImages.Config;
         var badStep = OutlierImages.BadSteps[0];
-        using var trial = new ElasticTrial(config, new OutlierImages(isInAttribute: true));
+        using var trial = new ElasticTrial(config, new OutlierImages(isInCondition: true));
 
         // The new workers get the state between the two skipped updates.
         trial.Run(workers: 2, epoch: 1, abortAt: (2 * badStep) - 1, aborted: [0, 1]);
@@ -46,7 +46,7 @@ public sealed class SkippedUpdateTests
     [Fact]
     public void A_CPU_knows_each_skip_right_after_its_step() => _ = Ranks.Run(1, communicator =>
         {
-            using var folder = new TrainingFolder { Data = new OutlierImages(isInAttribute: false) };
+            using var folder = new TrainingFolder { Data = new OutlierImages(isInCondition: false) };
             using var replica = folder.Replica(OutlierImages.Config);
             using var steps = new StepRunner(replica.EnsureState(), communicator, ActivationMemory.AllShards);
             while (replica.Step < OutlierImages.BadSteps[0])

@@ -91,11 +91,14 @@ public sealed class GivenImagesTests : IDisposable
     }
 
     [Fact]
-    public void Rows_of_a_pack_keep_their_names_unless_two_results_would_share_one()
+    public void Rows_keep_their_names_unless_two_results_would_share_one()
     {
-        Assert.Equal(["cat", "a_b.1"], ResultNames.Choose(["../../cat.tif", "a\nb.1.wav"]));
-        Assert.Equal(["0000-1", "0001-1", "0002"], ResultNames.Choose(["day/1.png", "night/1.png", null]));
-        Assert.Equal(["0000-grid"], ResultNames.Choose(["grid.png"]));
+        Assert.Equal(["cat", "a_b.1"], Choose("../../cat.tif", "a\nb.1.wav"));
+        Assert.Equal(["0000-1", "0001-1", "0002"], Choose("day/1.png", "night/1.png", null));
+        Assert.Equal(["0000-grid"], Choose("grid.png"));
+
+        static string[] Choose(params string?[] files) =>
+            ResultNames.Choose([.. Enumerable.Range(0, files.Length)], files.Length, row => files[row]);
     }
 
     public void Dispose() => _tree.Dispose();

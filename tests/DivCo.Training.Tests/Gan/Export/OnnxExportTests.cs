@@ -53,20 +53,6 @@ public sealed class OnnxExportTests : IDisposable
         Run(Convert, """check("generator.onnx", latents=latents, labels=labels)""", ModelCardCode());
     }
 
-    [Fact]
-    public void Models_of_attributes_take_vectors()
-    {
-        using var tree = new ImageTree();
-        var images = LabelTableTests.OpenAttributes(tree);
-        Export(TestTrials.Config(), images);
-        Run(
-            Convert,
-            $"""check("generator.onnx", latents=latents, labels=numpy.float32([[{string.Join(", ", images.Vectors![2])}]] * {Count}))""",
-            ModelCardCode(),
-            File.ReadAllText(_export.File("README.md")).Split("```python")[1].Split("```")[0]
-        );
-    }
-
     [Theory]
     [InlineData(3, 4, "image=image, latents=latents")]
     [InlineData(1, 0, "image=image")]
@@ -141,7 +127,7 @@ public sealed class OnnxExportTests : IDisposable
         folder.Run(config with { Steps = 2 }, workers: 1);
         var snapshot = folder.Checkpoints.Load(folder.Written[^1].Path, TrainingFolder.TrialHash);
         var manifest = folder.Written[^1].Manifest;
-        PyTorchExport.Write(config, snapshot, _export, manifest.ClassNames, manifest.LabelVectors is not null);
+        PyTorchExport.Write(config, snapshot, _export, manifest.ClassNames);
         using var model = new TrainedModel(config, dataset, snapshot, "here", ComputeDevice.Cpu);
         var generator = new ImageGenerator(model, seed: 5);
         var latents = generator.RandomLatents(condition, Count);

@@ -17,7 +17,7 @@ internal interface IGenerator
     (int Least, int Multiple)? InputSides => null;
 
     /// <param name="latents">[rows, latent dim].</param>
-    /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
+    /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>
     /// <returns>Images [rows, C, H, W] in [-1, 1].</returns>
     Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
@@ -40,7 +40,7 @@ internal interface IDiscriminator
 
     /// <summary>Runs the discriminator on a batch of images.</summary>
     /// <param name="images">[rows, C, H, W].</param>
-    /// <param name="conditions">One-hot labels [rows, classes], attributes [rows, attributes], or images [rows, C, H, W].</param>
+    /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>
     DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
