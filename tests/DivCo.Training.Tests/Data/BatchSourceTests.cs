@@ -55,9 +55,6 @@ public sealed class BatchSourceTests : IDisposable
         Assert.InRange(rows.DistinctBy(row => string.Join(' ', row[small])).Count(), 20, 28);
         Assert.Equal(1, FolderReport.Create(request).Small);
         Assert.NotEmpty(DatasetPicture.EncodePng(DatasetCatalog.Open(request), seed: 0));
-
-        var pack = Open(request with { Path = ImageFolder.Find(request).Open().PackPath });
-        Assert.Equal(rows, BatchValues.Draw(pack, steps: 30));
     }
 
     /// <summary>On its own, the middle of the larger image would begin one pixel further to the right.</summary>

@@ -17,7 +17,7 @@ internal static class ImageDecoder
 {
     /// <summary>The fault of a PNG file with 16 bits. Dropping 8 of them can turn a scan black.</summary>
     public const string TooManyBits =
-        $"has 16 bits for each value, but divco reads only 8; convert it, {FileKinds.OrDataset}";
+        $"has 16 bits per value, but divco reads only 8; convert it, {FileKinds.OrDataset}";
 
     private const int PngDepth = 24, // positions in the header
         PngColourType = 25,

@@ -1,6 +1,7 @@
 using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.Json;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
@@ -118,9 +119,10 @@ public sealed class UploadedPackTests : IDisposable
         index.Write(Encoding.UTF8.GetBytes(description));
         var bytes = ((MemoryStream)index.BaseStream).ToArray();
         var sha256 = Convert.ToHexStringLower(SHA256.HashData(bytes));
+        var key = JsonSerializer.Serialize(PackKey.For(Request));
         File.WriteAllText(
             Request.Path!,
-            $$$"""{"{{{PackKey.For(Request)}}}": {"pack": "{{{sha256}}}", "sha256": "{{{sha256}}}", "reversed_sha256": null, "crop": false, "skipped": []}}"""
+            $$$"""{ {{{key}}}: {"pack": "{{{sha256}}}", "sha256": "{{{sha256}}}", "reversed_sha256": null, "crop": false, "skipped": []}}"""
         );
         var path = _folder.File($"{sha256}.pack");
         File.Delete(path);
