@@ -17,7 +17,6 @@ using DivCo.Training.Data.Folders;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Gan;
 using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 

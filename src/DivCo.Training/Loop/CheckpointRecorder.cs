@@ -2,7 +2,6 @@ using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
-using DivCo.Training.Sampling;
 
 namespace DivCo.Training.Loop;
 

@@ -5,7 +5,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;

@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using DivCo.Training.Data;
 using DivCo.Training.Gan;
 using DivCo.Training.Settings;
-using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Torch;
