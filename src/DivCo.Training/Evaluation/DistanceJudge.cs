@@ -141,20 +141,27 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         ];
     }
 
-    /// <summary>Returns a one-hot vector for each row's class. Null unless all rows have classes, and some differ.</summary>
+    /// <summary>Returns each row's attributes, or a one-hot vector for its class. Null unless all rows have labels of one form, and some differ.</summary>
     private static float[][]? FindLabels(DataRows data, int[] rows)
     {
-        var labels = rows.Chunk(MostDescribed)
+        var tensors = rows.Chunk(MostDescribed)
             .SelectMany(batch => data.Read(batch, [DataRow.Label]))
-            .Select(DataRows.FindClass)
+            .SelectMany(row => row)
             .ToList();
-        var classes = labels.Distinct().ToArray();
-        if (classes.Length < 2 || labels.Contains(null))
+        var labels = tensors.ConvertAll(tensor => tensor.ToFloats());
+        var haveOneForm = labels.Count == rows.Length && labels.TrueForAll(label => label.Length == labels[0].Length);
+        if (!haveOneForm || labels.TrueForAll(label => label.SequenceEqual(labels[0])))
         {
             return null;
         }
 
-        return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label ? 1f : 0f))];
+        if (!tensors[0].Field.IsInteger || labels[0].Length > 1)
+        {
+            return [.. labels];
+        }
+
+        var classes = labels.Select(label => label[0]).Distinct().ToArray();
+        return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label[0] ? 1f : 0f))];
     }
 
     /// <summary>Returns the metric and its parts. The fit is missing if it can't be measured.</summary>

@@ -65,8 +65,8 @@ class ResidualGenerator(nn.Module):
         self.to_image = nn.Conv2d(width, channels, 3, padding=1)
 
     def forward(self, latents: Tensor, labels: Tensor) -> Tensor:
-        """Returns images [rows, channels, H, W] in (-1, 1), for latents [rows, latent_dim] and one-hot labels
-        [rows, classes].
+        """Returns images [rows, channels, H, W] in (-1, 1), for latents [rows, latent_dim] and one-hot labels or
+        attributes [rows, classes].
         """
         x = self.start(latents).view(-1, *self.start_shape)
         for block in self.blocks:

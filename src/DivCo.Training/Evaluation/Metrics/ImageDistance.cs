@@ -103,7 +103,7 @@ internal static class ImageDistance
     /// Returns how often images would fit each other's labels better. A ridge regression on the real images predicts the labels. The result is at
     /// least that of real images, so a generator gains nothing by making only the most typical images of a class.
     /// </summary>
-    /// <param name="labels">The one-hot class of each generated image.</param>
+    /// <param name="labels">The one-hot class or the attributes of each generated image.</param>
     /// <param name="realLabels">The same for the real images.</param>
     public static Estimate MeasureLabelFit(
         ImageDescription[] generated,

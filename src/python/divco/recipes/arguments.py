@@ -16,8 +16,10 @@ _DROPOUTS = (nn.Dropout, nn.Dropout1d, nn.Dropout2d, nn.Dropout3d, nn.AlphaDropo
 
 
 def read_labels(batch: Batch, classes: int) -> Tensor:
-    """Returns one-hot labels, [rows, classes]."""
+    """Returns one-hot labels or attributes, [rows, classes]."""
     labels = batch["label"]
+    if labels.is_floating_point():
+        return labels
     try:
         return torch.eye(classes, device=labels.device).index_select(0, labels)
     except IndexError as error:

@@ -16,9 +16,9 @@ class Classes(Gan):
     """A step for batches with `image` and `label`.
 
     Args:
-        generator: Takes latents [rows, latent_dim] and one-hot labels [rows, classes].
+        generator: Takes latents [rows, latent_dim] and one-hot labels or attributes [rows, classes].
         discriminator: Takes images and labels.
-        classes: The number of classes.
+        classes: The number of classes or attributes.
         options: Those of `Gan`. Your `losses` get generated images, and real ones of the same classes.
     """
 

@@ -17,7 +17,7 @@ class FlowMatching(Recipe):
     Args:
         network: Takes points of the path [rows, C, H, W], times [rows] and labels [rows, classes], and returns
             velocities like the points. A row of zeros stands for no class. Without classes, it gets no labels.
-        classes: The number of classes; 0 for none.
+        classes: The number of classes or attributes; 0 for none.
         sampling_steps: The number of Euler steps from noise to a sample.
         guidance: The strength of classifier-free guidance (Ho and Salimans, 2022), unless the trial sets
             `numbers.guidance`. 1 is none. Higher values give more typical and less diverse samples.

@@ -16,7 +16,7 @@ class R3GAN(Recipe):
     Args:
         generator: Takes latents [rows, latent_dim] and labels.
         discriminator: Takes images and labels.
-        classes: The number of classes. Labels are [rows, classes], or None with 0.
+        classes: The number of classes or attributes. Labels are [rows, classes], or None with 0.
         gamma: The weight of both penalties. Larger images need more.
         calls: Functions for networks that take or return something else. See `Recipe`.
     """

@@ -28,7 +28,7 @@ class StyleGAN2(Recipe):
     Args:
         generator: Has `mapping(latents, labels)`, which returns styles [rows, layers, size], and `synthesis(styles)`.
         discriminator: Takes images and labels.
-        classes: The number of classes. Labels are [rows, classes], or None with 0.
+        classes: The number of classes or attributes. Labels are [rows, classes], or None with 0.
         gamma: The weight of R1. The second paper suggests 0.0002 * H * W / batch_size, and a search around it.
         ada: False to train without augmentation.
         calls: Functions for networks that take or return something else. See `Recipe`.
