@@ -79,7 +79,6 @@ public static class Routes
         sweep.MapGet("trials.csv", SweepEndpoints.Csv);
         sweep.MapGet("curves", SweepEndpoints.Curves);
         sweep.MapPost("extend", SweepEndpoints.Extend);
-        sweep.MapPost("add", SweepEndpoints.Add);
         sweep.MapPost("stop", (Api cluster, string id) => Act(id, cluster.Stop(id)));
         sweep.MapPost("resume", (Api cluster, string id) => Act(id, cluster.Resume(id)));
 

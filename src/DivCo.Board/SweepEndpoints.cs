@@ -87,28 +87,6 @@ internal static class SweepEndpoints
         return await Routes.Act(id, cluster.Sweeps.ExtendAsync(request, cluster.CheckDeadline).ResponseAsync);
     }
 
-    /// <summary>Adds a trial with the values from the form. The search chooses the settings that the user left empty.</summary>
-    public static async Task<IResult> Add(HttpContext call, Api cluster, string id)
-    {
-        const string Seeds = "--seeds";
-        var given = (await Routes.ReadForm(call))
-            .Where(field => !string.IsNullOrWhiteSpace(field.Value))
-            .ToDictionary(field => field.Key, field => $"{field.Value}".Trim());
-        var seeds = given.Remove(Seeds, out var count) ? ParseInteger(count, Seeds) : 1;
-        var request = new AddTrialsRequest { Id = id, Seeds = seeds };
-        var searched = given.Keys.Any(ArgumentValue.IsAt) ? (await cluster.GetSweep(id)).Spec.Parameters : [];
-        foreach (var (path, text) in given)
-        {
-            var listed = searched
-                .GetValueOrDefault(path)
-                ?.Values.FirstOrDefault(one => DisplayText.Exact(path, one) == text);
-            var number = ArgumentValue.IsAt(path) ? ArgumentValue.ParseNumber(text) : null;
-            request.Parameters[path] = listed ?? number ?? ParameterPath.ParseValue(text);
-        }
-
-        return await Routes.Act(id, cluster.Sweeps.AddTrialsAsync(request, cluster.CheckDeadline).ResponseAsync);
-    }
-
     /// <summary>Returns the data of all trials, for the table and the charts.</summary>
     public static async Task<IResult> Trials(HttpContext call, Api cluster, string id)
     {

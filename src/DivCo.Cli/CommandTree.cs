@@ -172,21 +172,6 @@ internal static class CommandTree
                 Arguments.TrustCode,
             }.WithAction(invoke, ExtendCommand.RunAsync),
             new Subcommand(
-                "add",
-                SweepAmendment.MayTrain,
-                "Add trials with chosen parameters to a sweep, or a trial that continues from another one's checkpoint."
-            )
-            {
-                Arguments.Sweep,
-                AddCommand.Values,
-                AddCommand.Seeds,
-                AddCommand.From,
-                AddCommand.Steps,
-                Arguments.Devices,
-                Arguments.Results,
-                Arguments.TrustCode,
-            }.WithAction(invoke, AddCommand.RunAsync),
-            new Subcommand(
                 "why",
                 Computes.Never,
                 "Explain where the time of a sweep or trial went. For a trial, also who chose its parameters, what was decided about it and what happened to it."

@@ -11,7 +11,7 @@ internal static class RootHelp
     public static readonly IReadOnlyList<(string Title, string[] Commands)> Groups =
     [
         ("Start here", ["init", "run", "validate", "generate"]),
-        ("Monitor and control sweeps", ["list", "get", "watch", "board", "stop", "resume", "extend", "add", "delete"]),
+        ("Monitor and control sweeps", ["list", "get", "watch", "board", "stop", "resume", "extend", "delete"]),
         ("Understand results", ["why", "history", "logs", "compare", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints"]),
         ("Write sweep files", ["explain", "plan", "schema"]),

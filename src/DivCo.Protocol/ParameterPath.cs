@@ -1,5 +1,4 @@
 using System.Collections;
-using System.Globalization;
 using DivCo.Protocol.V1;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
@@ -95,18 +94,6 @@ public static class ParameterPath
             (FieldType.Message, _) => value,
             _ => null,
         };
-
-    /// <summary>Parses a value that a user wrote: true or false, a number, or otherwise a text.</summary>
-    public static Value ParseValue(string text)
-    {
-        if (text is "true" or "false")
-        {
-            return Value.ForBool(text == "true");
-        }
-
-        var isNumber = double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var number);
-        return isNumber ? Value.ForNumber(number) : Value.ForString(text);
-    }
 
     /// <summary>Returns the type of a field in words, such as "a whole number".</summary>
     public static string TypeName(FieldDescriptor field) =>

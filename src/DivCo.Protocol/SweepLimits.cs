@@ -12,9 +12,6 @@ public static class SweepLimits
     /// <summary>Maximum size of a sweep with all its trials, as a message or a file.</summary>
     public const int MaxBytes = 1 << 29;
 
-    /// <summary>Maximum number of trials that one call adds with the same settings.</summary>
-    public const int MaxSeeds = 1_000;
-
     public const int MaxHours = 100_000;
     public const int MaxPriority = 1_000;
     public const int MaxWorkers = 1_024;

@@ -67,7 +67,6 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("login", "application/x-www-form-urlencoded", "token=a%0Ab", HttpStatusCode.Unauthorized)]
     [InlineData("login", "application/x-www-form-urlencoded", "token=%C3%A4", HttpStatusCode.Unauthorized)]
     [InlineData("sweeps/a/extend", "text/plain", "", HttpStatusCode.BadRequest)]
-    [InlineData("sweeps/a/add", "text/plain", "", HttpStatusCode.BadRequest)]
     public async Task A_malformed_form_is_refused(string page, string type, string body, HttpStatusCode expected)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, page) { Content = new StringContent(body) };

@@ -64,34 +64,18 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_person_can_add_a_trial_and_correct_a_refused_one()
+    public async Task A_person_can_correct_a_refused_request()
     {
-        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau/4", board: Address);
-        await page.Page.Locator("button.act", new() { HasTextString = "Add variation" }).ClickAsync();
-        var weight = _cluster.Find("tau").Status.Trials[4].Parameters["lambda_contra"].NumberValue;
-        await page.Page.Locator("#add-radius").FillAsync("");
-        await page.Page.Locator("#add-tau").FillAsync("-1");
-        await page.Page.Locator("#add button[type=submit]").ClickAsync();
-        await page.Page.Locator("#add .refusal", new() { HasTextString = "tau: -1 is out of range" }).WaitForAsync();
+        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
+        await page.Page.Locator("button.act", new() { HasTextString = "Extend" }).ClickAsync();
+        await page.Page.Locator("#extend-trials").FillAsync("100000");
+        await page.Page.Locator("#extend button[type=submit]").ClickAsync();
+        await page.Page.Locator("#extend .refusal", new() { HasTextString = "out of range" }).WaitForAsync();
 
-        await page.Page.Locator("#add-tau").FillAsync("0.3");
-        await page.Page.Locator("#add-seeds").FillAsync("2");
-        Assert.Equal(
-            FormattableString.Invariant($"divco add tau lambda_contra={weight} tau=0.3 --seeds 2"),
-            await page.Page.Locator("#add code").TextContentAsync()
-        );
-        await page.Page.Locator("#add button[type=submit]").ClickAsync();
-        await page.Page.Locator("#add").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
-        var added = _cluster.Find("tau").Status.Trials.Skip(12).ToList();
-        Assert.Equal(2, added.Count);
-        Assert.Equal(
-            ["lambda_contra 0", "tau 0.3"],
-            added[1]
-                .Parameters.Select(given =>
-                    $"{given.Key} {(given.Key == "tau" ? given.Value.NumberValue : given.Value.NumberValue - weight)}"
-                )
-                .Order()
-        );
+        await page.Page.Locator("#extend-trials").FillAsync("2");
+        await page.Page.Locator("#extend button[type=submit]").ClickAsync();
+        await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
+        Assert.Equal(14, _cluster.Find("tau").Spec.Limits.MaxTrials);
     }
 
     [Fact]

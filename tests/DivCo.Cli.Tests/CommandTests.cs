@@ -375,14 +375,6 @@ public sealed class CommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Add_refuses_a_list_and_names_start_from()
-    {
-        var call = await CallAsync(["add", "demo", "--from", "3", "model.image_size=[32, 48]"]);
-        Assert.Equal(2, call.Code);
-        Assert.Mentions(call.Error, "model.image_size", "start_from: demo/3");
-    }
-
-    [Fact]
     public async Task Sweeps_that_have_ended_cannot_be_stopped_or_resumed()
     {
         _cluster.Change(sweep => FakeSweep.With(sweep, State.Succeeded, 200));

@@ -8,7 +8,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Sweeps;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Evaluation;
@@ -130,11 +129,7 @@ public sealed class OptionLimitTests : IDisposable
                         Max = 2,
                     },
                 },
-                Limits = new Limits
-                {
-                    MaxTrials = SweepLimits.MaxTrials - SweepLimits.MaxSeeds,
-                    MaxConcurrent = SweepLimits.MaxConcurrent,
-                },
+                Limits = new Limits { MaxTrials = SweepLimits.MaxTrials, MaxConcurrent = SweepLimits.MaxConcurrent },
                 Resources = new Resources { Workers = WorkerCount.Exactly(SweepLimits.MaxWorkers) },
                 Trial = new TrialSpec
                 {
@@ -144,19 +139,6 @@ public sealed class OptionLimitTests : IDisposable
                 },
             }
         );
-
-    private static void AddSeeds(int seeds)
-    {
-        var request = new AddTrialsRequest { Parameters = { ["tau"] = ParameterPath.ParseValue("1") }, Seeds = seeds };
-        var (state, refusal) = SweepExtension.AddTrials(
-            SweepPlan.Create(LargestSweep(), DateTimeOffset.UnixEpoch),
-            request
-        );
-        Assert.Equal(
-            (null, seeds),
-            (refusal, state?.RequestedTrials.DistinctBy(trial => $"{trial.Parameters}").Count())
-        );
-    }
 
     private static void Plan(int devices)
     {
@@ -187,8 +169,6 @@ public sealed class OptionLimitTests : IDisposable
             "delete --keep-top" => Call(SweepLimits.MaxTrials, keep =>
                 Assert.Empty(DeleteCommand.SelectAllButBest(new Sweep { Status = new() }, keep))
             ),
-            "add --steps" => Field("trial.steps"),
-            "add --seeds" => Call(1000, AddSeeds),
             "run --port" or "board --port" => Call(65_535, port => Assert.Equal(System.Net.IPEndPoint.MaxPort, port)),
             "plan --devices" => Call(1_000_000, Plan),
             "run --processes" => Call(64, processes =>

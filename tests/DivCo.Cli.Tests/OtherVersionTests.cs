@@ -24,6 +24,21 @@ public sealed class OtherVersionTests : IDisposable
         Assert.Mentions(resumed.Error, "old", "another version", "average");
     }
 
+    [Theory]
+    [InlineData("""{"sweep": {"spec": {"method": "evolution"}}}""", "evolution")]
+    [InlineData("{}\n{\"trials\":[{\"is_added_by_user\":true}]}", "added")]
+    [InlineData("{}\n{\"sweep\":{\"requested_trials\":[{}]}}", "added")]
+    public async Task A_sweep_whose_trials_were_chosen_in_an_unknown_way_does_not_train(string decisions, string word)
+    {
+        var sweep = Directory.CreateDirectory($"{_folder.Path}/old").FullName;
+        File.WriteAllText($"{sweep}/decisions.jsonl", decisions);
+        File.WriteAllText($"{sweep}/sweep.json", """{"spec": {}, "status": {"state": "STATE_STOPPED"} }""");
+
+        var resumed = await Divco.RunAsync("resume", "old", "--results", _folder);
+        Assert.Equal(1, resumed.Code);
+        Assert.Mentions(resumed.Error, "old", "another version", word);
+    }
+
     [Fact]
     public async Task A_checkpoint_is_exported_but_computes_nothing()
     {

@@ -5,6 +5,7 @@ using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;
 
@@ -72,16 +73,18 @@ public sealed class StepTrustTests : IDisposable
         var spec = SweepFile.Parse("s.yaml", WriteSweep(_step, "parameters: {arguments.gain: {min: 1, max: 2}}")).Spec;
         var cluster = Trust.ForCluster(_sweep.Results, "ours", addsForUser: false);
         cluster.Add(CodeInput.List(spec));
-        Assert.Null(cluster.FindRefusal(List("1.5")));
-        Assert.NotNull(cluster.FindRefusal(List("os.system")));
-        Assert.NotNull(Trust.User.FindRefusal(List("1.5")));
-        Assert.NotNull(Trust.ForCluster(_sweep.Results, "theirs", addsForUser: false).FindRefusal(List("1.5")));
+        Assert.Null(cluster.FindRefusal(List(Value.ForNumber(1.5))));
+        Assert.NotNull(cluster.FindRefusal(List(Value.ForString("os.system"))));
+        Assert.NotNull(Trust.User.FindRefusal(List(Value.ForNumber(1.5))));
+        Assert.NotNull(
+            Trust.ForCluster(_sweep.Results, "theirs", addsForUser: false).FindRefusal(List(Value.ForNumber(1.5)))
+        );
 
-        IEnumerable<CodeInput> List(string gain) =>
+        IEnumerable<CodeInput> List(Value gain) =>
             CodeInput.List(
                 new()
                 {
-                    Trial = new() { Step = _step, Arguments = { ["gain"] = ParameterPath.ParseValue(gain) } },
+                    Trial = new() { Step = _step, Arguments = { ["gain"] = gain } },
                 }
             );
     }

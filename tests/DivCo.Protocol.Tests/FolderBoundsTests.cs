@@ -43,21 +43,6 @@ public sealed class FolderBoundsTests : IDisposable
     }
 
     [Theory]
-    [InlineData("4-/../../../mine")]
-    [InlineData("../../mine/sources/4-abc")]
-    [InlineData("../trials")]
-    [InlineData("..")]
-    public void The_name_of_a_source_cannot_delete_anything_else(string origin)
-    {
-        Directory.CreateDirectory(_gift.GetSource("4-"));
-        var before = ListFiles(_root);
-        Assert.False(Deletion.Delete(new UnusedSource(_gift.Root, _gift.GetSource(origin))).IsAllowed);
-        Assert.Equal(before, ListFiles(_root));
-        Deletion.Delete(new UnusedSource(_gift.Root, _gift.GetSource("4-abc")));
-        Assert.False(Directory.Exists(_gift.GetSource("4-abc")));
-    }
-
-    [Theory]
     [InlineData("trials")]
     [InlineData("trials/0")]
     [InlineData("trials/0/deleted")]
@@ -83,7 +68,6 @@ public sealed class FolderBoundsTests : IDisposable
         var state = new TrainedState(4, 1, "cpu", 1, IsInexact: false);
         var checkpoint = _gift.GetTrial(0).GetCheckpoint("step-000004-e1");
         Deletion.Delete(new OldCheckpoint(checkpoint, state, state with { Step = 8 }, IsKept: false));
-        Deletion.Delete(new UnusedSource(_gift.Root, _gift.GetSource("4-abc")));
         var failure = Record.Exception(() => _gift.DeleteTrials(new DeleteTrialsRequest { Trials = { 0 } }));
         Assert.True(failure is null or OutsideFolderException, $"{failure}");
         _gift.BeginDeletion();

@@ -1,3 +1,4 @@
+using System.Globalization;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Protocol.Search;
@@ -240,7 +241,8 @@ public sealed class FieldLimitTests
             var setting in settings.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(one => one.Split('='))
         )
         {
-            Set($"trial.{setting[0]}", ParameterPath.ParseValue(setting[1]));
+            var isNumber = double.TryParse(setting[1], CultureInfo.InvariantCulture, out var number);
+            Set($"trial.{setting[0]}", isNumber ? Value.ForNumber(number) : Value.ForString(setting[1]));
         }
 
         Array.ForEach(largest.Split(' '), path => Set(path, Value.ForNumber(Largest(path))));

@@ -243,13 +243,6 @@ class TestBuiltIn(Checkpoints, Folders):
         _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1"))
         assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256
 
-    def test_a_trial_that_continues_another_one_opens_after_both_have_dropped_that_checkpoint(self):
-        sweep = self.train(seed=1, steps=2, checkpoint={"every": 1, "keep_last": 1, "keep_best": 0})
-        _program.call("add", sweep.id, "--from", "0", "--steps", "5", "--server", self.server)
-        sweep.wait()
-        whole = self.train(seed=1, steps=3)
-        self.assert_opens(f"{sweep.id}/1@3", find_checkpoint(whole, 3))
-
 
 class TestStepWithFolder(Folders, Steps):
     source = FOLDER

@@ -245,7 +245,7 @@ class TestRates:
         assert (read_rate(stage), answer["restarted"]) == (0.25, ["G"])
 
 
-class Member(Scheduled):
+class ScheduledNoise(Scheduled):
     def __init__(self, noise):
         super().__init__("plateau")
         self.register_buffer("noise", torch.tensor(noise))
@@ -256,21 +256,12 @@ class Member(Scheduled):
 
 
 @pytest.mark.long
-def test_a_copy_of_a_population_trains_with_the_argument_that_it_reports():
-    sweep = divco.run(
-        step=Member,
-        method="pbt",
-        parameters={"arguments.noise": divco.uniform(1, 50, step_size=1)},
-        limits={"max_trials": 6, "max_concurrent": 5},
-        early_terminate={"min_steps": 10},
-        checkpoint={"every": 10},
-        steps=20,
-        batch_size=4,
-        devices="cpu:1",
-        progress=False,
-    )
-    copied = sweep[5]
-    assert repr(copied.parameters["arguments.noise"]) == repr(copied.metrics["loss_noise"])
-    assert read_curve(copied, "lr/G")[20] < 0.125 / 2**5
-    assert_mentions(copied.remark, "at step 10", "keep", "noise")
-    assert copied.replay(11).difference is None
+def test_a_fork_trains_with_the_argument_that_it_reports():
+    settings = {"checkpoint": {"every": 10}, "steps": 20, "batch_size": 4, "devices": "cpu:1", "progress": False}
+    source = divco.run(step=ScheduledNoise, arguments={"noise": 1.0}, **settings)[0]
+    parameters = {"arguments.noise": divco.uniform(2, 50, step_size=1)}
+    fork = divco.run(step=ScheduledNoise, parameters=parameters, trials=1, start_from=f"{source.id}@10", **settings)[0]
+    assert repr(fork.parameters["arguments.noise"]) == repr(fork.metrics["loss_noise"])
+    assert read_curve(fork, "lr/G")[20] < 0.125 / 2**5
+    assert_mentions(fork.remark, "at step 10", "keep", "noise")
+    assert fork.replay(11).difference is None

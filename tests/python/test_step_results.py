@@ -441,19 +441,6 @@ class TestSearches:
         # A large shift may help in the first ten steps. At the second rung, it's far behind.
         assert re.search(r"stopped: rank (\d) of \1 at step [13]0;", command("why", sweep[4].id))
 
-    def test_population(self):
-        parameters = {
-            "loss_weights.features": divco.uniform(0, 1),
-            "numbers.shift": divco.uniform(0, 1),
-            "optimizers.G.lr": divco.log_uniform(0.001, 0.1),
-        }
-        search = {"method": "pbt", "parameters": parameters, "limits": {"max_concurrent": 5}, "trials": 6}
-        sweep = run(
-            write_images("pairs", *PAIRS), Restoring(), early_terminate={"type": "pbt", "min_steps": 2}, **search
-        )
-        assert (sweep[5].state, sweep[5].history().index[-1]) == ("succeeded", 4)
-        assert "continues from" in command("why", sweep[5].id)
-
     def test_start_from(self):
         step = Restoring()
         whole = run(write_images("pairs", *PAIRS), step).best

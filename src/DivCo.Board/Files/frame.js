@@ -25,14 +25,11 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => disp
 /** Quotes a word for the shell if necessary. */
 const quoted = word => (/^[\w./:+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
-// Shows the command with the values from the form. The names of the fields are the command's arguments: --trials, or the path of a setting.
+// Shows the command with the values from the form. The names of the fields are the command's options, such as --trials.
 function command(form) {
   const code = form.querySelector('[data-command]'),
     given = [...new FormData(form)].filter(([, value]) => value.trim());
-  code.textContent = [
-    code.dataset.command,
-    ...given.map(([name, value]) => (name.startsWith('--') ? `${name} ${quoted(value)}` : `${name}=${quoted(value)}`)),
-  ].join(' ');
+  code.textContent = [code.dataset.command, ...given.map(([name, value]) => `${name} ${quoted(value)}`)].join(' ');
 }
 document.addEventListener('input', event => {
   if (event.target.closest('.confirm')) command(event.target.form);

@@ -42,7 +42,7 @@ export class Trials extends EventTarget {
     return value == null ? '–' : axis?.words ? axis.words[value] : write(value);
   }
 
-  /** Extends each axis to include all trials. Some values are outside of the search space, because it was changed, or because a user added the trial. */
+  /** Extends each axis to include all trials. Some values are outside of the search space, because it was changed. */
   stretch() {
     for (const axis of this.axes) {
       if (axis.words) {

@@ -47,16 +47,6 @@ internal static class DisplayText
             _ => ArgumentValue.Show(value),
         };
 
-    /// <summary>Formats a setting in full precision, for forms.</summary>
-    public static string Exact(string path, Value? value) =>
-        value switch
-        {
-            null or { KindCase: Value.KindOneofCase.None } => "",
-            _ when ArgumentValue.IsAt(path) => ArgumentValue.Format(value),
-            { HasStringValue: true } => value.StringValue,
-            _ => value.ToString(),
-        };
-
     /// <summary>Formats a count with thin spaces between thousands.</summary>
     public static string Count(long number) => number.ToString("N0").Replace(",", "\u202f", StringComparison.Ordinal);
 

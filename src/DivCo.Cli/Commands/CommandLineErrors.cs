@@ -34,9 +34,6 @@ internal static class CommandLineErrors
     /// </summary>
     private const int MostCommands = 3;
 
-    /// <summary>Arguments whose values may start with a dash. These values don't count as unknown options, because the commands check them.</summary>
-    private static readonly Argument[] _lenient = [AddCommand.Values, Arguments.Field];
-
     private static readonly Argument[] _sweepFiles =
     [
         Arguments.File,
@@ -64,11 +61,12 @@ internal static class CommandLineErrors
         var command = parsed.CommandResult;
 
         // Look for unknown options first. For 'divco run --gpus 2 sweep.yaml', the parser would take '--gpus' for the file, and complain about the '2'.
+        // A field may start with a dash, and its command checks it.
         List<string> given =
         [
             .. command
                 .Children.OfType<ArgumentResult>()
-                .Where(argument => !_lenient.Contains(argument.Argument))
+                .Where(argument => argument.Argument != Arguments.Field)
                 .SelectMany(argument => argument.Tokens)
                 .Select(token => token.Value),
         ];

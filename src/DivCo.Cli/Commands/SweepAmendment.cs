@@ -8,7 +8,7 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>A request of <c>extend</c>, <c>add</c> or <c>resume</c> for a sweep that no server has. The command then trains like <c>divco run</c>.</summary>
+/// <summary>A request of <c>extend</c> or <c>resume</c> for a sweep that no server has. The command then trains like <c>divco run</c>.</summary>
 /// <param name="Before">The sweep as its folder has it.</param>
 /// <param name="Planned">A spec with the code and the limits that the servers will need.</param>
 /// <param name="Send">Sends the request to a server.</param>

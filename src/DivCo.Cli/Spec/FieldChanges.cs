@@ -1,7 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Spec;
 
@@ -39,17 +38,6 @@ internal static class FieldChanges
         return errors.Count == 0
             ? fields.Aggregate(None, (changes, field) => changes.Merge(Create(field.Key, field.Value)))
             : throw new CommandException(ExitCode.Usage, [.. errors]);
-    }
-
-    /// <summary>Parses the YAML of one of a step's arguments.</summary>
-    /// <exception cref="CommandException">The text isn't an argument.</exception>
-    public static Value ParseArgument(string path, string text)
-    {
-        List<string> errors = [];
-        var value = ReadValue(text, path, errors) is { } tree
-            ? YamlArguments.Read(tree, path, (_, field, error) => errors.Add($"{field}: {error}"))
-            : null;
-        return errors.Count == 0 ? value! : throw new CommandException(ExitCode.Usage, [.. errors]);
     }
 
     /// <summary>Returns the change that sets a field to a text.</summary>

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using Google.Protobuf;
 
@@ -19,17 +20,34 @@ internal static class OtherVersion
     {
         try
         {
-            var first = File.ReadLines(sweep.Resolve(sweep.Decisions)).FirstOrDefault("{}");
+            var lines = File.ReadLines(sweep.Resolve(sweep.Decisions));
+            var first = lines.FirstOrDefault("{}");
             var json = UntrustedJson.Parse(() => JsonNode.Parse(first)?["sweep"]?["spec"]?.ToJsonString() ?? "{}");
-            var searched = ResultsJson.Read<SweepSpec>(json).Parameters.Keys;
-            return searched.FirstOrDefault(path => ParameterPath.Find(path) is null) is { } unknown
-                ? $"Unknown field: {unknown}"
-                : UntrustedJson.Parse(() => FindStrictError(json));
+            var spec = ResultsJson.Read<SweepSpec>(json);
+            if (spec.Parameters.Keys.FirstOrDefault(path => ParameterPath.Find(path) is null) is { } unknown)
+            {
+                return $"Unknown field: {unknown}";
+            }
+
+            if (spec.HasMethod && SearchMethods.All.All(method => method.Name != spec.Method))
+            {
+                return $"Unknown method: {spec.Method}";
+            }
+
+            return UntrustedJson.Parse(() => FindStrictError(json)) ?? FindHandPickedTrials(lines);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
             return null;
         }
+    }
+
+    /// <summary>Finds trials that no search has chosen. Reading skips their marks, so one that continues another trial would start again at step 0.</summary>
+    private static string? FindHandPickedTrials(IEnumerable<string> lines)
+    {
+        string[] marks = ["\"is_added_by_user\":true", "\"requested_trials\":[{"];
+        var isMarked = lines.Any(line => marks.Any(mark => line.Contains(mark, StringComparison.Ordinal)));
+        return isMarked ? "it has trials that a user has added" : null;
     }
 
     private static string? FindStrictError(string json)

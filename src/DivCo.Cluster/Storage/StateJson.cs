@@ -104,9 +104,6 @@ public sealed class TrialSpecConverter() : MessageConverter<TrialSpec>(TrialSpec
 public sealed class ResourcesConverter() : MessageConverter<Resources>(Resources.Parser);
 
 [RegisterConverter]
-public sealed class AddTrialsRequestConverter() : MessageConverter<AddTrialsRequest>(AddTrialsRequest.Parser);
-
-[RegisterConverter]
 public sealed class DeleteTrialsRequestConverter() : MessageConverter<DeleteTrialsRequest>(DeleteTrialsRequest.Parser);
 
 [RegisterConverter]

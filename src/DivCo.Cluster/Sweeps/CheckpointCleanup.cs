@@ -6,8 +6,8 @@ using DivCo.Training.Checkpoints;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Cleanup of one sweep's checkpoint folders. Finds checkpoints that the sweep doesn't list, and deletes those that it has dropped. A checkpoint
-/// that another trial starts from is first linked into <see cref="SweepFolder.Sources"/>, so no deletion has to wait for that trial.
+/// Cleanup of one sweep's checkpoint folders. Finds checkpoints that the sweep doesn't list, and deletes those that it has dropped. The checkpoint
+/// that the sweep starts from is first linked into <see cref="SweepFolder.Sources"/>, so no deletion has to wait for its trials.
 /// </summary>
 /// <param name="getClaim">Returns the right to change the sweep's folder. Null until the sweep has a record.</param>
 internal sealed class CheckpointCleanup(
@@ -85,13 +85,6 @@ internal sealed class CheckpointCleanup(
     public Task<bool> IsIntact(CoordinatorState state, int trial, string name) =>
         Task.Run(() => Read(state, trial, name, verifies: true) is not null);
 
-    /// <summary>Verifies and keeps the checkpoint from which a new trial would start. Returns why it can't be used, or null if it can.</summary>
-    public async Task<string?> CheckAndKeep(CoordinatorState state, TrialOrigin origin) =>
-        !await IsIntact(state, origin.Trial, origin.Checkpoint) || !await Keep(origin)
-            ? $"{origin.Checkpoint} of trial {origin.Trial} is gone or damaged; train it again with divco resume {sweep}/{origin.Trial}, or choose an earlier checkpoint with --from {origin.Trial}@STEP; "
-                + $"the trial has kept the steps {string.Join(", ", state.Trials[origin.Trial].Checkpoints.Select(entry => entry.Step))}"
-            : null;
-
     /// <inheritdoc cref="CheckpointFolder.TryKeep"/>
     public Task<bool> Keep(string checkpoint, string origin) =>
         Task.Run(() =>
@@ -99,23 +92,6 @@ internal sealed class CheckpointCleanup(
             SweepFolder.Containing(checkpoint).CheckLinks(Path.GetFullPath(checkpoint));
             Folder.CheckLinks(Folder.GetSource(origin));
             return new CheckpointFolder(Folder.Sources, time, getClaim()).TryKeep(checkpoint, origin);
-        });
-
-    /// <inheritdoc cref="CheckpointFolder.TryKeep"/>
-    public Task<bool> Keep(TrialOrigin origin) =>
-        Keep(Path.Combine(GetFolder(origin.Trial).Root, origin.Checkpoint), origin.Format());
-
-    /// <summary>Deletes the sources of these trials, unless a trial may still start from them.</summary>
-    public Task ReleaseSources(CoordinatorState state, IEnumerable<int> trials) =>
-        Task.Run(() =>
-        {
-            foreach (var origin in state.FindUnusedSources(trials))
-            {
-                getClaim()
-                    .Write(Folder.Root, pinned =>
-                        Deletion.Delete(new UnusedSource(pinned, new SweepFolder(pinned).GetSource(origin)))
-                    );
-            }
         });
 
     /// <summary>

@@ -225,18 +225,6 @@ internal sealed class CoordinatorGrain(
         );
     }
 
-    public async Task<SweepChange> Add(AddTrialsRequest request, Requester requester)
-    {
-        var id = new RequestId(nameof(Add), request.RequestId);
-        var added =
-            State.Spec is null || id.IsAppliedIn(State)
-                ? null
-                : SweepExtension.AddTrials(State, request).State?.RequestedTrials[^1];
-        return added?.Origin is { } origin && await _removal.CheckAndKeep(State, origin) is { } refusal
-            ? new SweepChange(null, refusal)
-            : await Change(null, requester, id, state => SweepExtension.AddTrials(state, request));
-    }
-
     public async Task<SweepChange> Delete()
     {
         await RequireFolder();
@@ -500,7 +488,6 @@ internal sealed class CoordinatorGrain(
         if (deleted.Count > 0)
         {
             await Write(SweepControl.MarkDeleted(State, deleted));
-            await _removal.ReleaseSources(State, deleted);
         }
     }
 
@@ -570,13 +557,7 @@ internal sealed class CoordinatorGrain(
         var known = SweepPlan.ApplyReports(State with { DecidedAt = time.GetUtcNow() }, reports);
         var ended = reports.Keys.Where(index => !known.Trials[index].Phase.IsLive()).ToList();
         var next = SweepPlan.Next(await AddUnreportedCheckpoints(known, ended), _onDisk);
-        await KeepSources(next, firstNew: known.Trials.Count);
         await Write(next);
-        if (ended.Count > 0)
-        {
-            await _removal.ReleaseSources(State, ended);
-        }
-
         await Write(await _removal.Delete(State));
     }
 
@@ -593,18 +574,6 @@ internal sealed class CoordinatorGrain(
         }
 
         return state;
-    }
-
-    /// <summary>Keeps the sources of new trials before any later decision can drop them. If one is gone, its trial reports that.</summary>
-    private async Task KeepSources(CoordinatorState state, int firstNew)
-    {
-        for (var index = firstNew; index < state.Trials.Count; index++)
-        {
-            if (state.Trials[index].Origin is { } origin)
-            {
-                await _removal.Keep(origin);
-            }
-        }
     }
 
     /// <summary>Makes the change that a user asked for, or returns the reason for refusing the change.</summary>

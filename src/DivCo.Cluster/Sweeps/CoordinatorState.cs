@@ -2,7 +2,6 @@ using System.Text.Json.Serialization;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -60,9 +59,6 @@ public sealed record CoordinatorState
     /// <summary>The hashes of the last changes that had a <see cref="RequestId"/>, oldest first.</summary>
     public IReadOnlyList<string> AppliedRequests { get; init; } = [];
 
-    /// <summary>Trials that users added and that the sweep hasn't created yet.</summary>
-    public IReadOnlyList<RequestedTrial> RequestedTrials { get; init; } = [];
-
     /// <summary>
     /// Time of the last decision. Time limits are checked against this time, not against the clock, so that decisions can be replayed.
     /// </summary>
@@ -77,14 +73,6 @@ public sealed record CoordinatorState
     /// <summary>True until all <see cref="KeptTrials"/> have passed their check.</summary>
     public bool ChecksKeptTrials { get; init; }
 }
-
-/// <summary>A trial that a user asked for.</summary>
-/// <param name="Parameters">Values of the parameters that the user set. The search chooses the other parameters.</param>
-/// <param name="Origin">
-/// The checkpoint from which the trial starts. Parameters that the user didn't set are then
-/// copied from the trial that wrote the checkpoint. Null if the trial starts at step 0.
-/// </param>
-public sealed record RequestedTrial(Struct Parameters, TrialOrigin? Origin = null);
 
 /// <summary>A checkpoint that the sweep no longer keeps. Its folder has to be deleted.</summary>
 public sealed record DroppedCheckpoint(int Trial, string Name);
@@ -108,39 +96,13 @@ internal static class SweepPhases
     /// <summary>Lists the code and the arguments of the search and of all trials, at the places of the sweep's latest call.</summary>
     public static IEnumerable<CodeInput> ListCodeInputs(this CoordinatorState state, SweepCall? call) =>
         state
-            .Trials.Select(trial => trial.Parameters)
-            .Concat(state.RequestedTrials.Select(wanted => wanted.Parameters))
-            .Select(parameters => CodeInput.ToSpec(parameters.Fields))
+            .Trials.Select(trial => CodeInput.ToSpec(trial.Parameters.Fields))
             .Prepend(state.Spec ?? new())
             .SelectMany(spec => CodeInput.List(call?.Locate(spec) ?? spec));
 
     /// <summary>Returns true if nothing is left to decide or to delete.</summary>
     public static bool IsAtRest(this CoordinatorState state) =>
         state.Spec is null || (state.Phase.HasEnded() && state.CheckpointsToDelete.Count == 0);
-
-    /// <summary>
-    /// Returns the origins of these trials that no trial needs any more. An unfinished trial needs its origin even if it has
-    /// checkpoints, because a successor may train it again. The sweep's own origin stays for trials that users add later.
-    /// </summary>
-    public static IEnumerable<string> FindUnusedSources(this CoordinatorState state, IEnumerable<int> trials)
-    {
-        var needed = state
-            .Trials.Where(trial => !IsFinished(trial))
-            .Select(trial => trial.Origin)
-            .Concat(state.RequestedTrials.Select(wanted => wanted.Origin))
-            .Select(origin => origin?.Format())
-            .Append(state.Spec!.Trial.Origin);
-        return trials
-            .Select(index => state.Trials[index].Origin?.Format())
-            .OfType<string>()
-            .Where(origin => !needed.Contains(origin));
-
-        static bool IsFinished(TrialRecord trial) =>
-            trial
-                is { IsDeleted: true }
-                    or { Phase: TrialPhase.Succeeded }
-                    or { Phase: TrialPhase.Stopped, Halt: TrialHalt.Stop, Checkpoints.Count: > 0 };
-    }
 
     /// <summary>Returns true if a trial waits for a decision that no user has made yet.</summary>
     public static bool NeedsDecision(this CoordinatorState state, TrialRecord trial) =>

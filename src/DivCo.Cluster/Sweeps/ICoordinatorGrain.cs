@@ -76,9 +76,6 @@ public interface ICoordinatorGrain : ISweepReports
     /// <param name="request">Its spec, if it has one, must be complete and valid.</param>
     Task<SweepChange> Extend(ExtendRequest request, Requester requester);
 
-    /// <summary>Adds trials with the requested parameter values. They start before the trials that the search chooses.</summary>
-    Task<SweepChange> Add(AddTrialsRequest request, Requester requester);
-
     /// <summary>Saves where a user's spec has the sweep's images, and links its uploads into the folder. A gateway can't write the sweep's folder itself.</summary>
     Task SavePlaces(SweepSpec given);
 

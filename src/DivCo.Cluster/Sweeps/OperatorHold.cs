@@ -57,12 +57,10 @@ public sealed record OperatorHold
             return (next with { Hold = hold.Follow(before.Spec, next, resumed) }, null);
         }
 
-        var forked = next.RequestedTrials.Skip(before.RequestedTrials.Count).FirstOrDefault()?.Origin?.Trial;
         var refusal = trial switch
         {
             _ when hold.StopsSweep && next.Phase == SweepPhase.Running => StoppedSweep,
             { } index when resumed.Contains(index) => DescribeStopped(index),
-            _ when forked is { } source && hold.StoppedTrials.Contains(source) => DescribeStopped(source),
             _ => hold.FindRaised(next.Spec!),
         };
         var kept = resumed.Select(index => before.Trials[index] with { Reason = DescribeStopped(index) });

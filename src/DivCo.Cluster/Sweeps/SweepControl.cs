@@ -108,7 +108,7 @@ internal static class SweepControl
             var trial = state.Trials[one];
             if (trial.IsDeleted)
             {
-                return $"the checkpoints of trial {one} were deleted; to train its settings again, use divco add";
+                return $"the checkpoints of trial {one} were deleted; to train its settings again, start a new sweep with them";
             }
 
             if (TimeLimits.IsOver(state, trial))

@@ -84,7 +84,7 @@ internal static class SweepPlan
                     EndedAt = report.EndedAt,
                 };
             })
-            .Select(Population.PauseIfArrived)
+            .Select(KeptTrials.PauseIfChecked)
             .ToList();
         return state.With(trials) with { CheckpointsToDelete = [.. toDelete.Distinct()] };
     }
@@ -172,9 +172,6 @@ internal static class SweepPlan
         };
     }
 
-    public static TrialOrigin CreateOrigin(TrialRecord trial, CheckpointEntry checkpoint) =>
-        new(trial.Index, checkpoint.Name, checkpoint.Step, checkpoint.StateSha256);
-
     /// <summary>
     /// Makes the sweep's next decisions. Resumes or creates trials until enough of them are running, and ends the sweep when nothing is left to do.
     /// </summary>
@@ -203,16 +200,6 @@ internal static class SweepPlan
         }
 
         state = EarlyStopping.ApplyRule(SearchEnd.Apply(TimeLimits.Apply(state)));
-        if (Population.Compare(state) is { } change)
-        {
-            state = state.With(change.Members);
-            foreach (var copy in change.Copies)
-            {
-                var found = onDisk?.GetValueOrDefault(copy.Index);
-                state = Add(state, found is null ? copy : TrialAdoption.Adopt(state, found, copy));
-            }
-        }
-
         var active = state.Live().Count();
         var maxLive = TrialSearch.MaxLive(state);
         while (state.StopReason is null && active < maxLive)
@@ -247,19 +234,7 @@ internal static class SweepPlan
             return null;
         }
 
-        state = Add(state, trial);
-        return ReferenceEquals(trial, drawn)
-            ? state with
-            {
-                RequestedTrials = [.. state.RequestedTrials.Skip(1)],
-            }
-            : state;
-    }
-
-    private static CoordinatorState Add(CoordinatorState state, TrialRecord trial)
-    {
-        var changes = trial.Origin is { } origin ? KeptTrials.ListChanges(state.Trials[origin.Trial], origin.Step) : [];
-        return state.With([trial with { Resolved = Resolve(state.Spec!, trial), Changes = changes.ToArray() }]);
+        return state.With([trial with { Resolved = Resolve(state.Spec!, trial) }]);
     }
 
     /// <summary>Ends a sweep that has no queued or running trials. If it has ended already, nothing changes.</summary>
@@ -290,7 +265,6 @@ internal static class SweepPlan
         || before.Reason != after.Reason
         || before.StopReason != after.StopReason
         || !ReferenceEquals(before.Spec, after.Spec)
-        || before.RequestedTrials.Count != after.RequestedTrials.Count
         || before.Inexact != after.Inexact
         || before.Hold != after.Hold
         || !before.CheckpointsToDelete.SequenceEqual(after.CheckpointsToDelete)
@@ -307,21 +281,8 @@ internal static class SweepPlan
     /// Returns the trial's complete spec. It combines the settings that all trials share with the
     /// parameters that the search chose.
     /// </summary>
-    public static TrialSpec Resolve(SweepSpec spec, TrialRecord trial)
-    {
-        if (trial.Resolved is { } known)
-        {
-            return known;
-        }
-
-        var resolved = SweepDefaults.Resolve(spec, trial.Parameters.Fields);
-        if (trial.Origin is { } origin)
-        {
-            resolved.Origin = origin.Format();
-        }
-
-        return resolved;
-    }
+    public static TrialSpec Resolve(SweepSpec spec, TrialRecord trial) =>
+        trial.Resolved ?? SweepDefaults.Resolve(spec, trial.Parameters.Fields);
 
     /// <summary>Returns the step at which the trial ends.</summary>
     public static int GetLastStep(SweepSpec spec, TrialRecord trial) =>
@@ -449,6 +410,6 @@ internal static class SweepPlan
             where trials.CountOf(shown) > 0
             select $"{trials.CountOf(shown)} {shown.Describe()}";
         var why = state.StopReason is null ? "" : $"{state.StopReason}; ";
-        return $"{why}{string.Join(", ", counts)} of {CountText.Format(total + trials.AddedByUserCount, "trial")}";
+        return $"{why}{string.Join(", ", counts)} of {CountText.Format(total, "trial")}";
     }
 }

@@ -21,8 +21,6 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
 
     public int Count { get; }
 
-    public int AddedByUserCount => _chunks.Sum(chunk => chunk.Own);
-
     /// <summary>Number of trials that <c>confirm</c> has added.</summary>
     public int RepeatCount => _chunks.Sum(chunk => chunk.Repeats);
 
@@ -75,8 +73,6 @@ internal sealed class TrialList : IReadOnlyList<TrialRecord>
         public TrialRecord[] Trials { get; } = trials;
 
         public IReadOnlyList<TrialRecord> Live { get; } = [.. trials.Where(trial => trial.Phase.IsLive())];
-
-        public int Own { get; } = trials.Count(trial => trial.IsAddedByUser);
 
         public int Repeats { get; } = trials.Count(trial => trial.Repeats is not null);
 

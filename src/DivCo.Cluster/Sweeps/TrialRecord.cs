@@ -9,7 +9,7 @@ namespace DivCo.Cluster.Sweeps;
 public sealed record TrialRecord
 {
     /// <summary>
-    /// Value of <see cref="LastCheckedStep"/> for trials that early stopping never halts, because a user resumed them or started them from a checkpoint.
+    /// Value of <see cref="LastCheckedStep"/> for trials that early stopping never halts, for example because a user resumed them.
     /// </summary>
     internal const int NeverCheck = int.MaxValue;
 
@@ -79,17 +79,8 @@ public sealed record TrialRecord
     /// <summary>Index of the trial whose settings this one repeats with a different seed. Null if it isn't a repeat.</summary>
     public int? Repeats { get; init; }
 
-    /// <summary>
-    /// True if a user added the trial. Such a trial doesn't count towards limits.max_trials,
-    /// and the search skips no grid point or random sample because of it.
-    /// </summary>
-    public bool IsAddedByUser { get; init; }
-
     /// <summary>Time in which the trial has trained new steps.</summary>
     public TimeSpan TrainingTime { get; init; }
-
-    /// <summary>The checkpoint of another trial of this sweep from which this trial started. Null if there is none.</summary>
-    public TrialOrigin? Origin { get; init; }
 
     /// <summary>
     /// The last rung at which the stopping rule has evaluated the trial. A rung is a step
@@ -97,9 +88,7 @@ public sealed record TrialRecord
     /// </summary>
     public int Rung { get; init; }
 
-    /// <summary>
-    /// The step at which a member of a population pauses for its next comparison. It only changes between two runs. Null if the trial trains to its end.
-    /// </summary>
+    /// <summary>The step at which one of the <see cref="KeptTrials"/> pauses after its check. Null if the trial trains to its end.</summary>
     public int? PauseStep { get; init; }
 
     /// <summary>Number of times that the trial was queued again after a failure.</summary>

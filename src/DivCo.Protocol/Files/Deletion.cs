@@ -40,8 +40,6 @@ public static partial class Deletion
                 true,
                 "no sweep uses it"
             ),
-            UnusedSource source when Path.GetDirectoryName(source.Path) == new SweepFolder(source.Sweep!).Sources =>
-                new(true, "the trials that started from it have finished"),
             CachedPack { HasSource: true } => new(true, "its source files can make it again"),
             CachedPack or WorkingFile when request.Path.EndsWith(".pack", StringComparison.Ordinal) => new(
                 false,
@@ -100,7 +98,7 @@ public static partial class Deletion
 #pragma warning disable RS0030
         switch (request)
         {
-            case OldCheckpoint or UnusedSource when IsRealFolder(request.Path):
+            case OldCheckpoint when IsRealFolder(request.Path):
                 // Rename the folder first, so that nobody sees a partly deleted checkpoint, even after a crash.
                 var renamed = Path.Combine(Path.GetDirectoryName(request.Path)!, $"{Prefix}{Guid.NewGuid():N}");
                 Directory.Move(request.Path, renamed);

@@ -41,7 +41,7 @@ public sealed partial record SweepFolder(string Root)
     /// <summary>File that says where the sweep's images are.</summary>
     public string DatasetPlaces => GetDatasetFile("places");
 
-    /// <summary>Folder of the checkpoints from which the sweep's trials start. Each is named after the <c>origin</c> of these trials.</summary>
+    /// <summary>Folder with the checkpoint from which the sweep's trials start. The checkpoint is named after their <c>origin</c>.</summary>
     public string Sources => Path.Combine(Root, "sources");
 
     /// <summary>True if a deletion has begun, but hasn't ended.</summary>

@@ -8,14 +8,8 @@ public sealed record Curve(int Index, int Steps, IReadOnlyList<(int Step, double
     /// <summary>True if the trial failed or collapsed. From then on, its score counts as the worst.</summary>
     public bool IsLost { get; init; }
 
-    /// <summary>True if the trial has ended, or is being stopped for good.</summary>
-    public bool IsEnded { get; init; }
-
     /// <summary>True if the trial is paused and may be resumed.</summary>
     public bool IsPaused { get; init; }
-
-    /// <summary>True if a user decides how long the trial trains. Rules don't halt it, and other trials don't wait for it.</summary>
-    public bool IsManual { get; init; }
 
     /// <summary>
     /// The last step at which the trial was compared with others (its last rung). A paused trial was paused at this step.
@@ -24,9 +18,6 @@ public sealed record Curve(int Index, int Steps, IReadOnlyList<(int Step, double
 
     /// <summary>The step before which scores are missing, because they were measured by other code. Usually 0.</summary>
     public int ValuesFrom { get; init; }
-
-    /// <summary>True if other trials may start from the checkpoint at which this one is paused, because that checkpoint has a finite score.</summary>
-    public bool CanBeCopied => IsPaused && !IsLost && ScoreAt(Rung) < double.PositiveInfinity;
 
     /// <summary>Returns false if <see cref="ScoreAt"/> would return the score of a much later step, against which other trials have no chance.</summary>
     public bool IsComparableAt(int step) => step >= ValuesFrom || (IsPaused && step == Rung);

@@ -9,12 +9,6 @@ namespace DivCo.Protocol.Search;
 /// <param name="CheckpointEvery">Trials can be compared and paused at multiples of this many steps.</param>
 public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, int CheckpointEvery)
 {
-    /// <summary>Number of trials that the sweep can still draw.</summary>
-    public int Left { get; init; } = int.MaxValue;
-
-    /// <summary>The first step from <see cref="MinSteps"/> on at which trials can be compared.</summary>
-    public int FirstRung => (MinSteps + CheckpointEvery - 1) / CheckpointEvery * CheckpointEvery;
-
     /// <summary>Returns the <see cref="MinSteps"/> of trials with so many steps.</summary>
     public static int GetMinSteps(EarlyTerminate rule, int steps) =>
         rule.HasMinSteps ? rule.MinSteps : Math.Max(1, steps / 9);
@@ -29,9 +23,6 @@ public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, 
             .Append(spec.Metric.Name)
             .Any(MetricNames.IsEvaluated);
         var every = Math.Max(1, isEvaluated ? trial.Evaluation.Every : trial.Checkpoint.Every);
-        return new Curves(trials, GetMinSteps(rule, trial.Steps), rule.Eta, every)
-        {
-            Left = spec.Limits.MaxTrials - trials.Count,
-        };
+        return new Curves(trials, GetMinSteps(rule, trial.Steps), rule.Eta, every);
     }
 }

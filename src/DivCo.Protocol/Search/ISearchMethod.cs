@@ -11,7 +11,4 @@ public interface ISearchMethod
 /// <summary>A search method that users can choose.</summary>
 /// <param name="Name">Name in sweep files.</param>
 /// <param name="Learns">True if the method uses the results of other trials.</param>
-/// <param name="Replaces">
-/// True for methods such as pbt, which start a fixed number of parallel trials, and later only replace those that ended.
-/// </param>
-public sealed record SearchMethod(string Name, ISearchMethod Method, bool Learns = false, bool Replaces = false);
+public sealed record SearchMethod(string Name, ISearchMethod Method, bool Learns = false);

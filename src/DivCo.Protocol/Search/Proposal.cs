@@ -5,8 +5,4 @@ namespace DivCo.Protocol.Search;
 /// <summary>The next trial, with the reason for choosing it.</summary>
 /// <param name="Parameters">Drawn values, by their path below trial.</param>
 /// <param name="Reason">The reason, as shown to users.</param>
-public sealed record Proposal(IReadOnlyDictionary<string, Value> Parameters, string Reason)
-{
-    /// <summary>Index of the trial whose compared checkpoint this one continues from. Null if it starts at step 0.</summary>
-    public int? From { get; init; }
-}
+public sealed record Proposal(IReadOnlyDictionary<string, Value> Parameters, string Reason);

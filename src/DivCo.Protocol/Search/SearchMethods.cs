@@ -5,7 +5,6 @@ public static class SearchMethods
 {
     public const string Auto = "auto",
         Grid = "grid",
-        Population = "pbt",
         Random = "random";
 
     public static IReadOnlyList<SearchMethod> All { get; } =
@@ -13,7 +12,6 @@ public static class SearchMethods
         new(Auto, new AutoMethod(), Learns: true),
         new("gp", new GaussianProcessMethod(), Learns: true),
         new("tpe", new TreeParzenMethod(), Learns: true),
-        new(Population, new PopulationMethod(), Replaces: true),
         new("quasi_random", new QuasiRandomMethod()),
         new(Random, new RandomMethod()),
         new(Grid, new GridMethod()),

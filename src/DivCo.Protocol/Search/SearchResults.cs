@@ -14,7 +14,4 @@ public sealed record SearchResults(ulong Seed, int Index, IReadOnlyList<Result> 
     /// Number of the first combination of values that no trial has yet. If it's null, method: grid uses the trial's index instead.
     /// </summary>
     public long? Combination { get; init; }
-
-    /// <summary>The trials that have just been compared and can be copied. Set only for methods whose new trials continue from the checkpoints of others.</summary>
-    public IReadOnlyList<Member> Population { get; init; } = [];
 }

@@ -10,11 +10,6 @@ public static class StoppingRules
             "compares trials at certain steps, pauses all but the best share, and resumes paused ones later",
             new HalvingRule()
         ),
-        new(
-            SearchMethods.Population,
-            "replaces the worst fifth by trials that continue from the best; with method: pbt",
-            new PopulationMethod()
-        ),
         new("median", "stops trials that are worse than the median of the others at the same step", new MedianRule()),
     ];
 

@@ -142,7 +142,6 @@ public sealed class ArgumentTests
         var spec = Read(Create($"arguments.value={text}", $"parameters.arguments.other=[{text}]"));
         Assert.Equal(value, spec.Trial.Arguments["value"]);
         Assert.Equal([value], spec.Parameters["arguments.other"].Values);
-        Assert.Equal(value, FieldChanges.ParseArgument("arguments.value", text));
         Assert.Equal(spec, Read(SweepDraft.Parse("spec.yaml", SweepDocument.Write(spec))));
         Assert.Equal(spec.Trial, TrialFile.Read(TrialFile.Write(spec.Trial)));
 

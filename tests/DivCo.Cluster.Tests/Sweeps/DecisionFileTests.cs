@@ -163,10 +163,6 @@ public sealed class DecisionFileTests : IDisposable
     )]
     [InlineData("\"index\":0,\"parameters\":{", "\"index\":0,\"parameters\":{\"origin\":\"../../thesis\",")]
     [InlineData("\"task\":", "\"origin\":\"../../thesis\",\"task\":")]
-    [InlineData(
-        "\"stop\":",
-        "\"origin\":{\"trial\":0,\"checkpoint\":\"step-000010-e1\",\"step\":10,\"state_sha256\":\"/../../x\"},\"stop\":"
-    )]
     public async Task A_file_with_a_path_in_place_of_a_name_is_not_believed(string text, string hostile)
     {
         var record = await Open("before");

@@ -18,7 +18,6 @@ public sealed class DeletedTrialTests
         Assert.True(SweepPlan.IsDecision(_ended, state));
         Assert.Equal(order, TrialRanking.Create(state).Trials.Select(trial => trial.Index));
         Assert.Equal(order[1], TrialRanking.FindBest(state)!.Index);
-        Assert.NotNull(SweepExtension.AddTrials(state, new AddTrialsRequest { From = order[0], Steps = 200 }).Refusal);
     }
 
     [Theory]

@@ -33,43 +33,5 @@ public sealed class EarlyStoppingTests
         Assert.InRange(state.Trials.Sum(trial => trial.Step), 27 * 20, 27 * (20 * checkpoints) + (12 * 100));
     }
 
-    [Theory]
-    [InlineData(1, 1)]
-    [InlineData(2, 1)]
-    [InlineData(2, 2)]
-    [InlineData(5, 1)]
-    [InlineData(5, 2)]
-    public void A_population_is_replaced_on_any_number_of_devices(int devices, int checkpoints)
-    {
-        var spec = Specs.Random(maxTrials: 8, maxConcurrent: 5);
-        spec.Method = "pbt";
-        spec.EarlyTerminate = null;
-        spec = SweepDefaults.Apply(spec);
-        spec.EarlyTerminate.MinSteps = 20;
-        Assert.Empty(SweepSpecRules.Check(spec));
-        var state = PaperSweep.RunOn(devices, spec, Lambda, checkpoints);
-        Assert.Equal((SweepPhase.Succeeded, 8), (state.Phase, state.Trials.Count));
-        Assert.Equal(5, state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded));
-        Assert.Equal(3, state.Trials.Count(trial => trial.Origin is not null));
-
-        // Each stopped trial was the worst of those that had reached the same step.
-        Assert.All(state.Trials.Where(trial => trial.Halt == TrialHalt.Stop), trial =>
-            Assert.Matches(@"^rank (\d) of \1 .*step \d+.*replaces", trial.Reason)
-        );
-    }
-
-    [Fact]
-    public void A_member_that_failed_is_replaced_and_nobody_waits_for_it()
-    {
-        var spec = Specs.Random(maxTrials: 7, maxConcurrent: 5);
-        spec.Method = "pbt";
-        spec.EarlyTerminate = null;
-        spec = SweepDefaults.Apply(spec);
-        spec.EarlyTerminate.MinSteps = 40;
-        var state = PaperSweep.RunOn(2, spec, Lambda, fails: trial => trial is { Index: 1, Step: 0 });
-        Assert.Equal((SweepPhase.Succeeded, 7), (state.Phase, state.Trials.Count));
-        Assert.Equal(5, state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded));
-    }
-
     private static double Lambda(TrialRecord trial, int index) => trial.Parameters.Fields["lambda_contra"].NumberValue;
 }

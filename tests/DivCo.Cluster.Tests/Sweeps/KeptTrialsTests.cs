@@ -52,14 +52,6 @@ public sealed class KeptTrialsTests
         Assert.False(Pass(Pass(state, 1), 2).ChecksKeptTrials);
     }
 
-    [Fact]
-    public void A_trial_that_starts_from_a_kept_one_is_marked_too()
-    {
-        var state = Pass(Pass(Pass(Begin(), 0), 1), 2);
-        state = SweepPlan.Next(SweepExtension.AddTrials(state, new() { From = 1 }).State!);
-        Assert.Equal(new InputChange(30, "old/1"), Assert.Single(state.Trials[^1].Changes));
-    }
-
     private static CoordinatorState Begin()
     {
         var spec = SweepDefaults.Apply(

@@ -58,20 +58,6 @@ public sealed class OperatorHoldTests
         Assert.Equal([TrialPhase.Stopped, TrialPhase.Queued], _state.Trials.Select(trial => trial.Phase));
     }
 
-    [Fact]
-    public void An_owner_cannot_add_a_trial_that_continues_one_that_an_operator_has_stopped()
-    {
-        _state = OperatorHold.AddStop(_state, 0, _operator);
-        Assert.Mentions(Change(_owner, AddFrom(0)), "operator", "trial 0");
-        Assert.Null(Change(_owner, AddFrom(1)));
-
-        CoordinatorState AddFrom(int trial) =>
-            _state with
-            {
-                RequestedTrials = [new(new(), new TrialOrigin(trial, "step-000010-e1", 10, ""))],
-            };
-    }
-
     private string? Set(Requester requester, int priority, int concurrent)
     {
         var spec = _state.Spec!.Clone();

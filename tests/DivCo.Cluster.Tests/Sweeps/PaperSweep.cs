@@ -75,9 +75,9 @@ internal static class PaperSweep
             chosen.Step,
             Training.Settings.StartFields.GetFirstStep(SweepPlan.Resolve(state.Spec!, chosen))
         );
-        var step = chosen.Stop ? first : Math.Min(chosen.PauseStep ?? steps, first + (20 * checkpoints));
+        var step = chosen.Stop ? first : Math.Min(steps, first + (20 * checkpoints));
         var phase =
-            chosen.Stop || step == chosen.PauseStep ? TrialPhase.Stopped
+            chosen.Stop ? TrialPhase.Stopped
             : step >= steps ? TrialPhase.Succeeded
             : TrialPhase.Running;
         var proposals = Enumerable

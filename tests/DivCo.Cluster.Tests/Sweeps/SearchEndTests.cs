@@ -56,16 +56,6 @@ public sealed class SearchEndTests
         Assert.Equal([null, 0, 0], Run(3, 4, 4).Trials.Select(trial => trial.Repeats));
     }
 
-    [Fact]
-    public void A_population_refuses_these_limits()
-    {
-        _spec.Method = "pbt";
-        _spec.Limits.Patience = 2;
-        Assert.Contains(SweepSpecRules.Check(SweepDefaults.Apply(_spec)), violation =>
-            $"{violation}".Contains("limits.patience")
-        );
-    }
-
     /// <summary>Runs the sweep to its end. Its trials succeed with these values.</summary>
     private CoordinatorState Run(params double[] values)
     {

@@ -109,7 +109,7 @@ public sealed class SeedComparisonTests
     public void A_seed_that_was_trained_twice_counts_once()
     {
         var state = RunGrid((1, [1, 2]), (2, [3, 4]));
-        state = state.With([state.Trials[0] with { Index = 4, IsAddedByUser = true }]);
+        state = state.With([state.Trials[0] with { Index = 4 }]);
         var first = SeedComparison.Create(state, "s").Means[0];
         Assert.Equal((3, 2, 1.5), (first.Trials.Count, first.Seeds, first.Mean));
     }

@@ -2,7 +2,6 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
@@ -40,49 +39,6 @@ public sealed class SweepExtensionTests
         Assert.Mentions(refusal, "trial.steps:", "200", "100");
         Assert.Mentions(refusal, "goal:", "differs");
         Assert.Mentions(refusal, "limits.max_trials: 3", "6 trials");
-    }
-
-    [Fact]
-    public void An_added_trial_comes_next_and_does_not_change_the_search()
-    {
-        var spec = Specs.Random(maxTrials: 6, maxConcurrent: 2);
-        var state = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
-        var given = new Struct { Fields = { ["tau"] = Value.ForNumber(1) } };
-        Assert.Empty(SweepExtension.Check(state, given));
-        state = SweepExtension
-            .AddTrials(state, new AddTrialsRequest { Parameters = { given.Fields }, Seeds = 2 })
-            .State!;
-        while (!state.Phase.HasEnded())
-        {
-            state = SweepPlan.Next(
-                SweepPlan.ApplyReports(
-                    state,
-                    state
-                        .Live()
-                        .ToDictionary(trial => trial.Index, trial => Specs.Report(TrialPhase.Succeeded, trial.Run))
-                )
-            );
-        }
-
-        Assert.Equal([2, 3], state.Trials.Where(trial => trial.IsAddedByUser).Select(trial => trial.Index));
-        Assert.All(state.Trials.Where(trial => trial.IsAddedByUser), trial =>
-            Assert.Equal(1, trial.Parameters.Fields["tau"].NumberValue)
-        );
-        Assert.True(state.Trials[3].Parameters.Fields.ContainsKey("seed"));
-        Assert.Equal(
-            Ended().Trials.Select(trial => trial.Parameters),
-            state.Trials.Where(trial => !trial.IsAddedByUser).Select(trial => trial.Parameters)
-        );
-    }
-
-    [Fact]
-    public void A_trial_that_could_not_be_compared_is_refused()
-    {
-        var given = new Struct { Fields = { ["steps"] = Value.ForNumber(5), ["tau"] = Value.ForNumber(-1) } };
-        Assert.Equal(
-            ["steps", "parameters.tau.values[0]"],
-            SweepExtension.Check(Ended(), given).Select(violation => violation.Field)
-        );
     }
 
     private static CoordinatorState Ended()

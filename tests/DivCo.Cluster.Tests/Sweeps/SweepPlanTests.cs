@@ -189,7 +189,6 @@ public sealed class SweepPlanTests
         var trials = SweepPlan.Next(SweepPlan.Create(spec, default), onDisk).Trials;
         Assert.Equal(onDisk.Values, trials.Select(trial => SweepPlan.Resolve(spec, trial with { Resolved = null })));
         Assert.Equal(drawn[0].SearchReason, trials[0].SearchReason);
-        Assert.Equal([false, false, true], trials.Select(trial => trial.IsAddedByUser));
     }
 
     [Fact]

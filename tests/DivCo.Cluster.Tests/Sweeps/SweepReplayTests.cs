@@ -11,12 +11,11 @@ public sealed class SweepReplayTests : IDisposable
     private readonly TemporaryFolder _folder = new();
 
     [Theory]
-    [InlineData("auto", "asha", 3)]
-    [InlineData("random", null, 3)]
-    [InlineData("pbt", "pbt", 5)]
-    public async Task A_replay_reproduces_every_decision(string method, string? stopping, int concurrent)
+    [InlineData("auto", "asha")]
+    [InlineData("random", null)]
+    public async Task A_replay_reproduces_every_decision(string method, string? stopping)
     {
-        var spec = Specs.Random(maxTrials: 12, concurrent);
+        var spec = Specs.Random(maxTrials: 12, maxConcurrent: 3);
         spec.Method = method;
         spec.EarlyTerminate = stopping is null
             ? null

@@ -113,27 +113,20 @@ public sealed class OwnMetricTests
     }
 
     [Fact]
-    public async Task Add_and_extend_check_the_code_and_the_data_as_submit_does()
+    public async Task Extend_checks_the_code_and_the_data_as_submit_does()
     {
         await using var scenario = CreateScenario();
         scenario.Environment["DIVCO_DATA"] = Path.Combine(scenario.Folder, "nowhere");
         await scenario.Server("north", devices: 0);
         await scenario.Submit(Search("modes"), "--id", "own");
 
-        var code = await scenario.Run("add", "own", "metrics.error=mine.py:Error");
+        var withCode = Search("modes").Replace("\"divco.metrics:PSNR\"", "\"divco.metrics:PSNR\", \"mine.py:Error\"");
+        var code = await scenario.Run("extend", "own", scenario.Write("code.yaml", withCode));
         code.MustEndWith(2);
         Assert.Mentions(code.Errors, "metrics.error", "mine.py:Error", "--allow-code");
-        string[][] changes =
-        [
-            ["add", "own", "dataset.name=fashion-mnist"],
-            ["extend", "own", scenario.Write("more.yaml", Search("modes, fashion-mnist"))],
-        ];
-        foreach (var change in changes)
-        {
-            var data = await scenario.Run(change);
-            data.MustEndWith(1);
-            Assert.Mentions(data.Errors, "DIVCO_DATA");
-        }
+        var data = await scenario.Run("extend", "own", scenario.Write("more.yaml", Search("modes, fashion-mnist")));
+        data.MustEndWith(1);
+        Assert.Mentions(data.Errors, "DIVCO_DATA");
 
         static string Search(string datasets) =>
             CreateSweep(

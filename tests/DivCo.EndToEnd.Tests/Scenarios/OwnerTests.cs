@@ -38,7 +38,6 @@ public sealed class OwnerTests
             id => bob.StopAsync(new StopRequest { Id = $"{id}/0" }, cancellationToken: Cancellation),
             id => bob.ResumeAsync(new ResumeRequest { Id = id }, cancellationToken: Cancellation),
             id => bob.ExtendAsync(new ExtendRequest { Id = id, MoreTrials = 1 }, cancellationToken: Cancellation),
-            id => bob.AddTrialsAsync(new AddTrialsRequest { Id = id }, cancellationToken: Cancellation),
         ];
         foreach (var change in changes)
         {

@@ -51,14 +51,13 @@ public sealed class SharedFolderTests
     }
 
     [Fact]
-    public async Task Extend_and_add_train_without_a_server()
+    public async Task Extend_trains_without_a_server()
     {
         await using var scenario = new Scenario();
         (await scenario.Run(Run(scenario, "s", steps: 4))).MustSucceed();
         (await scenario.Run("extend", "s", "--trials", "1")).MustSucceed();
-        (await scenario.Run("add", "s", "--from", "0", "--steps", "6")).MustSucceed();
         var status = (await scenario.Run("get", "s", "--output", "json")).Json.GetProperty("status");
-        Assert.Equal(3, status.GetProperty("counts").GetProperty("succeeded").GetInt32());
+        Assert.Equal(2, status.GetProperty("counts").GetProperty("succeeded").GetInt32());
         Assert.Empty(scenario.Processes.Servers());
     }
 

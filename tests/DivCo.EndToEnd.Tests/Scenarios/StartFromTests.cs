@@ -78,24 +78,6 @@ public sealed class StartFromTests
         await scenario.Server("second", devices: 2);
         Assert.Equal(Hashes.From(whole), Hashes.From(await child.WaitForSuccess()));
 
-        (
-            await scenario.Run("add", "whole", "--from", "0@8", "objective=mode_seeking", "optimizer.lr=0.001")
-        ).MustSucceed();
-        var added = await scenario
-            .Sweep("whole")
-            .WaitUntil("have trained the second trial", now => now.Status.Counts.Succeeded == 2);
-        Assert.Mentions(added.Status.Trials[1].Remark, "whole/0", "step 8");
-        (await scenario.Run("delete", "whole", "--keep-top", "1", "--yes")).MustSucceed();
-        var pruned = (await scenario.Sweep("whole").TryGet())!.Status;
-        Assert.Equal(pruned.Best, Assert.Single(pruned.Trials, trial => trial.Checkpoint is not null).Id);
-        Assert.Empty(Directory.GetFileSystemEntries(Path.Combine(scenario.Results, "whole", "sources")));
-
-        AddClass(scenario, "discs", "rings");
-        string[] photos = ["dataset.name=image-folder", "dataset.path=images", "steps=14"];
-        (await scenario.Run(["add", "child", "--from", "0", .. photos])).MustSucceed();
-        var tuned = await child.WaitUntil("have trained on the photos", now => now.Status.Counts.Succeeded == 2);
-        Assert.Mentions(tuned.Status.Trials[1].Remark, "child/0", "discs, rings");
-        await child.WaitForSuccess();
         (await scenario.Run("delete", "child", "--yes")).MustSucceed();
         Assert.False(Directory.Exists(Path.Combine(scenario.Results, "child")));
     }

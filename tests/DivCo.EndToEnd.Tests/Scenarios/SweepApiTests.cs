@@ -1,6 +1,5 @@
 using DivCo.Client;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
@@ -214,16 +213,7 @@ public sealed class SweepApiTests
                 },
                 cluster.Deadline
             );
-            var added = await sweeps.AddTrialsAsync(
-                new()
-                {
-                    Id = "ended",
-                    Parameters = { ["lambda_contra"] = Value.ForNumber(1) },
-                    RequestId = "c",
-                },
-                cluster.Deadline
-            );
-            Assert.Empty(extended.Status.Trials.Concat(added.Status.Trials));
+            Assert.Empty(extended.Status.Trials);
             return await ended.WaitForSuccess();
         }
     }

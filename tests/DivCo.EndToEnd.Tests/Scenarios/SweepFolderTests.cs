@@ -234,7 +234,7 @@ public sealed class SweepFolderTests
         await Shell(scenario, $"cd {results.Root} && diff -r .expected b");
 
         // The copy goes on without its original.
-        (await scenario.Run("add", "b", "lambda_contra=3")).MustSucceed();
+        (await scenario.Run("extend", "b", "--trials", "1")).MustSucceed();
         Assert.Equal(2, (await b.WaitForSuccess()).Status.Counts.Succeeded);
         Assert.Equal(1, (await a.WaitForSuccess()).Status.Counts.Total);
         (await scenario.Run("delete", "b", "--yes")).MustSucceed();

@@ -57,7 +57,7 @@ public sealed class SweepLifeTests
     }
 
     /// <summary>
-    /// The second trial continues from step 20 of the first one, and its server is killed
+    /// The second sweep starts from step 20 of the first one, and its server is killed
     /// during the training. In the end, its weights must equal those of 40 uninterrupted steps.
     /// </summary>
     [Fact]
@@ -68,18 +68,16 @@ public sealed class SweepLifeTests
         var server = await scenario.Server("only", devices: 1);
         var sweep = await scenario.Submit(Specs.Tiny(steps: 20, workers: 1, every: 10), "--id", "short");
         await sweep.WaitForSuccess();
-        (await scenario.Run("add", "short", "--from", "0", "--steps", "40")).MustSucceed();
-        await sweep.WaitForCheckpoint(30, trial: 1);
+        var continued = await scenario.Submit(
+            $"{Specs.Tiny(steps: 40, workers: 1, every: 10)}\n    start_from: short",
+            "--id",
+            "longer"
+        );
+        await continued.WaitForCheckpoint(30);
         await server.Kill();
         await scenario.Server("next", devices: 1);
-        var longer = (
-            await sweep.WaitUntil("have trained the second trial", now =>
-                now.Status.State == State.Succeeded && now.Status.Trials.Count == 2
-            )
-        )
-            .Status
-            .Trials[1];
-        Assert.Equal((40, 0), (longer.Step, longer.From));
+        var longer = (await continued.WaitForSuccess()).Status.Trials[0];
+        Assert.Equal(40, longer.Step);
         var whole = (
             await (
                 await scenario.Submit(Specs.Tiny(steps: 40, workers: 1, every: 10), "--id", "whole")
@@ -89,6 +87,6 @@ public sealed class SweepLifeTests
             .Trials[0];
         Assert.Equal(whole.Checkpoint.WeightsSha256, longer.Checkpoint.WeightsSha256);
         Assert.Equal(whole.Checkpoint.StateSha256, longer.Checkpoint.StateSha256);
-        Assert.Mentions((await scenario.Run("why", "short/1")).Output, "trial 0", "step 20");
+        Assert.Mentions(longer.Remark, "short/0", "step 20");
     }
 }

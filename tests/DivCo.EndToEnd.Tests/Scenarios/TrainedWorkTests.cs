@@ -39,7 +39,7 @@ public sealed class TrainedWorkTests
         var sweep = await scenario.Submit(Search, "--id", "s");
         await sweep.WaitForCheckpoint(10);
         redis.BackUp();
-        (await scenario.Run("add", "s", "lambda_contra=3")).MustSucceed();
+        (await scenario.Run("extend", "s", "--trials", "1")).MustSucceed();
         var before = await sweep.WaitForSuccess();
         await server.Stop();
         var files = ListTrained(scenario);
@@ -57,7 +57,6 @@ public sealed class TrainedWorkTests
         await using var scenario = new Scenario();
         var server = await scenario.Server("lab", options: _simulated);
         var sweep = await scenario.Submit(Search, "--id", "s");
-        (await scenario.Run("add", "s", "lambda_contra=3")).MustSucceed();
         var before = await sweep.WaitForSuccess();
         await server.Stop();
         var files = ListTrained(scenario);
@@ -115,12 +114,6 @@ public sealed class TrainedWorkTests
 
         // Everything that a real training writes must go.
         await (await scenario.Submit(Specs.Tiny(steps: 4), "--id", "whole")).WaitForSuccess();
-        File.AppendAllText(
-            Path.Combine(scenario.Results, "whole/trials/0/checkpoints/step-000004-e1/weights.safetensors"),
-            "x"
-        );
-        var added = await scenario.Run("add", "whole", "--from", "0", "--steps", "8");
-        Assert.Contains("step-000004-e1", added.Errors, StringComparison.Ordinal);
         var notes = scenario.Write("results/whole/trials/0/notes.txt", "mine");
         Assert.Contains("notes.txt", (await scenario.Run("delete", "whole", "--yes")).Output, StringComparison.Ordinal);
         Assert.Equal(

@@ -75,7 +75,6 @@ public sealed class TransferTests
         await laptop.Run("generate", "mine", "--count", "1", "--output-dir", "from-the-folder");
 
         // Another size needs other packs, which extend sends.
-        Assert.Mentions((await laptop.Run(1, "add", "mine", "model.image_size=128")).Errors, "divco extend");
         laptop.Write("sweep.yaml", Searching.Replace("[32, 64]", "[32, 64, 128]"));
         await laptop.Run("extend", "mine", "sweep.yaml");
         Assert.Equal(3, (await scenario.Sweep("mine").WaitForSuccess()).Status.Counts.Succeeded);
@@ -340,12 +339,12 @@ public sealed class TransferTests
         refused.MustEndWith(2);
         Assert.Mentions(refused.Errors, "parameters", "values", "range");
 
-        var sweep = await scenario.Submit(
-            Large
-                .Replace(", path: photos, load_size: 1024", "")
-                .Replace("  trial:", "  parameters: {dataset.path: {values: [photos]} }\n  trial:")
-        );
-        (await scenario.Run("add", sweep.Id, "dataset.path=scans")).MustSucceed();
+        var listed = Large
+            .Replace(", path: photos, load_size: 1024", "")
+            .Replace("  trial:", "  method: grid\n  parameters: {dataset.path: {values: [photos]} }\n  trial:");
+        var sweep = await scenario.Submit(listed);
+        var more = scenario.Write("more.yaml", listed.Replace("[photos]", "[photos, scans]"));
+        (await scenario.Run("extend", sweep.Id, more)).MustSucceed();
         Assert.Equal(2, (await sweep.WaitForSuccess()).Status.Counts.Succeeded);
         (await scenario.Run("download", sweep.Id, "--to", "all")).MustSucceed();
         Assert.Equal(6, Directory.GetFiles(Path.Combine(scenario.Folder, "all", ".uploads")).Length);

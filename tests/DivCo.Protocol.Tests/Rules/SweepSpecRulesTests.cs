@@ -145,19 +145,7 @@ public sealed class SweepSpecRulesTests
     )]
     [InlineData("""{"limits": {"max_hours": 0}}""", "limits.max_hours", "above 0")]
     [InlineData("""{"resources": {"priority": 5000}}""", "resources.priority", "at most 1000")]
-    [InlineData(
-        """{"method": "pbt", "parameters": {"model.width": {"values": [8, 16]}}}""",
-        "parameters.model.width",
-        "networks",
-        "data"
-    )]
-    [InlineData(
-        """{"method": "pbt", "parameters": {"tau": {"values": [0.1, 1]}}, "limits": {"max_concurrent": 4}}""",
-        "limits.max_concurrent",
-        "least 5"
-    )]
-    [InlineData("""{"early_terminate": {"type": "pbt"}}""", "early_terminate.type", "method: pbt")]
-    [InlineData("""{"trial": {"origin": "aa"}}""", "trial.origin", "divco add --from", "method: pbt")]
+    [InlineData("""{"trial": {"origin": "aa"}}""", "trial.origin", "start_from")]
     [InlineData("""{"trial": {"start_from": "../a"}}""", "trial.start_from", "SWEEP/INDEX")]
     [InlineData(
         """{"parameters": {"start_from": {"values": ["a", "b"]}}}""",

@@ -205,6 +205,12 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
 
     public override Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)
     {
+        // The real cluster also refuses too many trials, but with a different message.
+        if (request.MoreTrials >= SweepLimits.MaxTrials)
+        {
+            throw new RpcException(new(StatusCode.FailedPrecondition, "limits.max_trials is out of range"));
+        }
+
         cluster.Admit(context, AccessRole.Submitter);
         var extended = cluster.Revise(request.Id, sweep =>
         {
@@ -216,35 +222,6 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
             }
         });
         return Task.FromResult(extended);
-    }
-
-    public override Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
-    {
-        // The real cluster also refuses a negative tau, but with a different message.
-        if (request.Parameters.GetValueOrDefault("tau")?.NumberValue is < 0)
-        {
-            throw new RpcException(new(StatusCode.FailedPrecondition, "tau: -1 is out of range"));
-        }
-
-        cluster.Admit(context, AccessRole.Submitter);
-        var grown = cluster.Revise(request.Id, sweep =>
-        {
-            for (var seed = 0; seed < request.Seeds; seed++)
-            {
-                var trial = new Trial
-                {
-                    Id = $"{sweep.Id}/{sweep.Status.Trials.Count}",
-                    State = State.Queued,
-                    Parameters = { request.Parameters },
-                    SearchReason = "added by a user",
-                    Revision = sweep.Status.Revision,
-                };
-                sweep.Status.Trials.Add(trial);
-            }
-
-            FakeSweep.UpdateSummary(sweep);
-        });
-        return Task.FromResult(grown);
     }
 
     /// <summary>Sets the state of a sweep or a trial. A sweep follows its only trial.</summary>

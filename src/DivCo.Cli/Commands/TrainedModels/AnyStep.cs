@@ -131,8 +131,8 @@ internal static class AnyStep
 
     private static async Task<WrittenCheckpoint> RecomputeAsync(OfflineTrial trial, int step, Differences differences)
     {
-        trial.RequireTrained(step, allowsStart: true);
         var spec = await trial.ReadSpecAsync();
+        trial.RequireTrained(spec, step, allowsStart: true);
         var nearest = await trial.FetchNearestAsync(step);
         var start = nearest?.Manifest.Step <= step ? nearest : null;
         var exact = new RecomputedSteps(trial, areApproximate: false);
@@ -152,11 +152,8 @@ internal static class AnyStep
             );
         }
 
-        var source = start is null && spec.HasOrigin ? await FindSourceAsync(trial, spec, differences) : null;
-        using (source?.Parent)
-        {
-            return await ComputeAsync(trial, spec, nearest?.Manifest, differences, Announce, Recompute);
-        }
+        var source = start is null && spec.HasOrigin ? await FindSourceAsync(trial, spec) : null;
+        return await ComputeAsync(trial, spec, nearest?.Manifest, differences, Announce, Recompute);
 
         void Announce()
         {
@@ -174,7 +171,7 @@ internal static class AnyStep
             }
             else if (source is not null)
             {
-                recomputation.StartFrom(source.Folder, source.Origin);
+                recomputation.StartFrom(source, spec.Origin);
             }
 
             return recomputation.Save(step, () =>
@@ -183,41 +180,13 @@ internal static class AnyStep
         }
     }
 
-    /// <summary>Finds the checkpoint from which a trial has started. A sweep drops those of its own trials, which then are recomputed too.</summary>
-    private static async Task<Source> FindSourceAsync(OfflineTrial trial, TrialSpec spec, Differences differences)
-    {
-        if (await trial.FetchFolderAsync(sweep => sweep.GetSource(spec.Origin)) is { } folder)
-        {
-            return new(folder, spec.Origin, Parent: null);
-        }
-
-        // A trial only continues from an earlier one, which ends the recursion even in a stranger's results.
-        if (!trial.Trial.HasFrom || trial.Trial.From >= TrialId.Parse(trial.Trial.Id).Index)
-        {
-            throw new CommandException(
-                ExitCode.NotFound,
-                $"the checkpoint that {trial.Trial.Id} has started from is gone; restore {trial.Folder.GetSource(spec.Origin)}, or name a step after one of the trial's checkpoints"
-            );
-        }
-
-        var parent = await trial.OpenParentAsync();
-        try
-        {
-            var checkpoint = await OpenAsync(parent, StartFields.GetFirstStep(spec));
-            var origin = SourceCheckpoint.OriginOf(checkpoint.Manifest);
-            if (!origin.StartsWith(spec.Origin, StringComparison.Ordinal))
-            {
-                differences.Add($"{parent.Trial.Id} no longer has the weights from which it has started");
-            }
-
-            return new(checkpoint.Path, origin, parent);
-        }
-        catch
-        {
-            parent.Dispose();
-            throw;
-        }
-    }
+    /// <summary>Returns the folder of the checkpoint from which a trial has started.</summary>
+    private static async Task<string> FindSourceAsync(OfflineTrial trial, TrialSpec spec) =>
+        await trial.FetchFolderAsync(sweep => sweep.GetSource(spec.Origin))
+        ?? throw new CommandException(
+            ExitCode.NotFound,
+            $"the checkpoint that {trial.Trial.Id} has started from is gone; restore {trial.Folder.GetSource(spec.Origin)}, or name a step after one of the trial's checkpoints"
+        );
 
     private static async Task<(string HardwareClass, Func<Dataset?, Replica> CreateReplica)> OpenDeviceAsync(
         OfflineTrial trial,
@@ -259,7 +228,4 @@ internal static class AnyStep
             );
         }
     }
-
-    /// <param name="Parent">The trial whose download <paramref name="Folder"/> may be. Null if the sweep has kept the source.</param>
-    private sealed record Source(string Folder, string Origin, OfflineTrial? Parent);
 }

@@ -20,7 +20,7 @@ internal static class BatchCommand
         using var connection = NearestServer.Connect(arguments, cancel);
         using var trial = await OfflineTrial.OpenAsync(connection, id, arguments, terminal, cancel);
         var spec = await trial.ReadSpecAsync();
-        trial.RequireTrained(step, allowsStart: false);
+        trial.RequireTrained(spec, step, allowsStart: false);
 
         var isAccepted = arguments.GetValue(Arguments.Inexact);
         var differences = new Differences(isAccepted ? null : $"the rows of step {step} of {id} can't be read exactly");

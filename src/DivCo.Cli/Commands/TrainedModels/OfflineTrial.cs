@@ -83,15 +83,11 @@ internal sealed class OfflineTrial(
             );
     }
 
-    /// <summary>Opens the trial of the same sweep from whose checkpoint this one continues.</summary>
-    public Task<OfflineTrial> OpenParentAsync() =>
-        OpenAsync(connection, new TrialId(Sweep.Id, Trial.From), arguments, terminal, cancel);
-
     /// <summary>Returns the trial's complete settings.</summary>
     /// <exception cref="CommandException">They can't be found, or are invalid.</exception>
     public async Task<TrialSpec> ReadSpecAsync()
     {
-        var spec = Resolve();
+        var spec = SweepDefaults.Resolve(SweepDefaults.Apply(Sweep.Spec), Trial.Parameters);
 
         // The sweep's file may have changed since the trial began.
         if (TrialHash.Of(spec) != Trial.TrialHash && await FetchNearestAsync(step: 0) is { } checkpoint)
@@ -118,8 +114,9 @@ internal sealed class OfflineTrial(
     }
 
     /// <summary>Throws unless the trial has trained a step.</summary>
+    /// <param name="spec">The result of <see cref="ReadSpecAsync"/>.</param>
     /// <param name="allowsStart">True to allow the state from which the trial has started.</param>
-    public void RequireTrained(int step, bool allowsStart)
+    public void RequireTrained(TrialSpec spec, int step, bool allowsStart)
     {
         if (Trial.Changes.FirstOrDefault(change => step <= change.Step) is { } later)
         {
@@ -129,7 +126,6 @@ internal sealed class OfflineTrial(
             );
         }
 
-        var spec = Resolve();
         var start = StartFields.GetFirstStep(spec);
         var first = allowsStart ? start : start + 1;
 
@@ -141,8 +137,7 @@ internal sealed class OfflineTrial(
             return;
         }
 
-        var source = Trial.HasFrom ? $"{new TrialId(Sweep.Id, Trial.From)}" : spec.StartFrom;
-        var hint = step < first && start > 0 ? $"; the earlier ones belong to {source}" : "";
+        var hint = step < first && start > 0 ? $"; the earlier ones belong to {spec.StartFrom}" : "";
         var allowed = first <= last ? $"name one from {first} to {last}" : "it hasn't reported any yet";
         throw new CommandException(ExitCode.NotFound, $"{Trial.Id} hasn't trained step {step}; {allowed}{hint}");
     }
@@ -276,17 +271,5 @@ internal sealed class OfflineTrial(
         {
             Deletion.Delete(new WorkingFolder(_downloads));
         }
-    }
-
-    /// <summary>Returns the settings that the trial has by the present spec of its sweep.</summary>
-    private TrialSpec Resolve()
-    {
-        var spec = SweepDefaults.Resolve(SweepDefaults.Apply(Sweep.Spec), Trial.Parameters);
-        if (Trial.Origin != "")
-        {
-            spec.Origin = Trial.Origin;
-        }
-
-        return spec;
     }
 }

@@ -28,7 +28,7 @@ internal static class ReplayCommand
             );
         }
 
-        trial.RequireTrained(step, allowsStart: false);
+        trial.RequireTrained(spec, step, allowsStart: false);
         var recording = new StepRecording(OfflineCheckpoint.CreateOutputFolder(arguments, "replay"));
         var before = await AnyStep.OpenAsync(trial, step - 1);
 

@@ -11,7 +11,7 @@ using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
 
-/// <summary>The checks that a sweep must pass before it gets new trials, whether by submit, add or extend.</summary>
+/// <summary>The checks that a sweep must pass before it gets new trials, whether by submit or extend.</summary>
 internal sealed class SweepAdmission(
     IGrainFactory grains,
     ServerOptions options,

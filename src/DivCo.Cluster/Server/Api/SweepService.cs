@@ -287,33 +287,6 @@ internal sealed class SweepService(
         return new(change.Sweep) { SubmitRemark = string.Join('\n', warnings) };
     }
 
-    public override async Task<Sweep> AddTrials(AddTrialsRequest request, ServerCallContext context)
-    {
-        if (request.Seeds is < 0 or > SweepLimits.MaxSeeds)
-        {
-            throw ApiErrors.InvalidSpec([
-                new("seeds", $"{request.Seeds} is out of range; must be 1 to {SweepLimits.MaxSeeds}"),
-            ]);
-        }
-
-        var sweep = await GetForChange(RequireValidId(request.Id), context);
-        var from = request is { HasFrom: true, From: >= 0 } ? await GetCoordinator(sweep.Id).Trial(request.From) : null;
-        var spec = from is null
-            ? SweepExtension.Narrow(sweep.Spec, request.Parameters)
-            : StartFields.Vary(sweep.Spec, from.Parameters, request.Parameters);
-        var known = await _admission.Check(sweep.Id, spec, sweep, context);
-        options.Trust.Add(CodeInput.List(CodeInput.ToSpec(request.Parameters)));
-        await GetCoordinator(sweep.Id).SavePlaces(spec);
-        if (!known.Equals(spec))
-        {
-            request.Parameters[DatasetFields.Path] = known.Parameters[DatasetFields.Path].Values[0];
-        }
-
-        return (
-            await Change(sweep.Id, context, (coordinator, _) => coordinator.Add(request, GetRequester(context)))
-        ).Sweep!;
-    }
-
     public override Task Logs(
         LogsRequest request,
         IServerStreamWriter<LogLine> responseStream,

@@ -17,9 +17,7 @@ internal static class StateRules
     public static string? FindSettingsFault(IReadOnlyList<SweepBatch> batches)
     {
         var spec = batches.LastOrDefault(batch => batch.Sweep.Spec is not null)?.Sweep.Spec;
-        var parameters = batches
-            .SelectMany(batch => batch.Trials.Select(trial => trial.Parameters))
-            .Concat(batches[^1].Sweep.RequestedTrials.Select(wanted => wanted.Parameters));
+        var parameters = batches.SelectMany(batch => batch.Trials.Select(trial => trial.Parameters));
         var violation = (spec is null ? [] : CheckSpec(spec))
             .Concat(parameters.SelectMany(drawn => SweepSpecRules.CheckDrawn(drawn.Fields)))
             .FirstOrDefault();
@@ -41,14 +39,12 @@ internal static class StateRules
             Enum.IsDefined(state.Phase) ? null : $"it has the unknown phase {state.Phase}",
             CheckDuration("run_time", state.RunTime),
             .. state.CheckpointsToDelete.Select(dropped => CheckIndex(state, dropped.Trial) ?? CheckName(dropped.Name)),
-            .. state.RequestedTrials.Select(wanted => CheckOrigin(state, wanted.Origin)),
         ];
 
     private static IEnumerable<string?> ListFaults(CoordinatorState state, TrialRecord trial) =>
         [
             Enum.IsDefined(trial.Phase) ? null : $"trial {trial.Index} has the unknown phase {trial.Phase}",
             CheckIndex(state, trial.Repeats ?? trial.Index),
-            CheckOrigin(state, trial.Origin),
             CheckDuration("training_time", trial.TrainingTime),
             trial.Former?.Values.DistinctBy(values => values.Values.Count).Count() > 1
                 ? $"trial {trial.Index} has former values of different lengths"
@@ -58,11 +54,6 @@ internal static class StateRules
                 .Checkpoints.Concat(trial.Report.Proposals)
                 .Select(entry => CheckName(entry.Name) ?? CheckHash(entry.StateSha256)),
         ];
-
-    private static string? CheckOrigin(CoordinatorState state, TrialOrigin? origin) =>
-        origin is null
-            ? null
-            : CheckIndex(state, origin.Trial) ?? CheckName(origin.Checkpoint) ?? CheckHash(origin.StateSha256);
 
     private static string? CheckValues(SweepSpec spec, StepValues values) =>
         values.Values.Count == SweepGoal.MetricsOf(spec).Count

@@ -26,7 +26,7 @@ internal static class TrialAdoption
             return drawn;
         }
 
-        // Besides the searched values, a trial can have its own seed, steps and origin.
+        // Besides the searched values, a trial can have others, such as its own seed.
         var trial = TrialSearch.CreateTrial(
             state.Trials.Count,
             Select(found, spec.Parameters.Keys),
@@ -36,11 +36,7 @@ internal static class TrialAdoption
         var own = ParameterPath
             .In(found, resolved)
             .Where(path => !Equals(ParameterPath.Get(found, path), ParameterPath.Get(resolved, path)));
-        return trial with
-        {
-            Parameters = Select(found, spec.Parameters.Keys.Union(own)),
-            IsAddedByUser = TrialSearch.CountSearched(state) >= spec.Limits.MaxTrials,
-        };
+        return trial with { Parameters = Select(found, spec.Parameters.Keys.Union(own)) };
     }
 
     /// <summary>Returns the settings of the trials that have a checkpoint, by index, from <paramref name="first"/> on.</summary>

@@ -1,6 +1,10 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -49,7 +53,7 @@ internal static class Confirmation
         {
             var index = state.Trials.Count;
             var drawn = origin.Parameters.Clone();
-            drawn.Fields[SeedGroup.Seed] = TrialSearch.DeriveSeed($"seed={state.Spec.Seed}\nrepeat={index}\n");
+            drawn.Fields[SeedGroup.Seed] = DeriveSeed($"seed={state.Spec.Seed}\nrepeat={index}\n");
             var repeat = TrialSearch.CreateTrial(
                 index,
                 drawn,
@@ -58,6 +62,10 @@ internal static class Confirmation
             return repeat with { Repeats = origin.Index };
         }
     }
+
+    /// <summary>Returns another seed for a trial. It has only 32 bits, so that it fits into a table.</summary>
+    private static Value DeriveSeed(string key) =>
+        Value.ForNumber(BinaryPrimitives.ReadUInt32LittleEndian(SHA256.HashData(Encoding.ASCII.GetBytes(key))));
 
     private static bool IsDue(CoordinatorState state) =>
         TrialSearch.HasDrawnAll(state) && state.Live().All(trial => trial.Repeats is not null);
@@ -75,19 +83,17 @@ internal static class Confirmation
     /// <summary>Returns a trial of each of the best settings. If the search has a baseline, it takes the last place unless it has a better one.</summary>
     private static List<(TrialRecord Trial, string Reason)> ChooseSettings(CoordinatorState state, int top)
     {
-        // A repeat starts at step 0, so it can't repeat a trial that has continued another one.
         var ranked = SeedGroup
             .RankSearched(state)
             .Select(group => group.Trials[0])
             .Concat(TrialRanking.ByValue(state, trial => trial.Repeats is null).Trials)
-            .Where(trial => trial.Origin is null)
             .DistinctBy(SeedGroup.GetSettings)
             .ToList();
         var chosen = ranked.Take(top).Select((trial, place) => (trial, $"has rank {place + 1}")).ToList();
 
         // A baseline often collapses, and then has no rank.
         var baseline = ranked
-            .Concat(state.Trials.Where(trial => trial is { Repeats: null, Origin: null, Collapse.Found: not null }))
+            .Concat(state.Trials.Where(trial => trial is { Repeats: null, Collapse.Found: not null }))
             .FirstOrDefault(trial => Baseline.Matches(trial.Parameters));
         return top == 1 || baseline is null || ranked.Take(top).Contains(baseline)
             ? chosen

@@ -121,8 +121,7 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         }
 
         var which = areAllSingle ? "each setting was" : "the leading settings were";
-        var check = Population.IsUsed(state.Spec) ? "" : $"; to check it: divco extend {id} --confirm";
-        return $"{which} trained once, so other seeds may change the order{check}";
+        return $"{which} trained once, so other seeds may change the order; to check it: divco extend {id} --confirm";
     }
 
     /// <param name="singles">Number of settings that have only one seed.</param>

@@ -37,8 +37,7 @@ internal sealed record SeedGroup(IReadOnlyList<TrialRecord> Trials, bool AreRepe
     }
 
     /// <summary>Returns a key that is equal for trials that differ only in their seeds.</summary>
-    public static (Struct Parameters, TrialOrigin? Origin) GetSettings(TrialRecord trial) =>
-        (_withoutSeeds.GetValue(trial.Parameters, RemoveSeed), trial.Origin);
+    public static Struct GetSettings(TrialRecord trial) => _withoutSeeds.GetValue(trial.Parameters, RemoveSeed);
 
     /// <summary>Settings that have lost seeds come last. Otherwise, they could win only because their worst seeds aren't counted.</summary>
     private static List<SeedGroup> Rank(

@@ -92,24 +92,16 @@ internal static class TrialScores
         return metric.Goal == SweepSpecRules.Maximize ? -value : value;
     }
 
-    /// <summary>
-    /// Returns true if a user continued this trial from another trial's checkpoint. Its curve can't be compared with those of other trials.
-    /// </summary>
-    private static bool IsLonger(TrialRecord trial) => trial.Origin is not null && trial.IsAddedByUser;
-
     /// <summary>Returns the curves by which stopping rules compare trials.</summary>
     public static Curves BuildCurves(CoordinatorState state)
     {
         var scoreOf = CreateScorer(state);
-        return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]) with
-        {
-            Left = state.Spec!.Limits.MaxTrials - TrialSearch.CountSearched(state),
-        };
+        return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]);
 
         Curve CreateCurve(TrialRecord trial)
         {
             // Leave out trials that repeat the best settings with other seeds: they always train to the end.
-            var competes = trial.Repeats is null && !IsLonger(trial);
+            var competes = trial.Repeats is null;
             return new Curve(
                 trial.Index,
                 SweepPlan.GetLastStep(state.Spec!, trial),
@@ -117,9 +109,7 @@ internal static class TrialScores
             )
             {
                 IsLost = competes && trial.IsLost,
-                IsEnded = trial.Phase.HasEnded() || (trial.Stop && trial.Halt != TrialHalt.Pause),
                 IsPaused = trial.Phase == TrialPhase.Paused,
-                IsManual = trial.IsAddedByUser || trial.LastCheckedStep == TrialRecord.NeverCheck,
                 Rung = trial.Rung,
                 ValuesFrom = trial.ValuesFrom,
             };

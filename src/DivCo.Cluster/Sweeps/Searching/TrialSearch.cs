@@ -1,7 +1,4 @@
-using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
-using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
@@ -21,7 +18,7 @@ internal static class TrialSearch
     /// </summary>
     private static readonly ConditionalWeakTable<SweepSpec, PointCache> _pointCaches = [];
 
-    /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>. Trials that users add don't count.</summary>
+    /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>.</summary>
     public static int MaxTrials(CoordinatorState state) => MaxSearched(state) + Confirmation.CountPlanned(state);
 
     /// <summary>Returns true if the search will choose no more settings.</summary>
@@ -29,7 +26,8 @@ internal static class TrialSearch
         CountSearched(state) >= MaxSearched(state) || SearchEnd.Explain(state) is not null;
 
     /// <summary>Returns the number of trials whose settings the search has chosen. Only these count for <c>limits.max_trials</c>.</summary>
-    public static int CountSearched(CoordinatorState state) => state.Trials.Count - CountUnsearched(state);
+    public static int CountSearched(CoordinatorState state) =>
+        state.Trials.Count - TrialList.From(state.Trials).RepeatCount;
 
     /// <summary>Returns the most trials that the search can choose.</summary>
     public static int MaxSearched(CoordinatorState state)
@@ -62,19 +60,9 @@ internal static class TrialSearch
     {
         var spec = state.Spec!;
         var index = state.Trials.Count;
-        if (state.RequestedTrials.Count > 0)
-        {
-            return DrawRequested(state);
-        }
-
         if (HasDrawnAll(state))
         {
             return Confirmation.DrawNext(state);
-        }
-
-        if (Population.IsUsed(spec))
-        {
-            return DrawFirstMember(state);
         }
 
         // In logical order, the choice must not depend on which trial ends first. So the search waits for all trials
@@ -101,90 +89,10 @@ internal static class TrialSearch
             : null;
     }
 
-    /// <summary>Creates a trial that continues from the compared checkpoint of one of a population's best members.</summary>
-    /// <param name="index">Index of the new trial.</param>
-    /// <param name="sources">The members that can be copied. Each is paused at its rung.</param>
-    public static TrialRecord DrawCopy(CoordinatorState state, int index, IReadOnlyList<Curve> sources)
-    {
-        var spec = state.Spec!;
-        var pointCache = GetPointCache(spec);
-        var population =
-            from curve in sources
-            let point = pointCache.PointOf(state.Trials[curve.Index].Parameters)
-            where point is not null
-            select new Member(curve, point);
-        var place = index - CountUnsearched(state);
-        var results = new SearchResults(spec.Seed, place, [], []) { Population = [.. population] };
-        var proposal = SearchMethods
-            .Get(spec.Method)
-            .Method.Next(pointCache.Space, results, new Draws(spec.Seed, place, "search"));
-        var copy = CreateTrial(spec, index, proposal);
-        if (proposal.From is not { } from)
-        {
-            // A user has changed the search space, and it contains none of the members.
-            return Population.ScheduleComparison(spec, copy, StartFields.GetFirstStep(spec.Trial));
-        }
-
-        var origin = SweepPlan.CreateOrigin(state.Trials[from], state.Trials[from].Checkpoints[^1]);
-        return Population.ScheduleComparison(spec, copy with { Origin = origin, Rung = origin.Step }, origin.Step);
-    }
-
-    /// <summary>Returns another seed for a trial. It has only 32 bits, so that it fits into a table.</summary>
-    public static Value DeriveSeed(string key) =>
-        Value.ForNumber(BinaryPrimitives.ReadUInt32LittleEndian(SHA256.HashData(Encoding.ASCII.GetBytes(key))));
-
-    private static Struct With(Struct parameters, Struct given)
-    {
-        var all = parameters.Clone();
-        all.MergeFrom(given);
-        return all;
-    }
-
-    /// <summary>
-    /// Creates a trial that a user added. Parameters that the user didn't set are copied from
-    /// the trial that the new one continues. If it starts at step 0, the search chooses them.
-    /// </summary>
-    private static TrialRecord DrawRequested(CoordinatorState state)
-    {
-        var (given, origin) = state.RequestedTrials[0];
-        if (origin is not null)
-        {
-            var successor = CreateTrial(
-                state.Trials.Count,
-                With(state.Trials[origin.Trial].Parameters, given),
-                $"added by a user; continues from trial {origin.Trial} at step {origin.Step}"
-            );
-            return successor with { IsAddedByUser = true, Origin = origin, LastCheckedStep = TrialRecord.NeverCheck };
-        }
-
-        var trial = Propose(state, state.Trials.Count);
-        var drawn = With(trial.Parameters, given);
-        var rest = trial.Parameters.Fields.Keys.Any(path => !given.Fields.ContainsKey(path));
-        return trial with
-        {
-            Parameters = drawn,
-            IsAddedByUser = true,
-            SearchReason =
-                $"added by a user{(rest ? $"; the search chose the other parameters: {trial.SearchReason}" : "")}",
-        };
-    }
-
-    /// <summary>Creates one of the members with which a population starts. Null if it has all of them.</summary>
-    private static TrialRecord? DrawFirstMember(CoordinatorState state)
-    {
-        var spec = state.Spec!;
-        if (CountSearched(state) >= spec.Limits.MaxConcurrent)
-        {
-            return null;
-        }
-
-        return Population.ScheduleComparison(spec, Propose(state, known: 0), StartFields.GetFirstStep(spec.Trial));
-    }
-
     /// <param name="known">The search method sees the results of this many trials. All later trials count as running.</param>
     private static TrialRecord Propose(CoordinatorState state, int known)
     {
-        // Don't count repeats, or trials that users added. Otherwise, the search would skip grid points or random samples.
+        // Don't count repeats. Otherwise, the search would skip grid points or random samples.
         var spec = state.Spec!;
         var index = state.Trials.Count;
         var place = CountSearched(state);
@@ -197,16 +105,13 @@ internal static class TrialSearch
                 Index = place,
             }
             : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state)?.FirstUntried };
-        var proposal = method.Method.Next(pointCache.Space, results, draws);
-        return CreateTrial(spec, index, pointCache.Space.ApplyFirst(proposal, place));
-    }
-
-    private static TrialRecord CreateTrial(SweepSpec spec, int index, Proposal proposal) =>
-        CreateTrial(
+        var proposal = pointCache.Space.ApplyFirst(method.Method.Next(pointCache.Space, results, draws), place);
+        return CreateTrial(
             index,
             new Struct { Fields = { proposal.Parameters.ToDictionary() } },
             spec.Parameters.Count == 0 ? "the sweep searches no parameters" : proposal.Reason
         );
+    }
 
     private static PointCache GetPointCache(SweepSpec spec) =>
         _pointCaches.GetValue(spec, one => new PointCache(SweepSpace.Create(one)));
@@ -218,12 +123,7 @@ internal static class TrialSearch
             running = [];
         foreach (var trial in state.Trials)
         {
-            // Skip a trial that started from another trial's checkpoint: its result says little about its own settings.
-            if (
-                trial.Repeats is not null
-                || trial.Origin is not null
-                || pointCache.PointOf(trial.Parameters) is not { } point
-            )
+            if (trial.Repeats is not null || pointCache.PointOf(trial.Parameters) is not { } point)
             {
                 continue;
             }
@@ -247,12 +147,6 @@ internal static class TrialSearch
                 _ => 1,
             },
         };
-    }
-
-    private static int CountUnsearched(CoordinatorState state)
-    {
-        var trials = TrialList.From(state.Trials);
-        return trials.AddedByUserCount + trials.RepeatCount;
     }
 
     public static TrialRecord CreateTrial(int index, Struct drawn, string proposed) =>

@@ -33,17 +33,11 @@ internal sealed class TriedCombinations
 
     /// <summary>
     /// Finds the combinations that the sweep has tried. Null if the sweep may try a combination again, for example because a parameter comes
-    /// from a range of real numbers. Also null for population-based training.
+    /// from a range of real numbers.
     /// </summary>
     public static TriedCombinations? Find(CoordinatorState state)
     {
-        var spec = state.Spec!;
-        if (Population.IsUsed(spec))
-        {
-            return null;
-        }
-
-        var all = _caches.GetValue(spec, one => new Cache(one));
+        var all = _caches.GetValue(state.Spec!, one => new Cache(one));
         return all.Space.Combinations == long.MaxValue ? null : new TriedCombinations(all, state.Trials);
     }
 
@@ -135,13 +129,9 @@ internal sealed class TriedCombinations
             }
         }
 
-        /// <summary>
-        /// Returns false for a trial with its own seed, or one that started from a checkpoint: the search may still try the same settings.
-        /// </summary>
+        /// <summary>Returns false for a trial with its own seed: the search may still try the same settings.</summary>
         private bool CountsAsTried(TrialRecord trial) =>
             trial.Repeats is null
-            && trial.Origin is null
-            && (!trial.IsAddedByUser || trial.Parameters.Fields.Count == Space.Dimensions.Count)
             && trial.Parameters.Fields.Keys.All(path => Space.Dimensions.Any(dimension => dimension.Path == path));
     }
 }

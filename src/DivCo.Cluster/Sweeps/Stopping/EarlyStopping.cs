@@ -60,9 +60,9 @@ internal static class EarlyStopping
         return null;
     }
 
-    /// <summary>Returns the rule that judges trials one by one. Null if there is none, or if <see cref="Population"/> compares them all at once.</summary>
+    /// <summary>Returns the sweep's stopping rule. Null if there is none.</summary>
     private static IStoppingRule? FindRule(SweepSpec spec) =>
-        spec.EarlyTerminate is { } settings && !Population.IsUsed(spec) ? StoppingRules.Get(settings.Type) : null;
+        spec.EarlyTerminate is { } settings ? StoppingRules.Get(settings.Type) : null;
 
     private static CoordinatorState Resume(CoordinatorState state, TrialRecord trial, StoppingDecision verdict)
     {

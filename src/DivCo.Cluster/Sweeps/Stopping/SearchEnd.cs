@@ -11,9 +11,7 @@ internal static class SearchEnd
         Explain(state) is { } reason
             ? TimeLimits.Halt(
                 state,
-                trial =>
-                    trial
-                        is { Phase: TrialPhase.Queued, StartedAt: null, Step: 0, Repeats: null, IsAddedByUser: false },
+                trial => trial is { Phase: TrialPhase.Queued, StartedAt: null, Step: 0, Repeats: null },
                 reason
             )
             : state;

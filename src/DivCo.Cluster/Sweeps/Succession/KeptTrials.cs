@@ -12,6 +12,7 @@ namespace DivCo.Cluster.Sweeps;
 internal static class KeptTrials
 {
     private const string Checking = "checks the kept trials, and measures them again";
+    private const string Waiting = "waits until the kept trials are checked";
 
     /// <summary>Returns the first state of the successor. It's stopped, like any sweep that a cluster finds in a folder.</summary>
     /// <param name="trials">The results of <see cref="Keep"/>.</param>
@@ -27,15 +28,6 @@ internal static class KeptTrials
             RunningSince = null,
             RunTime = old.RunTime,
             Trials = trials,
-            RequestedTrials =
-            [
-                .. old.RequestedTrials.Select(one =>
-                    one with
-                    {
-                        Parameters = Translate(one.Parameters, old.Spec!, spec),
-                    }
-                ),
-            ],
             ChecksKeptTrials = true,
         };
 
@@ -72,16 +64,18 @@ internal static class KeptTrials
             return trial with { Phase = TrialPhase.Stopped, Halt = TrialHalt.Stop };
         }
 
-        var step = checkpoints.Count == 0 ? old.Origin?.Step ?? 0 : checkpoints[^1].Step;
+        var step = checkpoints.Count == 0 ? 0 : checkpoints[^1].Step;
         var staysHalted = checkpoints.Count > 0 && old.Phase == TrialPhase.Stopped;
-        var changes = ListChanges(old, step);
+
+        // A trial that goes back to an earlier step meets the later changes at that step.
+        var changes = old.Changes.Select(change => change with { Step = Math.Min(change.Step, step) });
         changes = changedFrom is null ? changes : changes.Append(new(step, changedFrom));
         return trial with
         {
             Phase = TrialPhase.Stopped,
             Halt = TrialHalt.Pause,
             Stop = false,
-            Reason = "waits until the kept trials are checked",
+            Reason = Waiting,
             Step = step,
 
             // With more steps, no stopping rule may halt the trials that had reached the end. One of them is the winner.
@@ -89,16 +83,9 @@ internal static class KeptTrials
             Checkpoints = checkpoints,
             Collapse = old.HasDiverged ? new() : old.Collapse,
             Changes = [.. changes.Where(change => change.Step > 0).DistinctBy(change => change.Step)],
-            Former = old.Former
-                ?? new(staysHalted ? old.Halt : TrialHalt.None, old.StoppingReason, old.PauseStep, old.Values),
+            Former = old.Former ?? new(staysHalted ? old.Halt : TrialHalt.None, old.StoppingReason, old.Values),
         };
     }
-
-    /// <summary>Returns the changes of a trial that goes on from a step of this one. Later changes take effect at that step.</summary>
-    public static IEnumerable<InputChange> ListChanges(TrialRecord trial, int step) =>
-        trial
-            .Changes.Select(change => change with { Step = Math.Min(change.Step, step) })
-            .DistinctBy(change => change.Step);
 
     /// <summary>Starts the next checks. After the last one, gives each trial its old place in the search, and retries those that had failed.</summary>
     public static CoordinatorState Check(CoordinatorState state)
@@ -133,9 +120,29 @@ internal static class KeptTrials
         };
     }
 
+    /// <summary>Pauses a trial that has stopped because it passed its check. Returns other trials as they are.</summary>
+    public static TrialRecord PauseIfChecked(TrialRecord trial)
+    {
+        var hasPassed =
+            trial is { Phase: TrialPhase.Stopped, Stop: false, Checkpoints: [.., var last] }
+            && last.Step >= trial.PauseStep;
+        if (!hasPassed)
+        {
+            return trial;
+        }
+
+        return trial with
+        {
+            Phase = TrialPhase.Paused,
+            Halt = TrialHalt.Pause,
+            Reason = Waiting,
+            StoppingReason = Waiting,
+        };
+    }
+
     private static bool IsWaiting(TrialRecord trial) => trial.Run == 1;
 
-    /// <summary>Returns true until the trial has passed its check. It then pauses like a member of a population, unless it has no steps left.</summary>
+    /// <summary>Returns true until the trial has passed its check. It then pauses, unless it has no steps left.</summary>
     private static bool IsDue(TrialRecord trial)
     {
         var hasPassed = !IsWaiting(trial) && trial is { Phase: TrialPhase.Succeeded } or { Halt: TrialHalt.Pause };
@@ -162,7 +169,7 @@ internal static class KeptTrials
             Phase = TrialPhase.Stopped,
             Halt = former.Halt,
             Reason = former.StoppingReason,
-            PauseStep = former.PauseStep,
+            PauseStep = null,
         };
     }
 
@@ -184,12 +191,7 @@ internal static class KeptTrials
 }
 
 /// <summary>The place that a kept trial had in the search of its old sweep. <see cref="TrialRecord"/> explains the members.</summary>
-public sealed record FormerStanding(
-    TrialHalt Halt,
-    string StoppingReason,
-    int? PauseStep,
-    IReadOnlyList<StepValues> Values
-);
+public sealed record FormerStanding(TrialHalt Halt, string StoppingReason, IReadOnlyList<StepValues> Values);
 
 /// <summary>A change of a trial's code or data.</summary>
 /// <param name="Step">The last step before the change.</param>

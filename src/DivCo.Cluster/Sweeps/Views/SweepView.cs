@@ -168,12 +168,6 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             view.Repeats = repeated;
         }
 
-        if (trial.Origin is { } origin)
-        {
-            view.From = origin.Trial;
-            view.Origin = origin.Format();
-        }
-
         if (CheckpointLedger.GetMetricValue(trial, state.Spec!) is { } value)
         {
             view.Value = value;

@@ -160,8 +160,7 @@ internal abstract class DeviceTrial<TReplica>(
         _skips = SkipList.Truncate(_skips, Updates, Tasks.UpdatesPerStep(Ticket.Trial));
         reports.EnqueueSkips(_skips);
 
-        // The members of a population start from checkpoints that were just compared.
-        var measuresStart = Ticket.Trial.HasOrigin ? Ticket.PauseStep is null : MayBePretrained;
+        var measuresStart = Ticket.Trial.HasOrigin || MayBePretrained;
         var replica = Replica!;
         var run = CreateRun(communicator) with
         {

@@ -11,7 +11,6 @@ public sealed record OptimizerConfig
         Above = 0,
         Max = 1,
         DefaultFrom = nameof(RateDefault),
-        MayChange = true,
         OtherNames = ["learning_rate", "lr_g", "g_lr", "init_lr", "base_lr"]
     )]
     public required double LearningRate { get; init; }
@@ -22,7 +21,6 @@ public sealed record OptimizerConfig
         Min = 0,
         Below = 1,
         DefaultFrom = nameof(Beta1Default),
-        MayChange = true,
         OtherNames = ["beta_1", "adam_beta1", "b1"]
     )]
     public required double Beta1 { get; init; }
@@ -33,7 +31,6 @@ public sealed record OptimizerConfig
         Min = 0,
         Below = 1,
         DefaultFrom = nameof(Beta2Default),
-        MayChange = true,
         OtherNames = ["beta_2", "adam_beta2", "b2"]
     )]
     public required double Beta2 { get; init; }
@@ -44,7 +41,6 @@ public sealed record OptimizerConfig
         Min = 0,
         Max = 1,
         DefaultFrom = nameof(WeightDecayDefault),
-        MayChange = true,
         OtherNames = ["wd", "l2", "weightdecay"]
     )]
     public required double WeightDecay { get; init; }
@@ -58,7 +54,6 @@ public sealed record OptimizerConfig
         Min = 1e-20,
         Max = 1,
         WhenAbsent = 1e-8,
-        MayChange = true,
         OtherNames = ["eps", "adam_epsilon"]
     )]
     public double Epsilon { get; init; } = 1e-8;
@@ -70,7 +65,6 @@ public sealed record OptimizerConfig
         Min = 0,
         Max = 1_000_000,
         DefaultText = "0; D_content: 5",
-        MayChange = true,
         OtherNames = ["clip", "grad_clip", "gradient_clip_val", "clip_grad_norm"]
     )]
     public double? MaxGradNorm { get; init; }

@@ -20,7 +20,6 @@ public sealed record PairedConfig
         Max = 1_000_000,
         Default = 10.0,
         When = nameof(FieldConditions.Images),
-        MayChange = true,
         OtherNames = ["l1_weight", "lambda_cycle", "lambda_cyc"]
     )]
     public required double LambdaL1 { get; init; }
@@ -36,7 +35,6 @@ public sealed record PairedConfig
         Max = 1_000_000,
         Default = 0.01,
         When = nameof(FieldConditions.LatentEncoder),
-        MayChange = true,
         OtherNames = ["kl_weight"]
     )]
     public required double LambdaKl { get; init; }

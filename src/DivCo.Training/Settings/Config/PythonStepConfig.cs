@@ -32,7 +32,6 @@ public sealed record PythonStepConfig(string File)
         Type = typeof(Value),
         RuleFrom = nameof(ArgumentRule),
         DefaultText = "the step's own",
-        MayChange = true,
         When = nameof(FieldConditions.OwnStep)
     )]
     [Setting(

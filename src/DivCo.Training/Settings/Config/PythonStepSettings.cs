@@ -15,7 +15,6 @@ internal sealed class PythonStepSettings(TrialSpec trial, TrainedNetworks networ
         Max = 1_000_000,
         DefaultText = "the step's own, else 1",
         OtherNames = ["weights"],
-        MayChange = true,
         When = nameof(FieldConditions.OwnStep)
     )]
     public Dictionary<string, double> ListLossWeights() =>
@@ -29,7 +28,6 @@ internal sealed class PythonStepSettings(TrialSpec trial, TrainedNetworks networ
         Min = -1_000_000_000,
         Max = 1_000_000_000,
         DefaultText = "the step's own",
-        MayChange = true,
         When = nameof(FieldConditions.OwnStep)
     )]
     public static Dictionary<string, double> ListNumbers(TrialSpec trial) => ListGiven(trial, "numbers");

@@ -89,7 +89,6 @@ public sealed record TrainingConfig
         Min = 1,
         Max = 10_000_000,
         Default = 2000,
-        MayChange = true,
         OtherNames = [
             "epochs",
             "num_epochs",
@@ -231,7 +230,6 @@ public sealed record TrainingConfig
         Max = 1000,
         DefaultFrom = nameof(TauDefault),
         When = nameof(FieldConditions.ContrastiveTerm),
-        MayChange = true,
         OtherNames = ["temperature"]
     )]
     public required double Tau { get; init; }
@@ -245,8 +243,7 @@ public sealed record TrainingConfig
         Default = 0.001,
         Paired = 0.01,
         Unpaired = 0.01,
-        When = nameof(FieldConditions.ContrastiveTerm),
-        MayChange = true
+        When = nameof(FieldConditions.ContrastiveTerm)
     )]
     public required double Radius { get; init; }
 
@@ -297,8 +294,7 @@ public sealed record TrainingConfig
         Min = 0,
         Max = 1_000_000,
         WhenAbsent = 0.0,
-        When = nameof(FieldConditions.TrainedInTurns),
-        MayChange = true
+        When = nameof(FieldConditions.TrainedInTurns)
     )]
     public double R1 { get; init; }
 

@@ -1,5 +1,4 @@
 using DivCo.Protocol;
-using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
@@ -31,78 +30,7 @@ public static class GoalRules
         CheckMetrics(spec)
             .Concat(CheckSearchedWeights(spec))
             .Concat(CheckRungs(spec, space))
-            .Concat(CheckRepeats(spec))
-            .Concat(CheckPopulation(spec));
-
-    /// <summary>
-    /// Checks sweeps with method: pbt. A trial that continues from another trial's checkpoint must have the same networks and data.
-    /// </summary>
-    private static List<Violation> CheckPopulation(SweepSpec spec)
-    {
-        const int Fewest = 5;
-        var isRule = spec.EarlyTerminate?.Type == SearchMethods.Population;
-        if (spec.Method != SearchMethods.Population)
-        {
-            return isRule
-                ?
-                [
-                    new(
-                        "early_terminate.type",
-                        "pbt only works with method: pbt; use this method, or type: asha or median"
-                    ),
-                ]
-                : [];
-        }
-
-        List<Violation> violations =
-        [
-            .. from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
-            where ParameterPath.Find(path) is not null && (!TrialFields.Get(path).MayChange || path == "steps")
-            select new Violation(
-                $"parameters.{path}",
-                "changes the networks or the data, but with pbt, trials continue from the checkpoints of other trials; set a fixed value in trial, "
-                    + $"or use method: auto. pbt can search {string.Join(", ", TrialFields.All.Where(field => field.MayChange && field.Path != "steps").Select(field => field.Path))}"
-            ),
-        ];
-        if (!isRule)
-        {
-            violations.Add(
-                new(
-                    "early_terminate.type",
-                    $"'{spec.EarlyTerminate?.Type}' can't be combined with method: pbt, which ends trials by its own rule; remove it"
-                )
-            );
-        }
-
-        if (spec.Limits.MaxConcurrent < Fewest)
-        {
-            violations.Add(
-                new(
-                    "limits.max_concurrent",
-                    $"{spec.Limits.MaxConcurrent} is the size of the population, of which pbt replaces a fifth at a time; use at least {Fewest}"
-                )
-            );
-        }
-
-        if (spec.Limits is { HasTarget: true } or { HasPatience: true })
-        {
-            violations.Add(
-                new(
-                    spec.Limits.HasTarget ? "limits.target" : "limits.patience",
-                    "can't be used with pbt, whose trials all train together; remove it, or use limits.max_hours"
-                )
-            );
-        }
-
-        if (spec.Confirm is not null)
-        {
-            violations.Add(
-                new("confirm", "repeats settings from step 0, but pbt changes them during training; remove it")
-            );
-        }
-
-        return violations;
-    }
+            .Concat(CheckRepeats(spec));
 
     /// <summary>Refuses a search over a term's weight whose only goal is the weighted loss.</summary>
     /// <param name="spec">A spec with its defaults.</param>
@@ -197,11 +125,11 @@ public static class GoalRules
             yield break;
         }
 
-        if (spec.Order == SweepSpecRules.LogicalOrder && spec.Method != SearchMethods.Population)
+        if (spec.Order == SweepSpecRules.LogicalOrder)
         {
             yield return new(
                 "order",
-                "logical can't be combined with early_terminate, which depends on the progress of all trials at that moment; remove one of the two, or use method: pbt"
+                "logical can't be combined with early_terminate, which depends on the progress of all trials at that moment; remove one of the two"
             );
         }
 

@@ -72,7 +72,6 @@ internal sealed class ObjectiveAttribute(string name) : Attribute
                 OfTrial = trial => trial.Objective == Name ? Convert.ToDouble(byTask.OfTrial!(trial)) : null,
             },
             When = FieldConditions.DiversityTerm,
-            MayChange = true,
         };
     }
 }

@@ -58,9 +58,6 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
     /// </summary>
     public string? When { get; init; }
 
-    /// <inheritdoc cref="SpecField.MayChange"/>
-    public bool MayChange { get; init; }
-
     /// <inheritdoc cref="SpecField.OtherNames"/>
     public string[] OtherNames { get; init; } = [];
 
@@ -81,7 +78,6 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
             Type = type,
             Default = Find<FieldDefault>(owner, DefaultFrom) ?? CreateDefault(type),
             When = Find<FieldCondition>(owner, When) ?? owner.GetCustomAttribute<ObjectiveAttribute>()?.Condition,
-            MayChange = MayChange,
             OtherNames = OtherNames,
         };
     }

@@ -19,9 +19,6 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     /// <summary>Type of a trial's field in trial.proto: string, bool, int, ulong, double or Value. Null for other fields.</summary>
     public Type? Type { get; init; }
 
-    /// <summary>True if population-based training may change the field during a training, because it affects neither tensor shapes nor data.</summary>
-    public bool MayChange { get; init; }
-
     /// <summary>Names of the field in other tools. Hints in error messages and imports recognise these names.</summary>
     public IReadOnlyList<string> OtherNames { get; init; } = [];
 

@@ -1,8 +1,6 @@
 using System.Globalization;
 using DivCo.Protocol;
-using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
-using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Training.Settings;
 
@@ -35,10 +33,7 @@ public static class StartFields
         );
 
     internal static FieldRule OriginRule =>
-        new FieldRule.Text(
-            "^[0-9]{1,8}-[0-9a-f]{64}(-[0-9a-f]{16})?$",
-            "left out: start_from, divco add --from and method: pbt set it"
-        );
+        new FieldRule.Text("^[0-9]{1,8}-[0-9a-f]{64}(-[0-9a-f]{16})?$", "left out: start_from sets it");
 
     /// <summary>Returns the value of <c>origin</c> for a checkpoint.</summary>
     public static string FormatOrigin(int step, string stateSha256) => $"{step}-{stateSha256}";
@@ -48,40 +43,6 @@ public static class StartFields
         int.TryParse(trial.Origin.Split('-')[0], NumberStyles.None, CultureInfo.InvariantCulture, out var step)
             ? step
             : 0;
-
-    /// <summary>Returns a complete sweep of one trial that continues another one with changed values, so that the usual rules can check it.</summary>
-    /// <param name="inherited">The parameters of the other trial.</param>
-    /// <param name="given">Values of any fields, by path. They needn't be valid.</param>
-    public static SweepSpec Vary(SweepSpec spec, IDictionary<string, Value> inherited, IDictionary<string, Value> given)
-    {
-        var one = new SweepSpec(spec)
-        {
-            Method = SearchMethods.Random,
-            Limits = null,
-            EarlyTerminate = null,
-            Confirm = null,
-            Trial = ParameterPath.With(spec.Trial, inherited),
-        };
-        one.Parameters.Clear();
-        foreach (var (path, value) in given)
-        {
-            one.Parameters[path] = new ParameterSpec { Values = { value } };
-        }
-
-        foreach (var path in ParameterPath.In(one).Intersect([.. given.Keys, "start_from", "origin"]))
-        {
-            ParameterPath.Set(one.Trial, path, null);
-        }
-
-        // A new objective, for example, leaves the settings of the old one unused.
-        var corners = new FieldValues(one).Corners;
-        foreach (var unused in TrialFields.All.Where(field => !corners.Any(field.HasMeaningIn)))
-        {
-            ParameterPath.Set(one.Trial, unused.Path, null);
-        }
-
-        return SweepDefaults.Apply(one);
-    }
 
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
@@ -110,7 +71,7 @@ public static class StartFields
             );
         }
 
-        if (spec.EarlyTerminate?.MinSteps <= first && spec.Method != SearchMethods.Population)
+        if (spec.EarlyTerminate?.MinSteps <= first)
         {
             yield return new(
                 "early_terminate.min_steps",

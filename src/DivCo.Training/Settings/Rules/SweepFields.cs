@@ -63,7 +63,7 @@ public static class SweepFields
         new(
             "method",
             new FieldRule.Names([.. SearchMethods.All.Select(method => method.Name)]),
-            "Search method: auto, gp and tpe learn from results, quasi_random spreads trials evenly, random draws them, grid tries every combination, pbt changes settings during training."
+            "Search method: auto, gp and tpe learn from results, quasi_random spreads trials evenly, random draws them, grid tries every combination."
         )
         {
             Default = SearchMethods.Auto,
@@ -223,17 +223,9 @@ public static class SweepFields
             "Rule that ends trials early: asha pauses all but the best share at certain steps, median stops trials that are worse than half of the others."
         )
         {
-            Default = new(
-                "asha with early_terminate: {...}, pbt with method: pbt, else none: every trial makes all its steps"
-            )
+            Default = new("asha with early_terminate: {...}, else none: every trial makes all its steps")
             {
-                OfSweep = spec =>
-                    spec switch
-                    {
-                        { Method: SearchMethods.Population } => SearchMethods.Population,
-                        { EarlyTerminate: null } => null,
-                        _ => "asha",
-                    },
+                OfSweep = spec => spec.EarlyTerminate is null ? null : "asha",
             },
         },
         new("early_terminate.min_steps", new FieldRule.Range(1, 10_000_000), "Steps before a trial is first judged.")

@@ -15,16 +15,14 @@ public static class TrialCount
     public static long? CountDifferent(SweepSpec spec) =>
         _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Create(one)))).Value;
 
-    /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>, but without those that users add.</summary>
+    /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>.</summary>
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static int Maximum(SweepSpec spec) => CountSearched(spec) + CountRepeats(spec);
 
     /// <summary>Returns the maximum number of trials that the search chooses.</summary>
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
     public static int CountSearched(SweepSpec spec) =>
-        CountDifferent(spec) is { } different && !SearchMethods.Get(spec.Method).Replaces
-            ? (int)Math.Min(spec.Limits.MaxTrials, different)
-            : spec.Limits.MaxTrials;
+        CountDifferent(spec) is { } different ? (int)Math.Min(spec.Limits.MaxTrials, different) : spec.Limits.MaxTrials;
 
     /// <summary>Returns the maximum number of trials that <c>confirm</c> adds.</summary>
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
