@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using DivCo.Board.Pages;
-using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 

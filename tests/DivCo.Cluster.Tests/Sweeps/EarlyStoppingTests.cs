@@ -1,7 +1,6 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 

@@ -137,7 +137,7 @@ internal sealed class OfflineTrial(
             return;
         }
 
-        var hint = step < first && start > 0 ? $"; the earlier ones belong to {spec.StartFrom}" : "";
+        var hint = step < first && spec.HasStartFrom ? $"; the earlier ones belong to {spec.StartFrom}" : "";
         var allowed = first <= last ? $"name one from {first} to {last}" : "it hasn't reported any yet";
         throw new CommandException(ExitCode.NotFound, $"{Trial.Id} hasn't trained step {step}; {allowed}{hint}");
     }

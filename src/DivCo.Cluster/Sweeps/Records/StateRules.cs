@@ -1,4 +1,3 @@
-using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
