@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 
@@ -66,6 +67,15 @@ internal sealed record SweepEstimate(int Trials, double Share, TimeSpan? Left)
         trial.Steps > 0 ? Math.Clamp((double)trial.Step / trial.Steps, 0, 1) : 0;
 
     /// <summary>Returns the maximum number of trials that the sweep will have. 0 if that number isn't known.</summary>
-    public static int CountPlannedTrials(SweepSpec? spec) =>
-        spec?.Limits is { HasMaxTrials: true } ? TrialCount.Maximum(spec) : 0;
+    public static int CountPlannedTrials(SweepSpec? spec)
+    {
+        if (spec?.Limits is not { HasMaxTrials: true } limits)
+        {
+            return 0;
+        }
+
+        // A newer server may have a method that this release doesn't know.
+        var isKnown = SearchMethods.All.Any(method => method.Name == spec.Method);
+        return isKnown ? TrialCount.Maximum(spec) : limits.MaxTrials;
+    }
 }

@@ -78,7 +78,9 @@ public sealed class ResultsReaderTests : IDisposable
         Assert.Equal(20, trial.Checkpoint.Step);
         Assert.Mentions(trial.Reason, "step-000030-e2", "other");
         Assert.Single((await Read<ListCheckpointsResponse>("checkpoints", "photos-1/0")).Checkpoints);
-        Assert.Equal(3, (await Call("generate", "photos-1/0@30")).Code);
+
+        // Step 30 would be recomputed, which fails because the earlier checkpoint is only a dummy.
+        Assert.Mentions((await Call("generate", "photos-1/0@30")).Error, "step-000020-e1");
     }
 
     [Theory]
