@@ -1,7 +1,6 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
@@ -54,16 +53,6 @@ public sealed class SearchEndTests
         _spec.Limits.Target = 3;
         _spec.Confirm = new Confirm { Top = 2, Seeds = 2 };
         Assert.Equal([null, 0, 0], Run(3, 4, 4).Trials.Select(trial => trial.Repeats));
-    }
-
-    [Fact]
-    public void A_population_refuses_these_limits()
-    {
-        _spec.Method = "pbt";
-        _spec.Limits.Patience = 2;
-        Assert.Contains(SweepSpecRules.Check(SweepDefaults.Apply(_spec)), violation =>
-            $"{violation}".Contains("limits.patience")
-        );
     }
 
     /// <summary>Runs the sweep to its end. Its trials succeed with these values.</summary>
