@@ -5,7 +5,6 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
@@ -423,24 +422,6 @@ public sealed class MalformedFileTests : IDisposable
             new DatasetPlaces(Sweep).List("/photos", dataRoot: null);
             return null;
         });
-    }
-
-    /// <summary>No command reports this file. Whatever it holds, the GPU gets a test within about two hours.</summary>
-    [Fact]
-    public void History_of_a_GPU()
-    {
-        var now = DateTimeOffset.UnixEpoch.AddYears(56);
-        var path = Sweep.Results.GetGpuHistory(Guid.Empty);
-        (new GpuHistory().FailTest("ECC error", now) with { Tester = 1 }).Write(Sweep.Results, Guid.Empty);
-        foreach (var (change, bytes) in FileMutations.OfJsonFile(File.ReadAllBytes(path), 150))
-        {
-            Write(path, bytes);
-            var history = GpuHistory.Read(Sweep.Results, Guid.Empty);
-            var patience = TimeSpan.FromMinutes(5);
-            Assert.True(history.IsTestDue(patience, now) || history.IsTestDue(patience, now.AddMinutes(128)), change);
-            history.AddFault(DeviceFaultKind.Hang, "hung", now).Write(Sweep.Results, Guid.Empty);
-            Assert.True(GpuHistory.Read(Sweep.Results, Guid.Empty).CountFaults(now) > 0, change);
-        }
     }
 
     [Fact]

@@ -78,8 +78,8 @@ class TestFaults:
     def test_a_lost_gpu_is_a_fault_of_the_device(self):
         assert re.search("^device: .*illegal memory access", run(NULLGPU_FAIL="launch:700"))
 
-    def test_a_failed_assertion_is_the_fault_of_the_step(self):
-        assert re.search("^refused: .*CUDA_LAUNCH_BLOCKING", run(NULLGPU_FAIL="launch:710"))
+    def test_a_failed_assertion_says_how_to_find_its_line(self):
+        assert re.search("^device: .*CUDA_LAUNCH_BLOCKING", run(NULLGPU_FAIL="launch:710"))
 
     def test_missing_kernels_name_the_architecture(self):
         assert re.search("^refused: .*no kernels.*sm_90", run(NULLGPU_FAIL="launch:209"))

@@ -2,6 +2,8 @@ using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.ChildProcesses;
+using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
@@ -75,7 +77,7 @@ internal sealed class MachineRun(
     /// <summary>Starts the servers during the check of a step, if that check can't change their settings.</summary>
     private async Task StartEarlyAsync(SweepSpec spec, RecordedSweep? earlier)
     {
-        // A server must know which GPUs have hung in the check.
+        // To a server, the check would look like another program that fills its GPU.
         if (_machine.Gpus.Count > 0)
         {
             return;
@@ -147,7 +149,9 @@ internal sealed class MachineRun(
     private IReadOnlyList<DeviceChoice> ChooseDevices(SweepSpec planned)
     {
         var assigned = AssignFree(planned);
-        return ChoosesAtEachStart(planned) ? [LocalMachine.ChooseAgain(assigned[0], servers.Folder.Layout)] : assigned;
+        return ChoosesAtEachStart(planned)
+            ? [LocalMachine.ChooseAgain(assigned[0], servers.Folder.Layout, broken: [])]
+            : assigned;
     }
 
     /// <summary>Like <see cref="AssignDevices"/>, but avoids the GPUs of other runs.</summary>
@@ -204,18 +208,39 @@ internal sealed class MachineRun(
         );
     }
 
+    /// <summary>Chooses GPUs, and replaces those that fail their test. The server can't do that, because it doesn't see the others.</summary>
     private DeviceChoice ChooseGpus(DeviceChoice before, ResultsFolder folder)
     {
-        var chosen = folder.ReserveDevices(
-            () => [LocalMachine.ChooseAgain(before, folder.Layout)],
-            before.Count,
-            cancel
-        )[0];
-        foreach (var line in LocalMachine.DescribeAvoided(chosen, folder.Layout))
+        List<Gpu> tested = [];
+        List<Gpu> broken = [];
+        while (true)
         {
-            terminal.WriteInfo(line);
-        }
+            var chosen = folder.ReserveDevices(
+                () => [LocalMachine.ChooseAgain(before, folder.Layout, broken)],
+                before.Count,
+                cancel
+            )[0];
+            var untested = LocalMachine.ListGpus(chosen).Except(tested).ToList();
+            if (untested.Count == 0 || chosen.Count == _machine.Count)
+            {
+                return chosen;
+            }
 
-        return chosen;
+            tested.AddRange(untested);
+            broken.AddRange(FindBroken(untested));
+        }
+    }
+
+    private IEnumerable<Gpu> FindBroken(List<Gpu> gpus)
+    {
+        var tests = gpus.ConvertAll(gpu => GpuTest.RunAsync(gpu, GpuTest.LongestAtStart, cancel));
+        foreach (var (gpu, failure) in gpus.Zip(Task.WhenAll(tests).GetAwaiter().GetResult()))
+        {
+            if (failure is not null)
+            {
+                terminal.WriteInfo($"not using cuda:{gpu.Number}: {failure.Message}");
+                yield return gpu;
+            }
+        }
     }
 }

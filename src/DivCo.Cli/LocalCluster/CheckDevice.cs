@@ -1,6 +1,5 @@
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Protocol;
 using DivCo.Training.Settings;
@@ -9,9 +8,9 @@ namespace DivCo.Cli.LocalCluster;
 
 /// <summary>
 /// The device on which a command checks or measures a trial. If a check takes long, another
-/// process tests its GPU. If that hangs too, the check moves on, and the GPU's history keeps later commands and servers away.
+/// process tests its GPU. If that hangs too, the check moves on.
 /// </summary>
-/// <param name="results">The results folder, which has the histories. Null for the usual one.</param>
+/// <param name="results">The results folder, which knows the GPUs of other runs. Null for the usual one.</param>
 internal sealed class CheckDevice(string? results, TrialRuntime runtime, Terminal terminal, CancellationToken cancel)
 {
     private const double ShortestTestMinutes = 0.5,
@@ -19,7 +18,7 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
 
     private readonly ResultsLayout _layout = new(Path.GetFullPath(results ?? Arguments.UsualResults));
 
-    /// <summary>Runs a check on the first device without recent faults.</summary>
+    /// <summary>Runs a check on the least used device.</summary>
     /// <param name="check">Gets the GPU, or null for the CPU, and a token that is cancelled if that GPU hangs.</param>
     /// <exception cref="CommandException">All GPUs hang.</exception>
     public async Task<T> RunAsync<T>(IEnumerable<DeviceSlot> slots, Func<Gpu?, CancellationToken, T> check)
@@ -48,7 +47,7 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
             }
 
             await attempt.CancelAsync();
-            Quarantine(gpu, hang);
+            terminal.WriteRemark($"not using cuda:{gpu.Number}: {hang}");
         }
 
         throw new CommandException(ExitCode.Failed, "all chosen GPUs hang; reset them, or choose other devices");
@@ -77,19 +76,6 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
         catch (OperationCanceledException)
         {
             return null;
-        }
-    }
-
-    private void Quarantine(Gpu gpu, string hang)
-    {
-        terminal.WriteRemark($"not using cuda:{gpu.Number}: {hang}");
-        try
-        {
-            GpuHistory.Read(_layout, gpu.Id).FailTest(hang, TimeProvider.System.GetUtcNow()).Write(_layout, gpu.Id);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            terminal.WriteRemark($"can't note that for the next command: {e.Message}");
         }
     }
 }

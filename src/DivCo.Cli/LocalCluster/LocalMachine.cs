@@ -1,5 +1,4 @@
 using DivCo.Cli.Output;
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
@@ -94,11 +93,12 @@ internal static class LocalMachine
     ) => Computation.RunAsync(() => LocalRuntime.Of(runtime).Open(FindFirstGpu(devices, runtime)), cancel);
 
     /// <summary>
-    /// Chooses the GPUs for the next start of a server that needs only some of this machine's. It prefers those without recent faults, and
-    /// then free ones. All are of the same kind as those that the server has had, so its trials can continue. If too few are usable, the server gets
+    /// Chooses the GPUs for the next start of a server that needs only some of this machine's. It prefers free ones.
+    /// All are of the same kind as those that the server has had, so its trials can continue. If too few are usable, the server gets
     /// all of that kind, and takes those that become usable first.
     /// </summary>
-    public static DeviceChoice ChooseAgain(DeviceChoice before, ResultsLayout results)
+    /// <param name="broken">The GPUs that have failed their test.</param>
+    public static DeviceChoice ChooseAgain(DeviceChoice before, ResultsLayout results, IReadOnlyCollection<Gpu> broken)
     {
         var gpus = GpuDriver.Start([]).Gpus;
         var kinds = ListGpus(before).Select(gpu => gpu.Hardware);
@@ -110,27 +110,18 @@ internal static class LocalMachine
             List<int> usable =
             [
                 .. from gpu in Rank(alike, results)
-                let history = GpuHistory.Read(results, gpu.Id)
-                let taken = gpu.ReadTakenBytes()
-                where !history.HasFailedTest && GpuHistory.ExplainFull(taken, gpu.MemoryBytes) is null
+                where !broken.Contains(gpu) && gpu.ExplainFull(gpu.ReadTakenBytes()) is null
                 select gpu.Number,
             ];
             return usable.Count >= count ? usable.Take(count) : alike.Select(gpu => gpu.Number);
         }
     }
 
-    /// <summary>Sorts GPUs so that working ones that no other run has reserved come first, then by their faults and their taken memory.</summary>
+    /// <summary>Sorts GPUs so that those that no other run has reserved come first, then by their taken memory.</summary>
     public static List<Gpu> Rank(IEnumerable<Gpu> gpus, ResultsLayout results)
     {
         var reserved = ListReserved(results);
-        var now = TimeProvider.System.GetUtcNow();
-        return
-        [
-            .. from gpu in gpus
-            let history = GpuHistory.Read(results, gpu.Id)
-            orderby history.HasFailedTest, reserved.Contains(gpu.Id), history.CountFaults(now), gpu.ReadTakenBytes()
-            select gpu,
-        ];
+        return [.. gpus.OrderBy(gpu => reserved.Contains(gpu.Id)).ThenBy(gpu => gpu.ReadTakenBytes())];
     }
 
     /// <summary>Returns the GPUs among some resolved devices. Only starts the driver if there are any.</summary>
@@ -149,13 +140,6 @@ internal static class LocalMachine
             where free < workers || !reserved.Contains(gpu.Id)
             select gpu.Number
         );
-
-    /// <summary>Returns a line for each GPU outside of a choice that servers have quarantined.</summary>
-    public static IEnumerable<string> DescribeAvoided(DeviceChoice chosen, ResultsLayout results) =>
-        from gpu in GpuDriver.Start([]).Gpus
-        let reason = GpuHistory.Read(results, gpu.Id).QuarantineReason
-        where reason is not null && !chosen.Gpus.Contains(gpu.Number)
-        select $"not using cuda:{gpu.Number}: {reason}";
 
     /// <summary>Finds the devices of a choice, and prints nothing.</summary>
     public static async Task<FoundDevices> FindAsync(

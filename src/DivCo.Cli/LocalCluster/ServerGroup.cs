@@ -20,9 +20,6 @@ internal sealed class ServerGroup : IAsyncDisposable
     /// <summary>A command fails if no server has answered for this long. A restart may have to wait for tests of GPUs, or for the file system.</summary>
     private static readonly TimeSpan _restartTimeout = TimeSpan.FromHours(1);
 
-    /// <summary>Each GPU that fails its test may cost a server one start.</summary>
-    private const int MaxFirstStarts = 17;
-
     private readonly CancellationTokenSource _stopping = new();
     private readonly CancellationTokenSource _gaveUp = new();
     private readonly ConcurrentDictionary<string, Uri> _addresses = [];
@@ -124,13 +121,10 @@ internal sealed class ServerGroup : IAsyncDisposable
         var abandon = CancellationToken.None;
         try
         {
-            for (var starts = 1; ; starts++)
+            while (true)
             {
                 var ended = await RunAsync(server, firstReady, abandon);
-                var mayHaveBadGpu =
-                    ended.ExitCode is ServerExitCode.OrderlyRestart or ServerExitCode.Aborted
-                    && starts < MaxFirstStarts;
-                if (!firstReady.Task.IsCompletedSuccessfully && !mayHaveBadGpu)
+                if (!firstReady.Task.IsCompletedSuccessfully)
                 {
                     throw ended;
                 }
@@ -143,7 +137,7 @@ internal sealed class ServerGroup : IAsyncDisposable
 
                 // After a fault of a device, the next process has nothing to save, and may wait for a hung GPU again.
                 var hasAskedForRestart = ended.ExitCode is ServerExitCode.OrderlyRestart or ServerExitCode.Restart;
-                abandon = hasAskedForRestart && firstReady.Task.IsCompleted ? _interrupted : CancellationToken.None;
+                abandon = hasAskedForRestart ? _interrupted : CancellationToken.None;
                 var lines = ended.Message.Split('\n');
                 var causes = lines.Where(line => line.TrimStart().StartsWith("divco: ", StringComparison.Ordinal));
                 if (abandon.IsCancellationRequested)

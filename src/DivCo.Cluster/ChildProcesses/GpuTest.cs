@@ -1,5 +1,7 @@
 using System.ComponentModel;
+using System.Runtime.InteropServices;
 using DivCo.Cluster.Hardware;
+using DivCo.Cluster.Supervision;
 using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
@@ -7,10 +9,13 @@ using DivCo.Training.Torch;
 namespace DivCo.Cluster.ChildProcesses;
 
 /// <summary>The test of one GPU in a child process. A broken GPU can abort or block the process that opens it.</summary>
-internal static class GpuTest
+internal static partial class GpuTest
 {
     /// <summary>The hidden command that calls <see cref="RunHere"/>.</summary>
     public const string Command = "test-gpu";
+
+    /// <summary>The limit for a test that a server's start waits for. It's less than the time that a supervisor gives that start.</summary>
+    public static readonly TimeSpan LongestAtStart = TimeSpan.FromSeconds(90);
 
     /// <summary>Returns why a GPU can't be used. Null if it works.</summary>
     public static async Task<GpuTestFailure?> RunAsync(Gpu gpu, TimeSpan limit, CancellationToken cancel)
@@ -54,6 +59,7 @@ internal static class GpuTest
     /// <exception cref="TorchUnusableException">The GPU is gone, or doesn't compute correctly.</exception>
     public static void RunHere(int number)
     {
+        new Thread(ExitWithParent) { IsBackground = true }.Start();
         var driver = GpuDriver.Read();
         if (driver.Gpus is not [var gpu, ..])
         {
@@ -63,6 +69,21 @@ internal static class GpuTest
         TorchRuntime.Initialise();
         _ = (gpu with { Number = number }).Open().HardwareClass; // runs the kernels of a training, as a server does
     }
+
+    /// <summary>Keeps a test that hangs from outliving a server that is stopped during its start.</summary>
+    private static void ExitWithParent()
+    {
+        var parent = GetParentId();
+        while (GetParentId() == parent)
+        {
+            Thread.Sleep(TimeSpan.FromSeconds(1));
+        }
+
+        Supervisor.Exit(1);
+    }
+
+    [LibraryImport("libc", EntryPoint = "getppid")]
+    private static partial int GetParentId();
 
     private static GpuTestFailure DescribeHang(Gpu gpu, TimeSpan limit) =>
         new($"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi", HasHung: true);
@@ -74,7 +95,10 @@ internal static class GpuTest
             return message;
         }
 
-        var fault = result.Errors.Split('\n').FirstOrDefault(TorchError.IsGpuFault)?.Trim();
+        var fault = result
+            .Errors.Split('\n')
+            .FirstOrDefault(line => line.Contains(" error", StringComparison.Ordinal))
+            ?.Trim();
         return $"the test of {gpu} ended with code {result.ExitCode}: {fault ?? "libtorch gives no reason"}";
     }
 }

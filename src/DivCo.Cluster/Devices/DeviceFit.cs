@@ -46,10 +46,7 @@ internal sealed class DeviceFit
         && (!IsSuspect(device) || _sizesWithoutSuspects.GetValueOrDefault(GetPartition(device)) < Request.Min);
 
     private bool CanTrain(Device device) =>
-        device.QuarantineReason is null
-        && device.Fits(Request.Threads)
-        && !Request.Needs.IsUnfit(device)
-        && (device.TakenBytes == 0 || device.MemoryBytes - device.TakenBytes >= Request.Needs.RoomBytes);
+        device.QuarantineReason is null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device);
 
     private bool IsSuspect(Device device) => Request.Needs.Suspects.Contains(device.Id);
 
@@ -82,20 +79,18 @@ internal sealed class DeviceFit
         return Request.HardwareClass is null || Request.AcceptsOtherClass ? large : [];
     }
 
-    private bool HasEnoughWith(DeviceNeeds needs) =>
-        new DeviceFit(Request with { Needs = needs }, _announced)._partitions.Count > 0;
-
     private DeviceWait ExplainShortage()
     {
-        // A crowded GPU is worth waiting for, but an unfit server isn't.
-        if (HasEnoughWith(DeviceNeeds.None) && !HasEnoughWith(new() { UnfitProcesses = Request.Needs.UnfitProcesses }))
+        if (new DeviceFit(Request with { Needs = DeviceNeeds.None }, _announced)._partitions.Count > 0)
         {
             return new("waiting for a server that can train it", WaitCause.UnfitServers);
         }
 
         var own = Request.HardwareClass;
         var absent = _announced
-            .Where(device => !Suits(device) && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device))
+            .Where(device =>
+                device.QuarantineReason is not null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device)
+            )
             .FirstOrDefault(device => device.IsUntested || own is null || GetClass(device) == own);
         var count = _sizes
             .Where(size => own is null || size.Key.HardwareClass == own)
@@ -129,9 +124,7 @@ internal sealed class DeviceFit
                 $"; {limit}",
             null when Request.Threads > 1 => $"; {ExplainThreads(Request.Threads)}",
             null => "",
-            { QuarantineReason: { } reason } => $"; {absent.Id} is quarantined: {reason}",
-            _ =>
-                $"; other programs leave less than the {Request.Needs.RoomBytes >> 20} MiB that it needs on {absent.Id}",
+            _ => $"; {absent.Id} is quarantined: {absent.QuarantineReason}",
         };
 
     private string ExplainThreads(int threads)

@@ -9,18 +9,15 @@ public sealed record DeviceNeeds
     /// <summary>Ids of the devices on which the trial has met faults. It only returns to them if their hardware class has too few others.</summary>
     public IReadOnlyList<string> Suspects { get; init; } = [];
 
-    /// <summary>The memory that other programs must leave on a GPU. An empty GPU is always worth a try.</summary>
-    public long RoomBytes { get; init; }
-
     /// <summary>The random ids of the server processes that can't train the trial, for example because they lack a package.</summary>
     public IReadOnlyList<string> UnfitProcesses { get; init; } = [];
 
     public bool Equals(DeviceNeeds? other) =>
-        RoomBytes == other?.RoomBytes
+        other is not null
         && Suspects.SequenceEqual(other.Suspects)
         && UnfitProcesses.SequenceEqual(other.UnfitProcesses);
 
-    public override int GetHashCode() => HashCode.Combine(RoomBytes, Suspects.Count, UnfitProcesses.Count);
+    public override int GetHashCode() => HashCode.Combine(Suspects.Count, UnfitProcesses.Count);
 
     internal bool IsUnfit(Device device) => UnfitProcesses.Count > 0 && UnfitProcesses.Contains(device.GetProcess());
 }

@@ -39,6 +39,12 @@ internal sealed record Gpu(
     /// <param name="opened">Null if this process hasn't opened the GPU.</param>
     public long ReadTakenBytes(ComputeDevice? opened = null) => Children.FindTakenBytes(() => ReadOthers(opened));
 
+    /// <summary>Returns why other programs leave too little of the GPU for any trial. Null if they leave enough.</summary>
+    public string? ExplainFull(long takenBytes) =>
+        MemoryBytes - takenBytes < Math.Min(1L << 30, MemoryBytes / 8)
+            ? $"other programs hold {takenBytes >> 20} of its {MemoryBytes >> 20} MiB"
+            : null;
+
     public override string ToString() => $"cuda:{Number} ({Model})";
 
     private long ReadOthers(ComputeDevice? opened)

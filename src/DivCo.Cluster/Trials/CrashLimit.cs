@@ -21,25 +21,7 @@ internal static class CrashLimit
 
         if (state.Crashes.Watched.FirstOrDefault(device => IsDown(device, lease, view.Quorum)) is { } down)
         {
-            var counted = CountCrash(state, view, down.Silo);
-            if (counted.Phase != TrialPhase.Failed || down.Driver == "")
-            {
-                return new(counted, "");
-            }
-
-            // On a broken GPU, libtorch may abort before the worker can report. So the trial only fails once its GPUs have passed their tests.
-            foreach (var gpu in state.Crashes.Watched.Where(device => device.Silo == down.Silo))
-            {
-                var fault = new DeviceFault(
-                    gpu,
-                    state.Quorum.Epoch,
-                    DeviceFaultKind.Error,
-                    $"the process of {gpu.Id} has ended"
-                );
-                state = FaultBlame.Record(state, fault).State;
-            }
-
-            return new(state, "");
+            return new(CountCrash(state, view, down.Silo), "");
         }
 
         if (state is not { Phase: TrialPhase.Running, Crashes.IsLastTry: true } || lease.IsExclusive)
@@ -69,7 +51,7 @@ internal static class CrashLimit
 
         var crashes = ForgetAfterProgress(state);
         var working = view.Quorum is { } quorum ? FindWorking(crashes, quorum) : crashes.Watched;
-        var watched = working.Except(decision.Dismiss).Where(device => !state.Faults.Explain(device)).ToList();
+        var watched = working.Except(decision.Dismiss).ToList();
         if (!watched.SequenceEqual(crashes.Watched))
         {
             crashes = crashes with { Watched = watched };
@@ -78,26 +60,14 @@ internal static class CrashLimit
         return crashes == state.Crashes ? decision : decision with { Done = state with { Crashes = crashes } };
     }
 
-    /// <summary>Counts the restart after a fault as a crash, because the device has passed its test.</summary>
-    public static TrialState CountFault(TrialState state, DeviceFault fault, TrialView view) =>
-        CountCrash(state, view, fault.Device.Silo, $": {fault.Cause}", fault.WasAlone);
-
     private static bool IsDown(Device watched, Lease lease, QuorumView? quorum) =>
         quorum?.Lost.Contains(watched.Id) == true
         || lease.Devices.Any(device => device.Silo == watched.Silo && device.GetProcess() != watched.GetProcess())
         || lease.Devices.Any(device => device.Id == watched.Id && device.Incarnation != watched.Incarnation);
 
-    /// <param name="cause">Empty, or a colon and the cause.</param>
-    /// <param name="wasAlone">False if another trial may have caused the crash, so that it must not be the last one.</param>
-    private static TrialState CountCrash(
-        TrialState state,
-        TrialView view,
-        string server,
-        string cause = "",
-        bool wasAlone = true
-    )
+    private static TrialState CountCrash(TrialState state, TrialView view, string server)
     {
-        var count = Math.Min(ForgetAfterProgress(state).Count + 1, wasAlone ? MaxCrashes : MaxCrashes - 1);
+        var count = Math.Min(ForgetAfterProgress(state).Count + 1, MaxCrashes);
         var lease = view.Lease ?? state.Lease;
         state = state with
         {
@@ -110,7 +80,7 @@ internal static class CrashLimit
         };
         if (count < MaxCrashes)
         {
-            return state.AddIncident($"its server {server} went down (crash {count} since its last progress){cause}");
+            return state.AddIncident($"its server {server} went down (crash {count} since its last progress)");
         }
 
         return state with
@@ -118,7 +88,7 @@ internal static class CrashLimit
             Phase = TrialPhase.Failed,
             Lease = lease,
             Reason =
-                $"its server crashed {MaxCrashes} times without progress in between, the last time while {server} ran no other trial{cause}; "
+                $"its server crashed {MaxCrashes} times without progress in between, the last time while {server} ran no other trial; "
                 + "check its networks, its need for memory and the server's log; "
                 + $"its checkpoints are kept, and 'divco resume {lease?.TrialId ?? "TRIAL"}' tries again",
         };

@@ -1,7 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -34,14 +33,7 @@ public interface ITrialReports : ILeaseHolder
     Task ReportRouteFault(string cause);
 
     /// <summary>
-    /// Records that a worker's device has run out of memory. Returns after the trial has polled its workers, so it knows if that worker is leaving.
+    /// Records a worker's failure. A call can be repeated. Returns after the trial has polled its workers, so it knows if that worker is leaving.
     /// </summary>
-    /// <param name="updates">The updates that the worker's state had.</param>
-    Task ReportShortage(uint epoch, string cause, long updates, StepForm form = StepForm.Unknown);
-
-    /// <summary>Records a failure of a step's Python. A call can be repeated.</summary>
-    Task ReportFailure(ChildFailure failure);
-
-    /// <summary>Records a fault for which a worker is about to restart its server. Returns true if it counts against the device.</summary>
-    Task<bool> ReportFault(DeviceFault fault);
+    Task ReportFailure(WorkerFailure failure);
 }

@@ -1,11 +1,12 @@
+using DivCo.Cluster.Devices;
 using DivCo.Protocol;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
-/// Pure functions that decide what follows an exception, a crash or a hang in a step's Python or its loaders. The trial pauses, and continues in a new
-/// child. After three failures without progress, it gives up what has failed: the training, or only the metrics of one checkpoint.
+/// Pure functions that decide what follows a failure that a worker reports: an exception, a crash, a hang, an error of its GPU or a lack of memory.
+/// The trial pauses, and tries again. After three failures without progress, it gives up what has failed: the training, or only the metrics of one checkpoint.
 /// </summary>
 internal static class RetryLimit
 {
@@ -15,15 +16,25 @@ internal static class RetryLimit
     private const int PauseFactor = 5;
 
     /// <summary>Counts a failure. The workers of a quorum often fail together, so each quorum counts once.</summary>
-    public static TrialState Count(TrialState state, ChildFailure failure, DateTimeOffset now)
+    public static TrialState Count(TrialState state, WorkerFailure failure, DateTimeOffset now)
     {
-        var before = state.Retries;
-        if (state.Order is not { } order || state.Phase.HasEnded() || failure.Epoch <= before.Last?.Epoch)
+        if (state.Order is not { } order || state.Phase.HasEnded())
         {
             return state;
         }
 
-        var retries = before with { Last = failure };
+        if (failure.DeviceId is { } device)
+        {
+            state = state with { Retries = state.Retries with { Suspects = [.. ListSuspects(state).Union([device])] } };
+        }
+
+        var before = state.Retries;
+        if (failure.Epoch <= before.Last?.Epoch)
+        {
+            return state;
+        }
+
+        var retries = before with { Last = failure, Hangs = before.Hangs + (failure.IsHang ? 1 : 0) };
         var firstStep = StartFields.GetFirstStep(order.Trial);
         if (failure.MeasuredStep is not { } step || step <= Math.Max(firstStep, before.UnmeasuredUntil))
         {
@@ -59,8 +70,8 @@ internal static class RetryLimit
 
         if (state.Retries.AreUsedUp)
         {
-            var reason = $"failed {MaxTries} times without progress in between: {last.Cause}";
-            return new(state with { Phase = TrialPhase.Failed, Lease = lease, Reason = reason }, "");
+            var failed = state with { Phase = TrialPhase.Failed, Lease = lease, Reason = Explain(last, lease) };
+            return AskForMoreDevices(state, lease, view) ?? new(failed, "");
         }
 
         var isBetweenQuorums = state is { Phase: TrialPhase.Running, Quorum.Phase: QuorumPhase.Halting };
@@ -100,7 +111,58 @@ internal static class RetryLimit
         return checkpoint with { HasMetrics = true, IsUnmeasured = true, LeftOut = leftOut };
     }
 
-    private static TrialState Pause(TrialState state, ChildRetries retries, int failures, DateTimeOffset now)
+    /// <summary>Returns the ids of the devices on which the trial has failed since its last progress.</summary>
+    public static IReadOnlyList<string> ListSuspects(TrialState state) =>
+        state.Retries.Last is { } last && CrashLimit.CountKeptUpdates(state) <= last.Updates
+            ? state.Retries.Suspects
+            : [];
+
+    private static string Explain(WorkerFailure last, Lease lease) =>
+        last.MemoryAdvice is { } advice
+            ? $"ran out of memory on {CountText.Format(last.Workers, "device")} ({last.Cause}); {advice}; "
+                + $"if other programs took the memory, run 'divco resume {lease.TrialId}'"
+            : $"failed {MaxTries} times without progress in between: {last.Cause}";
+
+    /// <summary>
+    /// Gives a trial that has run out of memory one more try on twice as many GPUs, because each then holds fewer shards. Null if it can't grow.
+    /// </summary>
+    private static TrialDecision? AskForMoreDevices(TrialState state, Lease lease, TrialView view)
+    {
+        var order = state.Order!;
+        var retries = state.Retries;
+        if (!retries.IsOutOfMemory || TrialGrowth.MayChangeWeights(order))
+        {
+            return null;
+        }
+
+        // Busy GPUs count too, because the trial can wait for them. CPU devices share their memory.
+        var gpus = view.Announced.Count(device =>
+            device is { SiloCores: 0, QuarantineReason: null }
+            && device.GetPartition(lease.Request.Runtime) == lease.Devices[0].GetPartition(lease.Request.Runtime)
+            && !state.GetNeeds().IsUnfit(device)
+        );
+        var tried = retries.Last!.Workers;
+        var workers = WorkerCount.RoundDown(Math.Min(2 * tried, Math.Clamp(gpus, 1, order.Size.Max)), order.Trial);
+        if (workers <= Math.Max(tried, state.Size.Min))
+        {
+            return null;
+        }
+
+        var need =
+            $"needs at least {workers} devices, because its shards ran out of memory on {CountText.Format(tried, "device")}";
+        var larger = state with
+        {
+            Retries = retries with
+            {
+                Training = retries.Training with { Count = MaxTries - 1 },
+                LeastWorkers = workers,
+            },
+            Growth = new GrowthState { Workers = workers, Reason = need },
+        };
+        return new(state, "") { LeavesPool = true, Done = TrialLifecycle.Requeue(larger, need) };
+    }
+
+    private static TrialState Pause(TrialState state, TrialRetries retries, int failures, DateTimeOffset now)
     {
         // Somebody waits for a short training, but a long one should outlast the restart of a file server.
         var trained = state.Times?.Training ?? TimeSpan.Zero;
@@ -111,30 +173,41 @@ internal static class RetryLimit
             Retries = retries with { FailedAt = now, Pause = failures == 1 ? first : usual * PauseFactor },
         };
         return state.Retries.Last is null
-            ? next.AddRemark($"got a new Python after a failure: {States.Headline(retries.Last.Cause)}")
+            ? next.AddRemark($"got another try after a failure: {States.Headline(retries.Last.Cause)}")
             : next;
     }
 }
 
-/// <summary>An exception, a crash or a hang in a step's Python or its loaders.</summary>
+/// <summary>A failure that costs a trial one of its tries.</summary>
 /// <param name="Epoch">The worker's quorum epoch.</param>
 /// <param name="Updates">Number of updates that the worker had completed.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record ChildFailure(uint Epoch, long Updates, string Cause)
+public sealed record WorkerFailure(uint Epoch, long Updates, string Cause)
 {
     /// <inheritdoc cref="Training.Children.ChildException.MeasuredStep"/>
     public int? MeasuredStep { get; init; }
 
     /// <summary>True if the process is gone. A single kill needs no pause.</summary>
     public bool HasEnded { get; init; }
+
+    public bool IsHang { get; init; }
+
+    /// <summary>The device that restarts because of the failure, alone or with its server. Null if none does.</summary>
+    public string? DeviceId { get; init; }
+
+    /// <summary>The changes with which the trial needs less memory. Null unless it has run out.</summary>
+    public string? MemoryAdvice { get; init; }
+
+    /// <summary>Number of workers in the quorum.</summary>
+    public int Workers { get; init; } = 1;
 }
 
-/// <summary>The failures of a step's Python in the current run of its trial.</summary>
+/// <summary>The failures that workers have reported in the current run of their trial.</summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
-public sealed record ChildRetries
+public sealed record TrialRetries
 {
     /// <summary>Null if there was none.</summary>
-    public ChildFailure? Last { get; init; }
+    public WorkerFailure? Last { get; init; }
 
     /// <summary>The start of <see cref="Pause"/>.</summary>
     public DateTimeOffset FailedAt { get; init; }
@@ -152,7 +225,19 @@ public sealed record ChildRetries
 
     public string UnmeasuredCause { get; init; } = "";
 
+    /// <summary>Number of hangs. They may have been slow steps, so the trial gets more time.</summary>
+    public int Hangs { get; init; }
+
+    /// <summary>Ids of the devices on which the trial has failed. See <see cref="RetryLimit.ListSuspects"/>.</summary>
+    public IReadOnlyList<string> Suspects { get; init; } = [];
+
+    /// <summary>The trial's minimum after fewer workers have run out of memory. 0 if it's the sweep's.</summary>
+    public int LeastWorkers { get; init; }
+
     internal bool AreUsedUp => Training.Count >= RetryLimit.MaxTries;
+
+    /// <summary>True if the trial has run out of memory in its last try.</summary>
+    internal bool IsOutOfMemory => AreUsedUp && Last?.MemoryAdvice is not null;
 }
 
 /// <summary>Failures without progress in between. A try makes progress if it gets further than all earlier ones, with or without a checkpoint.</summary>

@@ -20,6 +20,26 @@ internal static class RouteFallback
         );
     }
 
+    /// <summary>Returns the decision that gives up direct copies between GPUs before they can end a trial. Null if the trial keeps its route.</summary>
+    public static TrialDecision? Check(TrialState state, TrialView view)
+    {
+        var gpus = (view.Lease ?? state.Lease)?.Devices.Count(device => device.Driver != "") ?? 0;
+        if (gpus < 2 || state.Phase.HasEnded() || state.HasRouteFailed)
+        {
+            return null;
+        }
+
+        if (!SweepSpecRules.WantsDirectRoute(state.Order!.Resources, isOnGpus: true) || !KeepsFailing(state))
+        {
+            return null;
+        }
+
+        const string Remark =
+            "exchanges its gradients through the host from now on, with the same weights, in case copies between its GPUs have caused its failures; "
+            + "to start that way, set resources.route: grpc";
+        return new(state.AddRemark(Remark) with { HasRouteFailed = true }, "");
+    }
+
     /// <summary>Returns the resources with the route that the trial's workers use now.</summary>
     public static Resources Apply(TrialState state, Resources resources)
     {
@@ -32,4 +52,15 @@ internal static class RouteFallback
         changed.Route = SweepSpecRules.GrpcRoute;
         return changed;
     }
+
+    /// <summary>
+    /// Returns true before a trial's last try, because the host is much slower, and most failures have other causes. One hang of a built-in task is
+    /// enough, because the next one would take an hour. NCCL has its own deadline.
+    /// </summary>
+    private static bool KeepsFailing(TrialState state) =>
+        state
+            is { Crashes.IsLastTry: true }
+                or { Retries: { Training.Count: RetryLimit.MaxTries - 1, Last.HasEnded: true } }
+                or { Quorum.Failures: >= TrialLifecycle.MaxFailures - 1, Retries.Last: null or { MemoryAdvice: null } }
+        || (state.Retries.Hangs > 0 && TrainingWay.Of(state.Order!.Trial).Runtime == TrialRuntime.Libtorch);
 }

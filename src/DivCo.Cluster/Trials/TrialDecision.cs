@@ -23,7 +23,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// </summary>
     public QuorumSource? Alone { get; init; }
 
-    /// <summary>All devices of the cluster. Empty unless the trial has <see cref="DeviceFaults.Open"/> faults, <see cref="HasNoFitServers"/>, or keeps running out of memory.</summary>
+    /// <summary>All devices of the cluster. Empty unless the trial <see cref="HasNoFitServers"/>, or keeps running out of memory.</summary>
     public IReadOnlyList<Device> Announced { get; init; } = [];
 
     /// <inheritdoc cref="DeviceRequest.ArrivedAt"/>

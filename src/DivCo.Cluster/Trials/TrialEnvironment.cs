@@ -53,7 +53,7 @@ internal sealed class TrialEnvironment(
     public async Task<TrialView> Observe(TrialState state, FoundCheckpoints? found)
     {
         var view = await ObserveLease(state, found);
-        return state.Faults.Open.Count == 0 && !view.HasNoFitServers && !ShortageLimit.NeedsMoreWorkers(state)
+        return !view.HasNoFitServers && !state.Retries.IsOutOfMemory
             ? view
             : view with
             {

@@ -163,20 +163,10 @@ internal sealed class TrialGrain(
 
     public Task ReportRouteFault(string cause) => Write(RouteFallback.Record(State, cause));
 
-    public async Task ReportShortage(uint epoch, string cause, long updates, StepForm form = StepForm.Unknown)
+    public async Task ReportFailure(WorkerFailure failure)
     {
-        await Write(ShortageLimit.Count(State, epoch, cause, updates, form));
+        await Write(RetryLimit.Count(State, failure, time.GetUtcNow()));
         await Notify();
-    }
-
-    public Task ReportFailure(ChildFailure failure) => Write(RetryLimit.Count(State, failure, time.GetUtcNow()));
-
-    public async Task<bool> ReportFault(DeviceFault fault)
-    {
-        var (next, blamesDevice) = FaultBlame.Record(State, fault);
-        await Write(next);
-        await Notify();
-        return blamesDevice;
     }
 
     public Task Notify() => _timer is null ? Task.CompletedTask : RunTurn();

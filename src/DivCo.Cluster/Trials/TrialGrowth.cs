@@ -91,10 +91,9 @@ internal static class TrialGrowth
             .FirstOrDefault(report => report?.Phase == QuorumMemberPhase.Refused);
         return state switch
         {
-            { Shortages.Count: >= ShortageLimit.MaxShortages - 1 } => "it ran out of memory",
             { Crashes.IsLastTry: true } when WorkerCount.IsOpen(state.Order!.Resources) => "its servers crashed",
             { Quorum.Failures: >= TrialLifecycle.MaxFailures - 1 } => "its workers failed",
-            { Retries.Training.Count: >= RetryLimit.MaxTries - 1 } => "its step's Python failed",
+            { Retries.Training.Count: >= RetryLimit.MaxTries - 1 } => "its workers failed",
             { Quorum.Phase: QuorumPhase.Syncing } when refusal is not null =>
                 $"a worker couldn't join: {States.Headline(refusal.Reason)}",
             _ => null,

@@ -22,24 +22,14 @@ internal static class TrialLifecycle
             return choice;
         }
 
-        if (SpeedUpFallback.Check(state, view) is { } fallback)
+        if (RouteFallback.Check(state, view) is { } fallback)
         {
             return fallback;
-        }
-
-        if (FaultBlame.Check(state, view) is { } verdict)
-        {
-            return verdict;
         }
 
         if (CrashLimit.Check(state, view) is { } crash)
         {
             return crash;
-        }
-
-        if (ShortageLimit.Check(state, view) is { } shortage)
-        {
-            return shortage;
         }
 
         var decision = RetryLimit.Check(state, view)

@@ -103,7 +103,7 @@ public sealed record TrialReport(
             Warning = status.Warning,
             Conflict = status.Conflict,
             HasDiverged = state.HasDiverged,
-            IsOutOfMemory = state.Shortages.Count >= ShortageLimit.MaxShortages,
+            IsOutOfMemory = state.Retries.IsOutOfMemory,
             StartMetrics = metrics.Start,
             FirstSkip = metrics.FirstSkip,
             Remark = state.Remark,

@@ -65,17 +65,10 @@ public sealed record TrialState
 
     public ServerCrashes Crashes { get; init; } = new();
 
-    public DeviceFaults Faults { get; init; } = new();
-
-    public MemoryShortages Shortages { get; init; } = new();
-
-    public ChildRetries Retries { get; init; } = new();
+    public TrialRetries Retries { get; init; } = new();
 
     /// <summary>True if the direct route has had a fault in this run.</summary>
     public bool HasRouteFailed { get; init; }
-
-    /// <summary>True if this run has failed once with CUDA graphs.</summary>
-    public bool HaveGraphsFailed { get; init; }
 
     public ServerFindings Servers { get; init; } = new();
 
@@ -94,7 +87,7 @@ public sealed record TrialState
         get
         {
             var allowed = Order!.Size;
-            var min = Math.Clamp(Shortages.LeastWorkers, allowed.Min, allowed.Max);
+            var min = Math.Clamp(Retries.LeastWorkers, allowed.Min, allowed.Max);
 
             // If the user has named no maximum, the first workers show how many fit in the main memory.
             var first = WorkerCount.IsOpen(Order.Resources) ? min : allowed.Max;
@@ -140,7 +133,7 @@ public sealed record TrialState
 
     /// <summary>Returns the devices that the trial stays away from.</summary>
     internal DeviceNeeds GetNeeds() =>
-        Servers.ListUnfitProcesses() is [_, ..] unfit ? Faults.Needs with { UnfitProcesses = unfit } : Faults.Needs;
+        new() { Suspects = RetryLimit.ListSuspects(this), UnfitProcesses = Servers.ListUnfitProcesses() };
 
     /// <summary>Returns the state with a reason that isn't routine. Commands print it, even if the next reason follows at once.</summary>
     internal TrialState AddIncident(string reason) =>

@@ -30,9 +30,6 @@ public sealed record ResultsLayout(string Root)
     /// <summary>Folder in which the tasks of each job find each other.</summary>
     public string Jobs => Path.Combine(Bookkeeping, "jobs");
 
-    /// <summary>Returns the file in which servers note the recent faults of a GPU.</summary>
-    public string GetGpuHistory(Guid gpu) => Path.Combine(Bookkeeping, "gpus", $"GPU-{gpu}.json");
-
     /// <summary>Folder of the logs of the servers that <c>divco run</c> starts.</summary>
     public string ServerLogs => Path.Combine(Bookkeeping, "logs");
 

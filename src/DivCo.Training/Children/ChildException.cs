@@ -1,10 +1,8 @@
-using System.Text.RegularExpressions;
-
 namespace DivCo.Training.Children;
 
 /// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
 /// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
-public sealed partial class ChildException(ChildFault fault, string message, Exception? inner = null)
+public sealed class ChildException(ChildFault fault, string message, Exception? inner = null)
     : Exception(message, inner)
 {
     private const int MaxLength = 8000;
@@ -37,7 +35,7 @@ public sealed partial class ChildException(ChildFault fault, string message, Exc
     public static ChildException Missing(string message, Exception? inner = null) =>
         new(ChildFault.Refused, message, inner) { IsMissing = true };
 
-    /// <summary>Returns the crash of a process, with its last lines. If an error of CUDA has ended it, that's a fault of the GPU.</summary>
+    /// <summary>Returns the crash of a process, with its last lines.</summary>
     /// <param name="exitCode">Null if it's unknown.</param>
     internal static ChildException Ended(string title, int? exitCode, IReadOnlyList<string> printed, Exception? inner)
     {
@@ -53,8 +51,7 @@ public sealed partial class ChildException(ChildFault fault, string message, Exc
         };
         var headline = uncaught is null ? $"{title} {cause}" : $"{title} {cause}: {uncaught}";
         string[] lines = [headline, .. exitCode == Killed ? [] : printed.TakeLast(ShownLines)];
-        var fault = uncaught is not null && GpuError().IsMatch(uncaught) ? ChildFault.Device : ChildFault.Crash;
-        return new(fault, Shorten(string.Join('\n', lines)), inner);
+        return new(ChildFault.Crash, Shorten(string.Join('\n', lines)), inner);
     }
 
     /// <summary>Returns this exception with the name of the shard that it comes from.</summary>
@@ -73,8 +70,4 @@ public sealed partial class ChildException(ChildFault fault, string message, Exc
     /// <summary>Returns the message of an exception of C++ that nothing has caught. After a GPU's fault, PyTorch's destructors throw those.</summary>
     private static string? FindUncaught(IReadOnlyList<string> printed) =>
         printed.Select(line => line.Split("what():", 2)).LastOrDefault(parts => parts.Length == 2)?[1].Trim();
-
-    /// <summary>Leaves out the two errors that the user's code causes most often.</summary>
-    [GeneratedRegex("CUDA error: (?!device-side assert|out of memory)")]
-    private static partial Regex GpuError();
 }

@@ -25,18 +25,6 @@ public static partial class TorchError
     public static string Describe(Exception error) =>
         IsFromLibtorch(error) ? error.Message.TrimStart().Split('\n')[0] : error.Message;
 
-    /// <summary>
-    /// Returns true if libtorch refused an operator's arguments, or lacks the operator. Unlike errors of memory and hardware, this happens again in
-    /// every attempt.
-    /// </summary>
-    public static bool MustRepeat(Exception error) =>
-        IsFromLibtorch(error) && !OfDevice().IsMatch(Describe(error)) && FindShortage(error) is null;
-
-    /// <summary>Returns true if a message has an error of CUDA or of NVIDIA's libraries, other than a lack of memory.</summary>
-    public static bool IsGpuFault(string message) =>
-        OfGpu().IsMatch(message)
-        && !Array.Exists(_shortages, words => message.Contains(words, StringComparison.Ordinal));
-
     /// <summary>Returns a short message with the requested and the free memory, as far as the error has them. Null unless memory ran out.</summary>
     public static string? FindShortage(Exception error)
     {
@@ -65,16 +53,7 @@ public static partial class TorchError
         return isShortage ? $"the device is out of memory ({message})" : null;
     }
 
-    private static bool IsFromLibtorch(Exception error) => error is ExternalException and not Win32Exception;
-
-    // oneDNN can't create a primitive, and cuDNN finds no engine, if they lack memory. libtorch's C interface gives no reason.
-    [GeneratedRegex(
-        @"\A(CUDA|cuDNN)[ \w]* error|_STATUS_|ut of memory|allocate memory|bad_alloc|a primitive(?! descriptor)|find an engine|see stderr"
-    )]
-    private static partial Regex OfDevice();
-
-    [GeneratedRegex(@"(CUDA|cuDNN)[ \w]* error|_STATUS_")]
-    private static partial Regex OfGpu();
+    public static bool IsFromLibtorch(Exception error) => error is ExternalException and not Win32Exception;
 
     // libtorch 2.10 starts the message with "CUDA out of memory", later versions with "Out of memory".
     [GeneratedRegex(

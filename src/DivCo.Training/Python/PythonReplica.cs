@@ -108,34 +108,6 @@ public sealed class PythonReplica : Replica
 
     private bool WaitsForShards => _state.IsSharded && !_hasShards;
 
-    /// <summary>
-    /// Repeats the first rehearsal in a new child if a library has read a clock in it, because no audit sees a choice that lasts as long as its
-    /// process. The old child ends first, so the device needs no more memory. Call it before any training.
-    /// </summary>
-    public void CheckTimedKernels(CancellationToken cancel)
-    {
-        var first = _state.Probe;
-        if (!PromisesEqualBits || first.ClockReaders.Count == 0)
-        {
-            return;
-        }
-
-        _state.Dispose();
-        _state = Start(cancel);
-        if (
-            PythonStepOutline.FindChange(PythonStepOutline.ListParts(first.Proof), FirstProof, IsIteration) is
-            { } change
-        )
-        {
-            throw new ChildException(
-                ChildFault.Refused,
-                $"in a second process, {change}, so the training couldn't continue after an interruption. "
-                    + $"The step calls {ChildFinding.Clean(string.Join(", ", first.ClockReaders))}, which may choose kernels by the clock, "
-                    + "as triton.autotune does. Turn that tuning off, or leave each kernel one configuration; otherwise, set exact: false"
-            );
-        }
-    }
-
     public override bool TryKeepStart()
     {
         if (_state.IsSharded)

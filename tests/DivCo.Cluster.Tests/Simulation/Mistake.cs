@@ -38,8 +38,8 @@ public enum Mistake
     /// <summary>A new sweep inherits the records of the trials of an earlier sweep with its id.</summary>
     KeepsTrialsOfEarlierSweep,
 
-    /// <summary>A restarted server offers its devices without a test, so their faults count for the trials.</summary>
-    DoesNotTestDevices,
+    /// <summary>A restarted server offers devices that have failed their test.</summary>
+    OffersFailedDevices,
 
     /// <summary>Nothing ends a hang.</summary>
     WaitsForHungDevices,

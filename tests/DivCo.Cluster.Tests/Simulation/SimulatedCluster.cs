@@ -335,12 +335,6 @@ internal sealed class SimulatedCluster
 
     public void Kill(int node)
     {
-        FaultyDevices?.HasUnexplainedCrash = true;
-        EndProcess(node);
-    }
-
-    public void EndProcess(int node)
-    {
         _up[node] = false;
         Log(() => $"node {node} dies");
         foreach (var worker in _workers.Where(worker => worker.Node == node))

@@ -5,7 +5,7 @@ namespace DivCo.Cluster.Tests.Simulation;
 
 /// <summary>
 /// Devices that fill up, break or hang, and that may recover. The first device stays healthy. This class plays the part of
-/// <see cref="LocalDevice"/> and <see cref="BuiltInTrial"/>; the product's functions decide about hangs, blame and pauses.
+/// <see cref="LocalDevice"/> and <see cref="BuiltInTrial"/>; the product's functions decide about hangs and tries.
 /// </summary>
 internal sealed class SimulatedDevices(
     SimulatedCluster cluster,
@@ -14,7 +14,6 @@ internal sealed class SimulatedDevices(
     Mistake mistake
 )
 {
-    private const long Memory = 80L << 30;
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan _tick = TimeSpan.FromSeconds(0.5);
 
@@ -31,30 +30,19 @@ internal sealed class SimulatedDevices(
     {
         None,
         Full,
-        Crowded,
         Broken,
         Hung,
     }
 
-    /// <summary>True once something has happened that a trial can't tell from a crash of its own, such as a node's death.</summary>
-    public bool HasUnexplainedCrash { get; set; }
-
     public Device Describe(SimulatedWorker worker)
     {
         var health = _health[worker];
-        var taken = health.Defect switch
-        {
-            Defect.Full => Memory,
-            Defect.Crowded => Memory / 2,
-            _ => 0,
-        };
-        var closed = _exits.ContainsKey(worker.Node) ? "its server shuts down" : null;
+        var isUntested = health.HasFailedTest && mistake != Mistake.OffersFailedDevices;
+        var isClosed = isUntested || health.Defect == Defect.Full || _exits.ContainsKey(worker.Node);
         return worker.Device with
         {
-            MemoryBytes = Memory,
-            TakenBytes = taken,
-            IsUntested = health.History.HasFailedTest,
-            QuarantineReason = GpuHistory.ExplainFull(taken, Memory) ?? health.History.QuarantineReason ?? closed,
+            IsUntested = isUntested,
+            QuarantineReason = isClosed ? "it's out of service" : null,
         };
     }
 
@@ -64,7 +52,7 @@ internal sealed class SimulatedDevices(
         {
             if (health.Defect == Defect.None && isFaulty && _chance.Next(10) == 0)
             {
-                health.Defect = (Defect)_chance.Next(1, 5);
+                health.Defect = (Defect)_chance.Next(1, 4);
                 health.RecoversAt = _chance.Next(2) == 0 ? cluster.Now.AddSeconds(_chance.Next(60)) : null;
                 cluster.Log(() => $"{worker.Device.Id} is {health.Defect}");
             }
@@ -74,9 +62,8 @@ internal sealed class SimulatedDevices(
                 cluster.Log(() => $"{worker.Device.Id} recovers");
             }
 
-            if (health.History.QuarantineReason is not null && health.History.IsTestDue(_patience, cluster.Now))
+            if (health.HasFailedTest && cluster.Now >= health.TestedAt + _patience)
             {
-                health.History = health.History.PassTest();
                 Test(health);
             }
         }
@@ -84,7 +71,7 @@ internal sealed class SimulatedDevices(
         foreach (var (node, _) in _exits.Where(exit => cluster.Now >= exit.Value).ToList())
         {
             _exits.Remove(node);
-            cluster.EndProcess(node);
+            cluster.Kill(node);
         }
     }
 
@@ -95,8 +82,6 @@ internal sealed class SimulatedDevices(
         foreach (var (_, health) in _health.Where(entry => entry.Key.Node == node))
         {
             Test(health);
-            HasUnexplainedCrash |= health.AwaitsTest && health.Defect is not (Defect.Broken or Defect.Hung);
-            health.AwaitsTest = false;
             health.Watch = null;
         }
     }
@@ -107,6 +92,11 @@ internal sealed class SimulatedDevices(
     public bool TryCompute(SimulatedWorker worker)
     {
         var health = _health[worker];
+        if (health.HasFailedTest)
+        {
+            cluster.Invariants.Report($"{worker.Device.Id} computes, although it has failed its test");
+        }
+
         if (IsStuck(worker))
         {
             var watch = health.Watch ?? new StallWatch(_patience);
@@ -116,7 +106,7 @@ internal sealed class SimulatedDevices(
             );
             if (health.Watch.IsHung)
             {
-                Fail(worker, DeviceFaultKind.Hang);
+                Fail(worker, Defect.Hung);
             }
 
             return false;
@@ -127,37 +117,30 @@ internal sealed class SimulatedDevices(
             return true;
         }
 
-        Fail(worker, health.Defect == Defect.Broken ? DeviceFaultKind.Error : DeviceFaultKind.Crowded);
+        Fail(worker, health.Defect);
         return false;
     }
 
     private void Test(Health health)
     {
-        if (health.Defect is Defect.Broken or Defect.Hung && mistake != Mistake.DoesNotTestDevices)
-        {
-            health.History = health.History.FailTest($"{health.Defect}", cluster.Now);
-        }
+        health.HasFailedTest = health.Defect is Defect.Broken or Defect.Hung;
+        health.TestedAt = cluster.Now;
     }
 
-    private void Fail(SimulatedWorker worker, DeviceFaultKind kind)
+    private void Fail(SimulatedWorker worker, Defect defect)
     {
-        var health = _health[worker];
         var trial = cluster.TrialOf(worker.Trial!.Value.Index, worker.Node);
-        var fault = new DeviceFault(Describe(worker), worker.Participant.Promised, kind, $"{worker.Device.Id}: {kind}")
+        var failure = new WorkerFailure(worker.Participant.Promised, Updates: 0, $"{worker.Device.Id}: {defect}")
         {
-            WasFrugal = trial.State.Faults.WasCrowded,
+            DeviceId = worker.Device.Id,
+            IsHang = defect == Defect.Hung,
+            HasEnded = defect != Defect.Full,
+            MemoryAdvice = defect == Defect.Full ? "use less" : null,
         };
-        var blamesDevice = trial.ReportFault(fault);
-        HasUnexplainedCrash |= blamesDevice is null;
-        health.AwaitsTest = kind != DeviceFaultKind.Crowded;
-        if (blamesDevice != false)
+        trial.ReportFailure(failure);
+        if (defect == Defect.Broken)
         {
-            health.History = health.History.AddFault(kind, fault.Cause, cluster.Now);
-        }
-
-        if (kind == DeviceFaultKind.Error)
-        {
-            cluster.EndProcess(worker.Node);
+            cluster.Kill(worker.Node);
             return;
         }
 
@@ -176,11 +159,11 @@ internal sealed class SimulatedDevices(
         /// <summary>Null if the defect stays.</summary>
         public DateTimeOffset? RecoversAt { get; set; }
 
-        public GpuHistory History { get; set; } = new();
+        public bool HasFailedTest { get; set; }
+
+        public DateTimeOffset TestedAt { get; set; }
 
         /// <summary>Null unless the device's thread hangs. It does so until its process ends, even if the device recovers.</summary>
         public StallWatch? Watch { get; set; }
-
-        public bool AwaitsTest { get; set; }
     }
 }

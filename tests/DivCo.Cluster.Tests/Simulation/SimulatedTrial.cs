@@ -81,12 +81,7 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
         || State.Proposals.Any(known => known.Name == checkpoint.Name)
         || (CheckFolder().IsOwn && Write(State with { Proposals = [.. State.Proposals, checkpoint] }));
 
-    /// <returns>True if the fault counts against the device. Null if the trial can't record it.</returns>
-    public bool? ReportFault(DeviceFault fault)
-    {
-        var (next, blamesDevice) = FaultBlame.Record(State, fault);
-        return Write(next) ? blamesDevice : null;
-    }
+    public void ReportFailure(WorkerFailure failure) => Write(RetryLimit.Count(State, failure, cluster.Now));
 
     public void RunTurn()
     {
@@ -288,11 +283,6 @@ internal sealed class SimulatedTrial(SimulatedCluster cluster, int index, int no
                 )
                 {
                     cluster.Invariants.CheckStart(index, next);
-                }
-
-                if (next.Phase == TrialPhase.Failed && cluster.FaultyDevices is { HasUnexplainedCrash: false })
-                {
-                    cluster.Invariants.Report($"trial {index} has failed because of a device: {next.Reason}");
                 }
 
                 _version = _version + 1;

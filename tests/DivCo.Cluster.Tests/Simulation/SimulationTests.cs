@@ -34,7 +34,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Trait("speed", "long")]
     public void Nine_thousand_more_keep_the_invariants() => Assert.Null(Search(Mistake.None, 1_000, Piece - 1_000));
 
-    /// <summary>One more invariant: while a device is healthy, every trial ends, and none fails because of a device.</summary>
+    /// <summary>One more invariant: while a device is healthy, every trial ends, and none computes on a device that has failed its test.</summary>
     [Fact]
     public void Three_hundred_schedules_with_faulty_devices_keep_the_invariants() =>
         Assert.Null(Search(Mistake.None, 0, 300, disturbsDevices: true));
@@ -45,7 +45,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.Null(Search(Mistake.None, 300, Piece, disturbsDevices: true));
 
     [Theory]
-    [InlineData(Mistake.DoesNotTestDevices)]
+    [InlineData(Mistake.OffersFailedDevices)]
     [InlineData(Mistake.WaitsForHungDevices)]
     public void A_mistake_with_faulty_devices_is_found(Mistake mistake) =>
         Assert.NotNull(Search(mistake, 0, 300, disturbsDevices: true));

@@ -1,29 +1,25 @@
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using DivCo.Cluster.Trials;
+using DivCo.Training.Hardware;
 
 namespace DivCo.Cluster.Tests.Trials;
 
 /// <summary>
-/// Tests how errors of a device are classified. The folder Errors has the whole messages that libtorch 2.10 for CUDA gave on the null GPU, with file
+/// Tests how errors of a device are described. The folder Errors has the whole messages that libtorch 2.10 for CUDA gave on the null GPU, with file
 /// names in place of paths.
 /// </summary>
 public sealed class DeviceFailureTests
 {
     [Theory]
-    [InlineData("allocator-out-of-memory", false, "256.00 GiB", "79.94 GiB", "80.00 GiB")]
-    [InlineData("runtime-out-of-memory", false, "CUDA error: out of memory")]
-    [InlineData("no-derivative", true, "_cdist_backward")]
-    [InlineData("invalid-argument", false, "CUDA error: invalid argument")]
-    [InlineData("lost-in-cudnn", false, "engine")]
-    public void An_error_becomes_one_line_and_is_retried_only_if_that_can_help(
-        string error,
-        bool isRefused,
-        params string[] values
-    )
+    [InlineData("allocator-out-of-memory", "256.00 GiB", "79.94 GiB", "80.00 GiB")]
+    [InlineData("runtime-out-of-memory", "CUDA error: out of memory")]
+    [InlineData("no-derivative", "_cdist_backward")]
+    [InlineData("invalid-argument", "CUDA error: invalid argument")]
+    [InlineData("lost-in-cudnn", "engine")]
+    public void An_error_becomes_one_line(string error, params string[] values)
     {
-        var (exit, reason) = DeviceFailure.Classify(Recorded(error));
-        Assert.Equal(isRefused ? QuorumExit.Refused : QuorumExit.Failed, exit);
+        var reason = DeviceFailure.Describe(Recorded(error));
         Assert.Mentions(reason, values);
         Assert.DoesNotContain('\n', reason);
     }
@@ -51,8 +47,8 @@ public sealed class DeviceFailureTests
 
     /// <summary>.NET derives this exception from the type that libtorch's errors have.</summary>
     [Fact]
-    public void An_error_of_a_socket_is_retried() =>
-        Assert.Equal(QuorumExit.Failed, DeviceFailure.Classify(new SocketException(111)).Exit);
+    public void An_error_of_a_socket_is_not_from_libtorch() =>
+        Assert.False(TorchError.IsFromLibtorch(new SocketException(111)));
 
     /// <summary>These are the first lines of messages from later versions of libtorch, from its CPU allocator, from cuBLAS, and from a MIG instance.</summary>
     [Theory]
@@ -74,16 +70,12 @@ public sealed class DeviceFailureTests
         "GPU memory",
         "NVML"
     )]
-    public void Out_of_memory_says_what_was_asked_and_what_is_free(string message, params string[] values)
-    {
-        var (exit, reason) = DeviceFailure.Classify(new TorchException(message));
-        Assert.Equal(QuorumExit.Failed, exit);
-        Assert.Mentions(reason, values);
-    }
+    public void Out_of_memory_says_what_was_asked_and_what_is_free(string message, params string[] values) =>
+        Assert.Mentions(DeviceFailure.Describe(new TorchException(message)), values);
 
     [Fact]
-    public void Other_failures_are_retried_and_keep_their_message() =>
-        Assert.Equal((QuorumExit.Failed, "no such file"), DeviceFailure.Classify(new IOException("no such file")));
+    public void Other_failures_keep_their_message() =>
+        Assert.Equal("no such file", DeviceFailure.Describe(new IOException("no such file")));
 
     private static TorchException Recorded(string name) =>
         new(File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Trials", "Errors", $"{name}.txt")));

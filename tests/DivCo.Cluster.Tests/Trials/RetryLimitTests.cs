@@ -1,8 +1,10 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Tests.Devices;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
+using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -70,6 +72,40 @@ public sealed class RetryLimitTests
     }
 
     [Fact]
+    public void A_trial_returns_to_a_device_on_which_it_has_failed_only_without_another_or_after_progress()
+    {
+        _state = RetryLimit.Count(_state, new(1, 45, "hung") { DeviceId = Gpu(0).Id }, _now);
+        _state = RetryLimit.Count(_state, new(1, 45, "hung") { DeviceId = Gpu(1).Id }, _now);
+        Assert.Equal(1, _state.Retries.Training.Count);
+        Assert.Equal([Gpu(2)], Acquire(Gpu(0), Gpu(1), Gpu(2)).Lease!.Devices);
+        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2) with { QuarantineReason = "broken" }).Lease!.Devices);
+
+        _state = _state with { Proposals = [Checkpoint(50, error: null)] };
+        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2)).Lease!.Devices);
+    }
+
+    [Fact]
+    public void Free_GPUs_come_first_and_a_trial_that_waits_names_one_that_is_quarantined()
+    {
+        var broken = Gpu(0) with { QuarantineReason = "ECC error" };
+        Assert.Equal([Gpu(2)], Acquire(broken, Gpu(1) with { TakenBytes = 9L << 30 }, Gpu(2)).Lease!.Devices);
+        Assert.Mentions(Acquire(broken).Wait!.Reason, "a/gpu0", "ECC error");
+        Assert.Equal(WaitCause.Problem, Acquire(broken).Wait!.Cause);
+    }
+
+    [Fact]
+    public void A_GPU_that_restarts_alone_is_no_crash_for_the_other_devices_of_its_server()
+    {
+        var lease = new Lease("t/0", 1, [Gpu(0), Gpu(1).Restart(1)]);
+        _state = _state with
+        {
+            Lease = lease,
+            Crashes = new() { Watched = [Gpu(0)] },
+        };
+        Assert.Null(CrashLimit.Check(_state, new TrialView(lease, "", null, _now)));
+    }
+
+    [Fact]
     public void A_stop_ends_the_pause()
     {
         Fail(45);
@@ -117,6 +153,11 @@ public sealed class RetryLimitTests
         Dictionary<string, double> metrics = error is { } value ? new() { ["error"] = value } : [];
         return new($"step-{step}", "", "", step, 1, metrics, "", "", _now) { HasMetrics = error is not null };
     }
+
+    private static Device Gpu(int number) => new($"a/gpu{number}", "a", "gpu", new Uri("http://127.0.0.1:1"), "1");
+
+    private PoolAnswer Acquire(params Device[] devices) =>
+        new TestPool(devices).Ask(new("t/0", 1) { Needs = _state.GetNeeds() });
 
     private void Fail(long updates, int? measuredStep = null)
     {

@@ -120,23 +120,6 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Equal(Hashes.From(result), Hashes.From(await sweep.WaitForSuccess()));
     }
 
-    /// <summary>The crowded GPU has room for its test, but not for a trial.</summary>
-    [Fact]
-    public async Task A_trial_that_lacks_the_memory_of_other_programs_waits_for_it()
-    {
-        await using var scenario = CreateScenario(gpus: 1);
-        scenario.Environment["NULLGPU_MIB"] = "1200";
-        var taken = scenario.Write("0.taken", "1000");
-        var large = CreateSweep(trials: 1, steps: 1)
-            .Replace("width: 4, image_size: 32", "width: 16, image_size: 64")
-            .Replace("batch_size: 8", "batch_size: 64");
-        var command = scenario.Divco("run", scenario.Write("sweep.yaml", large), "-o", "json");
-        await command.WaitForLine("other programs leave less", Deadline.Training);
-        File.Delete(taken);
-        Assert.True(await command.WaitForExit(Deadline.Training) == 0, $"{command}");
-        Assert.DoesNotContain("batch_size", command.Errors.Text, StringComparison.Ordinal);
-    }
-
     [Theory]
     [InlineData("broken", 1)]
     [InlineData("hung", 2)]
@@ -226,20 +209,15 @@ public sealed class BadNightTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task A_GPU_that_hangs_a_check_is_not_chosen_again()
+    public async Task A_check_leaves_a_GPU_that_hangs()
     {
         await using var scenario = CreateScenario(gpus: 2);
         SmallStep.InstallOnGpus(scenario, gpus: 2);
         scenario.Write("0.hung", "");
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 2));
-        var first = await scenario.Run("validate", "sweep.yaml");
-        first.MustSucceed();
-        Assert.Mentions(first.Errors, "not using cuda:0");
-
-        var second = await scenario.Run("validate", "sweep.yaml");
-        second.MustSucceed();
-        Assert.DoesNotContain("cuda:0", second.Errors, StringComparison.Ordinal);
-        Assert.Mentions((await scenario.Run("run", "sweep.yaml")).Output, "cuda:0", "quarantined", "succeeded");
+        var result = await scenario.Run("validate", "sweep.yaml");
+        result.MustSucceed();
+        Assert.Mentions(result.Errors, "not using cuda:0");
     }
 
     [Fact]

@@ -5,14 +5,14 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>Commands on a machine whose GPUs others use too, and on GPUs that fail.</summary>
 public sealed class GpuFaultTests
 {
-    /// <summary>Only the graphs lack memory here, and the new process captures none.</summary>
     [Fact]
     public async Task A_run_opens_only_the_chosen_GPUs_and_continues_in_a_new_process_after_a_lack_of_memory()
     {
         await using var scenario = CreateScenario();
         scenario.Environment["CUDA_VISIBLE_DEVICES"] = "0,3,1";
-        scenario.Environment["NULLGPU_FAIL"] = "captured_malloc:2";
-        var spec = Specs.Tiny(steps: 6, every: 6).Replace("{workers: 2}", "{workers: 2, cuda_graphs: true}");
+        scenario.Environment["NULLGPU_FAIL"] = "launch:2:2000";
+        scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
+        var spec = Specs.Tiny(steps: 6, every: 6);
         scenario.Write("sweep.yaml", spec.Replace("{data: 4}", "{data: 2}"));
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:1,2", "--output", "json");
         result.MustSucceed();
@@ -25,7 +25,7 @@ public sealed class GpuFaultTests
 
         var log = scenario.GpuLog;
         Assert.Equal([1, 3], log.Contexts);
-        Assert.Equal(2, log.Events.Where(one => one.Kind == "context").DistinctBy(one => one.Process).Count());
+        Assert.Equal(2, log.Events.Where(one => one.Kind == "update").DistinctBy(one => one.Process).Count());
     }
 
     [Fact]

@@ -34,12 +34,16 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         async Task<Hashes> Train(string memory, int workers, bool runsShort)
         {
             var before = CountSecondEngine();
-            var sweep = await scenario.Submit(Wide(workers, batchSize: 32));
+            var spec = Wide(workers, batchSize: 32);
             if (runsShort)
             {
-                await Restart(server);
+                var failing = await scenario.Submit(spec);
+                await RestartAfterEachTry(server);
+                await failing.WaitForEnd(State.Failed);
+                spec = spec.Replace("resources: {", "resources: {activation_memory: one_shard, ");
             }
 
+            var sweep = await scenario.Submit(spec);
             var trained = Hashes.From(await sweep.WaitForSuccess());
             output.WriteLine(
                 $"{memory}, {workers} workers, second engine {CountSecondEngine() - before}: {trained.State[..8]}"
@@ -51,7 +55,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task A_trial_that_never_fits_fails_after_a_frugal_try_and_its_neighbour_loses_nothing()
+    public async Task A_trial_that_never_fits_fails_with_advice_and_its_neighbour_loses_nothing()
     {
         await using var scenario = CreateScenario();
         scenario.Environment["NULLGPU_MIB"] = "200";
@@ -60,13 +64,10 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         var reached = (await neighbour.WaitForStep(2)).Status.Trials[0].Step;
 
         var large = await scenario.Submit(Wide(workers: 1, batchSize: 512));
-        for (var restart = 0; restart < 2; restart++)
-        {
-            await Restart(server);
-        }
+        await RestartAfterEachTry(server);
 
         var reason = (await large.WaitForEnd(State.Failed)).Status.Trials[0].Reason;
-        Assert.Mentions(reason, "first steps", "out of GPU memory", "trial.shards", "divco resume");
+        Assert.Mentions(reason, "ran out of memory", "out of GPU memory", "trial.shards", "divco resume");
         await neighbour.WaitForCheckpoint(reached);
         await neighbour.Stop();
 
@@ -187,10 +188,13 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
             entry.Process == update.Process && entry is { Kind: "trace", Text: not "a wait" };
     }
 
-    private static async Task Restart(Server server)
+    private static async Task RestartAfterEachTry(Server server)
     {
-        Assert.Equal(ServerExitCode.OrderlyRestart, await server.Process.WaitForExit(Deadline.Training));
-        await server.Start();
+        for (var tries = 0; tries < 3; tries++)
+        {
+            Assert.Equal(ServerExitCode.OrderlyRestart, await server.Process.WaitForExit(Deadline.Training));
+            await server.Start();
+        }
     }
 
     private static Scenario CreateScenario()

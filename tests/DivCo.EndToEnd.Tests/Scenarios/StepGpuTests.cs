@@ -91,12 +91,13 @@ public sealed class StepGpuTests
         Assert.Equal(undisturbed, Hashes.From(result));
         Assert.Mentions(result.Errors, "out of GPU memory");
 
+        // The quiet run has one child. The other has two, and the test of the GPU between them.
         var children = scenario.GpuLog.Events.Where(one => one.Kind == "context").ToList();
-        Assert.Equal(1 + 2, children.Count);
+        Assert.Equal(1 + 3, children.Count);
     }
 
     [Fact]
-    public async Task A_step_that_never_fits_fails_at_its_first_try()
+    public async Task A_step_that_never_fits_fails_with_advice()
     {
         await using var scenario = CreateScenario(gpus: 1);
         scenario.Environment["NULLGPU_MIB"] = "1200";
@@ -105,25 +106,11 @@ public sealed class StepGpuTests
         result.MustEndWith(1);
         Assert.Mentions(
             result.Output + result.Errors,
-            "first steps",
+            "ran out of memory",
             "1.95 GiB",
             "train.py",
             "trial.gradient_accumulation"
         );
-    }
-
-    [Fact]
-    public async Task A_step_that_lacks_the_memory_of_other_programs_waits_for_it()
-    {
-        await using var scenario = CreateScenario(gpus: 1);
-        scenario.Environment["NULLGPU_MIB"] = "1200";
-        var taken = scenario.Write("0.taken", "1000");
-        var spec = SmallStep.CreateSweep(steps: 2, more: "arguments: {scratch_mib: 500}");
-        var command = scenario.Divco("run", scenario.Write("sweep.yaml", spec), "-o", "json");
-        await command.WaitForLine("other programs leave less", Deadline.Training);
-        File.Delete(taken);
-        Assert.True(await command.WaitForExit(Deadline.Training) == 0, $"{command}");
-        Assert.DoesNotContain("batch_size", command.Errors.Text, StringComparison.Ordinal);
     }
 
     private static Scenario CreateScenario(int gpus)

@@ -106,7 +106,7 @@ internal static class PlanCommand
 
     /// <summary>Trains the first trial for a few seconds on this machine. If that fails, prints the reason and returns null.</summary>
     /// <param name="spec">The spec with its defaults.</param>
-    /// <param name="results">The results folder, which knows faulty GPUs. Null for the usual one.</param>
+    /// <param name="results">The results folder, which knows the GPUs of other runs. Null for the usual one.</param>
     public static async Task<StepMeasurement?> MeasureAsync(
         SweepSpec spec,
         int seconds,

@@ -35,7 +35,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <inheritdoc cref="ChildHost.Instructions"/>
     public string? Instructions { get; init; } = CpuInstructions.Wanted;
 
-    /// <summary>The results folder, which knows faulty GPUs. Null for the usual one.</summary>
+    /// <summary>The results folder, which knows the GPUs of other runs. Null for the usual one.</summary>
     public string? Results { get; init; }
 
     /// <summary>True if a server of this command will train the sweep. Its first trial then continues in the check's child.</summary>

@@ -1,4 +1,3 @@
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
@@ -31,8 +30,11 @@ internal sealed class BuiltInTrial(
     /// <summary>True if the GPU had run short of memory before this trial got it.</summary>
     private bool _wasShortBefore;
 
-    /// <summary>An error of the GPU after which it still computes. Null if there was none.</summary>
-    private string? _gpuError;
+    /// <summary>An error of libtorch on the GPU, after which it still computes. Null if there was none.</summary>
+    private WorkerFailure? _gpuError;
+
+    /// <summary>The lack of memory that has ended the replica. Null if there was none, or if the replica has outlasted it.</summary>
+    private WorkerFailure? _shortage;
 
     public override bool MustRetire => _gpuError is not null || device.HasRunShort;
 
@@ -46,14 +48,14 @@ internal sealed class BuiltInTrial(
     {
         if (_gpuError is { } error)
         {
-            ReportFault(new(Owner.Device, Assignment!.Epoch, DeviceFaultKind.Error, error));
-            restart.Request(error);
+            ReportFault(error);
+            restart.Request(error.Cause);
             return;
         }
 
         if (!_wasShortBefore)
         {
-            ReportGpuShortage();
+            ReportFault(_shortage ?? DescribeShortage(device.Shortage!));
         }
 
         restart.Request($"{device} of {Options.Name} ran out of memory, so only a new process gives the usual bits");
@@ -63,7 +65,7 @@ internal sealed class BuiltInTrial(
     {
         var cause =
             $"{device} of {Options.Name} hung: it made no progress for {limit.TotalSeconds:0} s, and didn't stop";
-        ReportFault(new(Owner.Device, epoch, DeviceFaultKind.Hang, cause));
+        ReportFault(DescribeFailure(cause) with { Epoch = epoch, IsHang = true, HasEnded = true });
         restart.Request(cause);
     }
 
@@ -100,18 +102,20 @@ internal sealed class BuiltInTrial(
             EndProcess($"{device} of {Options.Name} no longer works in its process ({loss})");
         }
 
-        if (TorchError.IsGpuFault(TorchError.Describe(failure)) && !device.HasRunShort)
+        _shortage = device.NoteShortage(failure) is { } shortage ? DescribeShortage(shortage) : null;
+        if (Owner.Gpu is not null && TorchError.IsFromLibtorch(failure) && !device.HasRunShort)
         {
-            _gpuError = $"{device} of {Options.Name} failed ({TorchError.Describe(failure)})";
+            var cause = $"{device} of {Options.Name} failed ({TorchError.Describe(failure)})";
+            _gpuError = DescribeFailure(cause) with { HasEnded = true };
         }
 
         // A GPU's shortage is reported with its request for a new process. A CPU's kernels don't depend on free memory, so it just retries.
-        if (device.NoteShortage(failure) is { } shortage && !MustRetire)
+        if (_shortage is not null && !MustRetire)
         {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage, Updates));
+            Deliver(Grain.ReportFailure(_shortage));
         }
 
-        return DeviceFailure.Classify(failure);
+        return (QuorumExit.Failed, DeviceFailure.Describe(failure));
     }
 
     protected override IEnumerable<string> FindWarnings()
@@ -167,30 +171,22 @@ internal sealed class BuiltInTrial(
         }
     }
 
-    /// <summary>Ends this process at once, which asks for a restart. First notifies the trial, which would otherwise count a crash without a cause.</summary>
+    /// <summary>Ends this process at once, which asks for a restart. First notifies the trial, which would otherwise only see a crash without a cause.</summary>
     private void EndProcess(string cause)
     {
-        ReportFault(new(Owner.Device, Assignment!.Epoch, DeviceFaultKind.Error, cause));
+        ReportFault(DescribeFailure(cause) with { HasEnded = true });
         Supervisor.RequestRestart(cause, canSave: false);
     }
 
-    private void ReportGpuShortage()
-    {
-        var taken = Owner.ReadTakenBytes();
-        if (taken == 0)
+    private WorkerFailure DescribeShortage(string cause) =>
+        DescribeFailure(cause) with
         {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, device.Shortage!, Updates));
-            return;
-        }
+            MemoryAdvice = AdviseMemory(),
+        };
 
-        var cause = $"{device} of {Options.Name} ran out of memory while other programs held {taken >> 20} MiB of it";
-        ReportFault(
-            new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
-            {
-                WasFrugal = Activations == ActivationMemory.OneShard && !Resources.CudaGraphs,
-            }
-        );
-    }
+    /// <summary>Reports a failure for which the server restarts.</summary>
+    private void ReportFault(WorkerFailure failure) =>
+        Deliver(Grain.ReportFailure(failure with { DeviceId = Owner.Device.Id }));
 
     private void OnGraphTested(string? failure)
     {

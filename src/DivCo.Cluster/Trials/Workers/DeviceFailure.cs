@@ -3,20 +3,12 @@ using DivCo.Training.Hardware;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>Classification of a device's errors: an error that must repeat, or a GPU that this process can't use any more.</summary>
+/// <summary>The errors of a device in libtorch.</summary>
 internal static class DeviceFailure
 {
-    /// <summary>Decides whether a worker may retry after a failure. <see cref="ShortageLimit"/> bounds the retries after a lack of memory.</summary>
-    /// <returns>How the worker's attempt ended, and the reason in one line.</returns>
-    public static (QuorumExit Exit, string Reason) Classify(Exception failure)
-    {
-        if (TorchError.FindShortage(failure) is { } shortage)
-        {
-            return (QuorumExit.Failed, shortage);
-        }
-
-        return (TorchError.MustRepeat(failure) ? QuorumExit.Refused : QuorumExit.Failed, TorchError.Describe(failure));
-    }
+    /// <summary>Returns the reason for a failure in one line.</summary>
+    public static string Describe(Exception failure) =>
+        TorchError.FindShortage(failure) ?? TorchError.Describe(failure);
 
     /// <summary>
     /// Returns the error with which every call to a GPU fails, so that the process must exit. Null if the device still computes. The error that ended

@@ -275,15 +275,15 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>Saves the step that the worker is in.</summary>
     protected virtual void SaveNewestStep(uint epoch) => SaveAlone(epoch);
 
-    protected void ReportFault(DeviceFault fault)
-    {
-        var blamesDevice = Grain.ReportFault(fault);
-        Deliver(blamesDevice);
-        if (!blamesDevice.IsCompletedSuccessfully || blamesDevice.GetAwaiter().GetResult())
+    /// <summary>Describes a failure of the current action. Call it before the replica is disposed.</summary>
+    protected WorkerFailure DescribeFailure(string cause) =>
+        new(Assignment?.Epoch ?? 0, Math.Max(Updates, Assignment?.Source.Commit.Updates ?? 0), cause)
         {
-            owner.AddFault(fault);
-        }
-    }
+            Workers = Assignment?.Members.Count ?? 1,
+        };
+
+    protected string AdviseMemory(StepForm form = StepForm.Unknown) =>
+        TrainingWay.Of(Ticket.Trial).AdviseMemory(Ticket.Trial, Resources, Assignment!.Members.Count, form);
 
     /// <summary>Waits until the trial has recorded a report. If that fails or takes too long, the worker goes on without it.</summary>
     protected void Deliver(Task report)

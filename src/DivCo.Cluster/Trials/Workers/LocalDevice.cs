@@ -1,15 +1,14 @@
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Supervision;
-using DivCo.Protocol;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>One device of this process, which is usable or quarantined. Only GPUs are ever quarantined; <see cref="GpuHistory"/> has the rules.</summary>
+/// <summary>One device of this process, which is usable or quarantined. A GPU is quarantined while it's full, and until it passes its test.</summary>
 /// <param name="openSession">Creates the session for an incarnation of the device.</param>
 internal sealed class LocalDevice(
     DeviceSlot slot,
@@ -20,10 +19,11 @@ internal sealed class LocalDevice(
     ILogger log
 )
 {
-    /// <summary>Less than the time that a supervisor gives a server to start.</summary>
-    private const int LongestTestSeconds = 90;
+    /// <summary>Why the GPU has failed its last test. Null if it has passed, or had none.</summary>
+    private string? _testFailure;
 
-    private volatile GpuHistory _history = new();
+    /// <summary>Timestamp of the end of the last test.</summary>
+    private long _testedAt;
 
     /// <summary>Why the device waits for its restart. Null if it doesn't.</summary>
     private volatile string? _restartCause;
@@ -64,9 +64,19 @@ internal sealed class LocalDevice(
     public string StepHardwareClass { get; } =
         options.Simulation is null ? ChildHardware.DescribeClass(slot.Gpu?.Hardware) : Simulation.Name;
 
-    /// <summary>Tests the device at the server's start. If a GPU fails in a way that may affect the others, ends the process to get a new one.</summary>
-    /// <returns>Why libtorch can't use this GPU, if waiting won't help. Otherwise null.</returns>
-    public string? Start()
+    private TimeSpan StartLimit =>
+        options.Patience < GpuTest.LongestAtStart ? options.Patience : GpuTest.LongestAtStart;
+
+    /// <summary>Tests a GPU in a child before <see cref="Start"/> opens it, because a broken one can abort or block its process.</summary>
+    public async Task<GpuTestFailure?> TestBeforeStartAsync() =>
+        Gpu is not null && UsesLibtorch(options) && !IsFull()
+            ? await GpuTest.RunAsync(Gpu, StartLimit, CancellationToken.None)
+            : null;
+
+    /// <summary>Opens the device at the server's start.</summary>
+    /// <param name="failure">The result of <see cref="TestBeforeStartAsync"/>.</param>
+    /// <returns>Why the GPU has failed its test. Null if it has passed, or if other programs use it, so that it may pass later.</returns>
+    public string? Start(GpuTestFailure? failure)
     {
         if (Gpu is null)
         {
@@ -74,26 +84,13 @@ internal sealed class LocalDevice(
             return null;
         }
 
-        _history = GpuHistory.Read(options.Layout, Gpu.Id);
-        var failure = _history.HasFailedTest || IsFull() ? null : TestHere();
-        if (failure is not null)
+        if (!IsFull())
         {
-            _history = _history.FailTest(failure.Message, time.GetUtcNow());
-        }
-
-        // Without the file, the next process would try the same GPU again.
-        var isDangerous = failure is TimeoutException || TorchError.IsGpuFault(failure?.Message ?? "");
-        if (isDangerous && TrySave(_history))
-        {
-            Supervisor.AnnounceRestart(
-                $"{Device.Id} is quarantined: {failure!.Message}",
-                ServerExitCode.OrderlyRestart
-            );
-            Supervisor.Exit(ServerExitCode.OrderlyRestart);
+            NoteTest(failure?.Message ?? TestHere()?.Message);
         }
 
         Publish();
-        return isDangerous || Device.TakenBytes > 0 ? null : failure?.Message;
+        return Device.TakenBytes > 0 ? null : _testFailure;
     }
 
     /// <summary>Updates a GPU's state, and tests it if it's quarantined and its pause is over. This blocks for as long as the driver does.</summary>
@@ -107,26 +104,18 @@ internal sealed class LocalDevice(
             return null;
         }
 
-        var isDue = _history.QuarantineReason is null
-            ? Session is null
-            : _history.IsTestDue(options.Patience, time.GetUtcNow());
+        var isDue = _testFailure is null || time.GetElapsedTime(_testedAt) >= options.Patience;
         string? restart = null;
-        if (isDue && !IsFull())
+        if (Session is null && isDue && !IsFull())
         {
-            var failure = Session is null ? testInChild(Gpu!) : null;
+            var failure = testInChild(Gpu!);
             restart = failure is null ? TestHere()?.Message : null;
-            _history = (failure ?? restart) is { } cause
-                ? _history.FailTest(cause, time.GetUtcNow())
-                : _history.PassTest();
-            TrySave(_history);
+            NoteTest(failure ?? restart);
         }
 
         Publish();
         return restart;
     }
-
-    /// <inheritdoc cref="Gpu.ReadTakenBytes" path="/summary"/>
-    public long ReadTakenBytes() => Gpu?.ReadTakenBytes(Compute) ?? 0;
 
     /// <summary>
     /// Asks for a new session and a test of the GPU, once the present session has retired. That's enough after a fault in a child, and trials see
@@ -147,7 +136,6 @@ internal sealed class LocalDevice(
             return;
         }
 
-        // Trials conclude from the first state of the new incarnation who is to blame, so the test comes first.
         var isFull = Gpu is not null && IsFull();
         var failure = Gpu is null || isFull ? null : testInChild(Gpu);
         Session = null;
@@ -155,8 +143,7 @@ internal sealed class LocalDevice(
         if (failure is not null)
         {
             log.LogWarning("{Device}, {Gpu}, is quarantined: {Reason}", Device.Id, Gpu, failure);
-            _history = _history.FailTest(failure, time.GetUtcNow());
-            TrySave(_history);
+            NoteTest(failure);
         }
 
         var restarted = Device.Restart(++_restarts);
@@ -173,22 +160,18 @@ internal sealed class LocalDevice(
         Publish();
     }
 
-    /// <summary>Notes a fault, also for the server's next process.</summary>
-    public void AddFault(DeviceFault fault)
-    {
-        if (Gpu is not null)
-        {
-            _history = _history.AddFault(fault.Kind, fault.Cause, time.GetUtcNow());
-            TrySave(_history);
-        }
-    }
-
     private static bool UsesLibtorch(ServerOptions options) => options is { Simulation: null, WithoutLibtorch: null };
 
     private static string ModelOf(DeviceSlot slot) =>
         slot.Gpu is { } gpu ? $"{gpu.Model} (cuda:{gpu.Number})" : Processor.Model;
 
-    private bool IsFull() => GpuHistory.ExplainFull(ReadTakenBytes(), Device.MemoryBytes) is not null;
+    private bool IsFull() => Gpu!.ExplainFull(Gpu.ReadTakenBytes(Compute)) is not null;
+
+    private void NoteTest(string? failure)
+    {
+        _testFailure = failure;
+        _testedAt = time.GetTimestamp();
+    }
 
     private void Use(Device device, ComputeDevice? compute)
     {
@@ -212,7 +195,6 @@ internal sealed class LocalDevice(
             return null;
         }
 
-        TrySave(_history with { Tester = Environment.ProcessId });
         var test = Task.Factory.StartNew(
             Open,
             CancellationToken.None,
@@ -221,10 +203,9 @@ internal sealed class LocalDevice(
         );
 
         // Count single seconds, so that a suspension doesn't use the time up.
-        var limit = Math.Min(options.Patience.TotalSeconds, LongestTestSeconds);
         for (var seconds = 1; Task.WaitAny([test], TimeSpan.FromSeconds(1)) < 0; seconds++)
         {
-            if (seconds >= limit)
+            if (seconds >= StartLimit.TotalSeconds)
             {
                 return new TimeoutException(
                     $"{Gpu} didn't finish its test within {seconds} s; check it with nvidia-smi"
@@ -232,7 +213,6 @@ internal sealed class LocalDevice(
             }
         }
 
-        TrySave(_history);
         if (test.IsCompletedSuccessfully)
         {
             Use(Device, test.GetAwaiter().GetResult());
@@ -250,9 +230,9 @@ internal sealed class LocalDevice(
 
     private void Publish()
     {
-        var taken = ReadTakenBytes();
+        var taken = Gpu!.ReadTakenBytes(Compute);
         var untested = Session is null ? "it hasn't been tested yet" : null;
-        var reason = GpuHistory.ExplainFull(taken, Device.MemoryBytes) ?? _history.QuarantineReason ?? untested;
+        var reason = Gpu.ExplainFull(taken) ?? _testFailure ?? untested;
         if (reason is not null && Device.QuarantineReason is null)
         {
             log.LogWarning("{Device}, {Gpu}, is quarantined: {Reason}", Device.Id, Gpu, reason);
@@ -263,19 +243,5 @@ internal sealed class LocalDevice(
         }
 
         Device = Device with { QuarantineReason = reason, TakenBytes = taken };
-    }
-
-    private bool TrySave(GpuHistory history)
-    {
-        try
-        {
-            history.Write(options.Layout, Gpu!.Id);
-            return true;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            log.LogWarning("Cannot note the faults of {Device} for the next start: {Message}", Device.Id, e.Message);
-            return false;
-        }
     }
 }

@@ -1,3 +1,4 @@
+using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
@@ -12,7 +13,7 @@ internal sealed class LocalDevices : IDisposable
 {
     private readonly Dictionary<string, LocalDevice> _byId;
 
-    /// <exception cref="TorchUnusableException">libtorch can't use any of the GPUs, and waiting won't help.</exception>
+    /// <exception cref="TorchUnusableException">All GPUs have failed their tests.</exception>
     public LocalDevices(
         ServerOptions options,
         Func<LocalDevice, Device, TrainingSession> openSession,
@@ -27,14 +28,17 @@ internal sealed class LocalDevices : IDisposable
             .. options.Devices.Select(slot => new LocalDevice(slot, incarnation, options, openSession, time, log)),
         ];
         _byId = Members.ToDictionary(member => member.Device.Id);
-        var refusals = Members.Select(Start).ToList();
+        var tests = Members.Select(member => member.TestBeforeStartAsync()).ToList();
+        var refusals = Members.Zip(tests, Start).ToList();
         if (refusals.Count > 0 && !refusals.Contains(null))
         {
             throw new TorchUnusableException(string.Join('\n', refusals));
         }
 
-        string? Start(LocalDevice member) =>
-            progress.Run($"testing {member.Gpu?.ToString() ?? "the processor"}", member.Start);
+        string? Start(LocalDevice member, Task<GpuTestFailure?> test) =>
+            progress.Run($"testing {member.Gpu?.ToString() ?? "the processor"}", () =>
+                member.Start(test.GetAwaiter().GetResult())
+            );
     }
 
     public IReadOnlyList<LocalDevice> Members { get; }

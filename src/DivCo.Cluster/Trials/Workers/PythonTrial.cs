@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
@@ -38,15 +37,15 @@ internal sealed class PythonTrial(
     /// <summary>Null unless the server has ended the trial.</summary>
     private volatile Exhaustion? _exhaustion;
 
-    /// <summary>The fault for which the device must restart. Null if there was none.</summary>
-    private DeviceFault? _fault;
+    /// <summary>The failure for which the device must restart. Null if there was none.</summary>
+    private WorkerFailure? _fault;
 
     /// <summary>True after a fault of the direct route. It keeps this worker's quorums on gRPC even if the trial has missed the report.</summary>
     private bool _hasRouteFailed;
 
     /// <summary>
     /// Cancelled when the trial loses the device. Only this ends the start of a child, because a start that each new quorum cancels could hang for
-    /// ever without anybody's blame.
+    /// ever without counting as a failure.
     /// </summary>
     private CancellationToken _dismissed;
 
@@ -69,8 +68,8 @@ internal sealed class PythonTrial(
 
     public override void RequestRestart()
     {
-        ReportFault(_fault!);
-        Owner.RequestRestart(_fault!.Cause);
+        Deliver(Grain.ReportFailure(_fault!));
+        Owner.RequestRestart(States.Headline(_fault!.Cause));
     }
 
     public override bool TryEndHang(TimeSpan limit)
@@ -138,7 +137,6 @@ internal sealed class PythonTrial(
         var replica = new PythonReplica(config, dataset, host, _dismissed);
         try
         {
-            replica.CheckTimedKernels(_dismissed);
             RemarkOnLibraries(replica, sweep);
             ShareInputs(replica, sweep);
         }
@@ -244,7 +242,7 @@ internal sealed class PythonTrial(
     {
         if (_hang is { } hang)
         {
-            return Retire(DeviceFaultKind.Hang, Describe(failure, hang));
+            return Retire(Describe(failure, hang) with { IsHang = true });
         }
 
         switch (failure)
@@ -252,12 +250,10 @@ internal sealed class PythonTrial(
             case ChildException { Fault: ChildFault.Raised } raised when IsAtStart(raised):
             case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, Explain(failure));
-            case ChildException { Fault: ChildFault.Shortage }:
-                var updates = Updates;
-                Dispose();
-                return (QuorumExit.Interrupted, ReportShortage(failure.Message, updates));
-            case ChildException { Fault: ChildFault.Device } when Owner.Gpu is not null:
-                return Retire(DeviceFaultKind.Error, Describe(failure, $"{Place} failed ({failure.Message})"));
+            case ChildException { Fault: ChildFault.Shortage or ChildFault.Device or ChildFault.Crash }
+                when Owner.Gpu is not null:
+                Log.LogWarning("{Trial}: {Failure}", Ticket.TrialId, failure.Message);
+                return Retire(Describe(failure, $"on {Place}: {failure.Message}"));
             case ChildException:
                 Deliver(Grain.ReportFailure(Describe(failure, Explain(failure))));
                 Log.LogWarning("{Trial}: {Failure}", Ticket.TrialId, failure.Message);
@@ -291,9 +287,10 @@ internal sealed class PythonTrial(
         return Assignment!.Source.Commit.Epoch == 0 && !hasTrained && !Latest.HasRetried;
     }
 
-    private ChildFailure Describe(Exception failure, string cause) =>
-        new(Assignment!.Epoch, Math.Max(Updates, Assignment.Source.Commit.Updates), cause)
+    private WorkerFailure Describe(Exception failure, string cause) =>
+        DescribeFailure(cause) with
         {
+            MemoryAdvice = failure is ChildException { Fault: ChildFault.Shortage } ? AdviseMemory(_form) : null,
             MeasuredStep = (failure as ChildException)?.MeasuredStep,
             HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
         };
@@ -339,30 +336,10 @@ internal sealed class PythonTrial(
         Deliver(Grain.ReportRouteFault(cause));
     }
 
-    /// <summary>Makes the device restart. The failure only counts once <see cref="FaultBlame"/> has cleared the device.</summary>
-    private (QuorumExit Exit, string Reason) Retire(DeviceFaultKind kind, ChildFailure failure)
+    /// <summary>Makes the device restart, so that it gets a test, and the trial another device if there is one.</summary>
+    private (QuorumExit Exit, string Reason) Retire(WorkerFailure failure)
     {
-        _fault = new(Owner.Device, failure.Epoch, kind, failure.Cause) { InChild = failure };
-        return (QuorumExit.Interrupted, failure.Cause);
-    }
-
-    /// <summary>Counts a shortage for the trial, or leaves a GPU that other programs use. The child must have ended. Returns the cause.</summary>
-    private string ReportShortage(string shortage, long updates)
-    {
-        var taken = Owner.ReadTakenBytes();
-        if (taken == 0)
-        {
-            Deliver(Grain.ReportShortage(Assignment!.Epoch, shortage, updates, _form));
-            return shortage;
-        }
-
-        // A step always computes one shard at a time, so it can't save any memory.
-        var cause = $"{Place} ran out of memory while other programs held {taken >> 20} MiB of it";
-        _fault = new(Owner.Device with { TakenBytes = taken }, Assignment!.Epoch, DeviceFaultKind.Crowded, cause)
-        {
-            InChild = new(Assignment.Epoch, updates, cause),
-            WasFrugal = true,
-        };
-        return cause;
+        _fault = failure with { DeviceId = Owner.Device.Id };
+        return (QuorumExit.Interrupted, States.Headline(failure.Cause));
     }
 }

@@ -107,6 +107,6 @@ internal sealed record WorkerSample
     /// <summary>A number that grows with all other progress, such as the batches of an evaluation.</summary>
     public long Signs { get; init; }
 
-    /// <inheritdoc cref="DeviceFaults.Hangs"/>
+    /// <inheritdoc cref="TrialRetries.Hangs"/>
     public int Hangs { get; init; }
 }

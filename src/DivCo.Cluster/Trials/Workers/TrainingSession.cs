@@ -73,7 +73,7 @@ internal sealed class TrainingSession : IDisposable
 
     private volatile int _finishedActions;
 
-    /// <inheritdoc cref="DeviceFaults.Hangs"/>
+    /// <inheritdoc cref="TrialRetries.Hangs"/>
     private int _hangs;
 
     /// <inheritdoc cref="WorkerTicket.Stop"/>

@@ -79,11 +79,11 @@ internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, A
             trialId,
             state.Order!.TrialHash,
             state.Order.Trial,
-            RouteFallback.Apply(state, SpeedUpFallback.ChooseResources(state)),
+            RouteFallback.Apply(state, state.Order.Resources),
             state.Lease!.Token
         )
         {
-            Hangs = state.Faults.Hangs,
+            Hangs = state.Retries.Hangs,
             UnmeasuredUntil = state.Retries.UnmeasuredUntil,
             HasRetried = state.Retries.Last is not null,
             HasStartMetrics = metrics.Start is not null,

@@ -25,10 +25,10 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialOrder.PauseStep"/>
     public int? PauseStep { get; init; }
 
-    /// <inheritdoc cref="DeviceFaults.Hangs"/>
+    /// <inheritdoc cref="TrialRetries.Hangs"/>
     public int Hangs { get; init; }
 
-    /// <inheritdoc cref="ChildRetries.UnmeasuredUntil"/>
+    /// <inheritdoc cref="TrialRetries.UnmeasuredUntil"/>
     public int UnmeasuredUntil { get; init; }
 
     /// <summary>True if the trial has already retried a failure of its step in this run.</summary>

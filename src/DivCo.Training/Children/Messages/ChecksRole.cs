@@ -110,7 +110,6 @@ internal sealed record AuditResult(
 /// <param name="Row">The plain tensors of one row of the batch.</param>
 /// <param name="Weights">The tensors that a checkpoint's first file would have after the rehearsal.</param>
 /// <param name="Optimizer">Those of its second file.</param>
-/// <param name="ClockReaders">The modules of libraries that have read a clock, perhaps to choose kernels.</param>
 internal sealed record ProbeResult(
     IReadOnlyDictionary<string, IReadOnlyList<string>> Terms,
     IReadOnlyList<string> Curves,
@@ -119,8 +118,7 @@ internal sealed record ProbeResult(
     StateProof Proof,
     IReadOnlyList<TensorForm> Row,
     IReadOnlyList<TensorForm> Weights,
-    IReadOnlyList<TensorForm> Optimizer,
-    IReadOnlyList<string> ClockReaders
+    IReadOnlyList<TensorForm> Optimizer
 );
 
 /// <param name="Fault">Null if the shard is finite.</param>

@@ -18,7 +18,7 @@ public enum ChildFault
     /// <summary>The device has run out of memory.</summary>
     Shortage,
 
-    /// <summary>The GPU has failed.</summary>
+    /// <summary>The GPU no longer computes in the child.</summary>
     Device,
 
     /// <summary>The child has ended, or either side has broken the protocol.</summary>

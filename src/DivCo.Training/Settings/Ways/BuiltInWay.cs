@@ -34,13 +34,9 @@ internal sealed class BuiltInWay : TrainingWay
 
     public override string NameMethod(TrialSpec trial) => trial.Objective;
 
-    public override string DescribeRetry(string cause) =>
-        $"continues with the activations of one shard at a time and without CUDA graphs ({cause}); "
-        + "to start that way, set resources: {activation_memory: one_shard, cuda_graphs: false}";
-
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form) =>
-        "for fewer activations, lower trial.batch_size, or raise trial.shards with resources.activation_memory: one_shard, "
-        + "which holds one more copy of the gradient for each doubling; for fewer weights, lower trial.model.width";
+        "for fewer activations, set resources.activation_memory: one_shard, which keeps the weights the same; then lower trial.batch_size, "
+        + "or raise trial.shards, which holds one more copy of the gradient for each doubling; for fewer weights, lower trial.model.width";
 
     internal override int CountUpdates(TrialSpec trial) =>
         BuiltInGan.FindNearest(trial)?.Scheme switch

@@ -38,9 +38,6 @@ internal sealed class PythonWay : TrainingWay
 
     public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Step).Name);
 
-    public override string DescribeRetry(string cause) =>
-        $"continues in a new Python after running out of memory ({cause})";
-
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form)
     {
         const string Guide = "see docs/memory.md for the memory of weights, optimizers and single rows";

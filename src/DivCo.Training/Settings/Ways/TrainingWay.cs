@@ -42,9 +42,6 @@ public abstract class TrainingWay
     /// <summary>Returns a word for what a trial trains: its objective, or its step's file.</summary>
     public abstract string NameMethod(TrialSpec trial);
 
-    /// <summary>Returns the remark for a trial that continues after its first lack of memory.</summary>
-    public abstract string DescribeRetry(string cause);
-
     /// <summary>Returns the changes with which a trial needs less memory than it did on so many workers.</summary>
     public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form);
 

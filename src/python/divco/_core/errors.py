@@ -77,7 +77,7 @@ class LostStateError(StepError):
 
 
 class DeviceError(StepError):
-    """A fault of the GPU, which says nothing about the step."""
+    """A GPU that no longer computes in this process, whatever has caused that."""
 
     kind = "device"
 

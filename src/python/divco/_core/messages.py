@@ -231,7 +231,6 @@ class ProbeResult(TypedDict):
     row: list[TensorForm]
     weights: list[TensorForm]
     optimizer: list[TensorForm]
-    clock_readers: list[str]
 
 
 class WatchedState(TypedDict):

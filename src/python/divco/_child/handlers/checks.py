@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.checks import group_users, timed_kernels
+from divco._child.checks import group_users
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
 from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
@@ -107,15 +107,12 @@ class Checks(messages.ChecksRole):
             with group_users.watch() as users, self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
                 plan = Plan(updates, {} if is_first_step else None, read)
-                with timed_kernels.watch_clocks() as clock_readers:
-                    proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
+                proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
             for entry in idle:
                 made_up.check_state(entry)
             self.state.wrappers.is_complete = True
             self.first_proof = proof if is_new_child else None
-            with self.device.checking():
-                if training.is_exact:
-                    timed_kernels.check_triton(proof, lambda: self.rehearsals.rehearse(plan))
+            self.device.check()
         training.losses.learn_names(summary.outcomes)
         warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
         outcomes = summary.outcomes.items()
@@ -128,7 +125,6 @@ class Checks(messages.ChecksRole):
             "row": row,
             "weights": files[0],
             "optimizer": files[1],
-            "clock_readers": clock_readers,
         }
 
     def learn_wrappers(self) -> None:

@@ -24,10 +24,6 @@ _TEST_SIZE = 16
 # Code that allocates without PyTorch's allocators has its own messages.
 _SHORTAGE = re.compile(r"CUDA( \w+)? error: out of memory|_ALLOC(ATION)?_FAILED|std::bad_alloc|can't allocate memory")
 _BUSY = "busy or unavailable"
-_GPU_FAULT = re.compile(r"(CUDA|cuDNN)[ \w]* error|CU(BLAS|DNN)_STATUS_")
-_WRONG_CALL = re.compile(
-    r"_STATUS_(NOT_SUPPORTED|BAD_PARAM|INVALID_VALUE)|invalid (configuration argument|device ordinal)"
-)
 _CALLING_FILES = (PRIVATE_FILES, os.path.dirname(torch.__file__) + os.sep, contextlib.__file__)
 _ONE_GPU = re.compile(r"(?:GPU|MIG)-([0-9a-f-]{36})")
 _SIZES = re.compile(r"Tried to allocate ([0-9.]+ \w+)\..*?capacity of ([0-9.]+ \w+) of which ([0-9.]+ \w+) is free")
@@ -169,7 +165,7 @@ class Device:
         if "no kernel image" in reason:
             return _refuse_architecture()
         if "device-side assert" in reason:
-            return StepError(
+            return DeviceError(
                 f"{reason}: a kernel has found a wrong value, such as an index or a label out of range. "
                 "To see the line, run again with CUDA_LAUNCH_BLOCKING=1, or with --devices cpu"
             )
@@ -178,7 +174,7 @@ class Device:
                 f"{reason}; if the GPU is in exclusive mode, it admits only one process: give each shard of an "
                 "iteration its own GPU, start servers with --steps-only, or run nvidia-smi --compute-mode=DEFAULT"
             )
-        if loss or (_GPU_FAULT.search(reason) and not _WRONG_CALL.search(reason)):
+        if loss:
             return DeviceError(reason)
         try:
             self.check()  # without memory for any kernel, cuDNN only says that it has none

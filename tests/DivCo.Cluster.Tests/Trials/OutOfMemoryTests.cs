@@ -6,28 +6,10 @@ using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;
 
-public sealed class ShortageLimitTests
+public sealed class OutOfMemoryTests
 {
     private static readonly Device _device = new("a/gpu0", "a", "gpu", new Uri("http://127.0.0.1:1"), "1");
     private static readonly TrialView _view = new(new Lease("t/0", 1, [_device]), "", null, DateTimeOffset.UnixEpoch);
-
-    [Fact]
-    public void After_a_shortage_the_workers_keep_one_shard_and_use_no_graphs()
-    {
-        var state = TrialLifecycle.ApplyOrder(new TrialState(), Order(run: 1));
-        Assert.Same(state.Order!.Resources, ShortageLimit.ChooseResources(state));
-
-        state = ShortageLimit.Count(state, epoch: 1, "needed 2 GiB");
-        var expected = new Resources
-        {
-            Workers = WorkerCount.Exactly(2),
-            ActivationMemory = "one_shard",
-            CudaGraphs = false,
-        };
-        Assert.Equal(expected, ShortageLimit.ChooseResources(state));
-        Assert.Equal("all_shards", state.Order!.Resources.ActivationMemory);
-        Assert.Mentions(state.Remark!, "one shard", "needed 2 GiB", "activation_memory: one_shard");
-    }
 
     [Fact]
     public void The_third_quorum_that_runs_short_ends_the_trial_until_a_user_resumes_it()
@@ -35,55 +17,22 @@ public sealed class ShortageLimitTests
         var state = TrialLifecycle.ApplyOrder(new TrialState(), Order(run: 1));
         foreach (var epoch in (uint[])[1, 1, 3, 1, 3])
         {
-            state = ShortageLimit.Count(state, epoch, "early");
+            state = RunShort(state, epoch);
         }
 
         Assert.Equal(TrialPhase.Running, Next(state).Phase);
 
-        state = Next(ShortageLimit.Count(state, epoch: 5, "needed 2 GiB"));
+        state = Next(RunShort(state, epoch: 5));
         Assert.Equal(TrialPhase.Failed, state.Phase);
-        Assert.Mentions(state.Reason, "3 times", "needed 2 GiB", "trial.shards", "divco resume t/0");
-        Assert.Equal(0, TrialLifecycle.ApplyOrder(state, Order(run: 2)).Shortages.Count);
+        Assert.True(state.Retries.IsOutOfMemory);
+        Assert.Mentions(state.Reason, "out of memory", "needed 2 GiB", "use less", "divco resume t/0");
+        Assert.False(TrialLifecycle.ApplyOrder(state, Order(run: 2)).Retries.IsOutOfMemory);
     }
 
     [Theory]
-    [InlineData(false, "all_shards", 1, 2)]
-    [InlineData(false, "one_shard", 1, 1)]
-    [InlineData(true, "all_shards", 0, 1)]
-    [InlineData(true, "all_shards", 1, 1)]
-    [InlineData(true, "all_shards", 2, 3)]
-    public void In_its_first_steps_a_trial_only_gets_tries_that_change_something(
-        bool hasStep,
-        string activations,
-        int steps,
-        int tries
-    )
-    {
-        var order = Order(run: 1);
-        order.Resources.ActivationMemory = activations;
-        if (hasStep)
-        {
-            order.Trial.Step = "train.py:Step";
-        }
-
-        var state = TrialLifecycle.ApplyOrder(new TrialState(), order);
-        var epoch = 0u;
-        while (!state.Phase.HasEnded())
-        {
-            state = Next(
-                ShortageLimit.Count(state, ++epoch, "needed 2 GiB", steps * Tasks.UpdatesPerStep(order.Trial))
-            );
-        }
-
-        Assert.Equal(tries, (int)epoch);
-        Assert.Mentions(state.Reason, tries < 3 ? "first steps" : "3 times", "needed 2 GiB");
-    }
-
-    [Theory]
-    [InlineData(8, 8, 0, true, "1 1 2 4 8", 0L)]
-    [InlineData(8, 8, 0, true, "1 1 2 4 8 8")]
-    [InlineData(8, 3, 0, true, "1 1 2 3 3")]
-    [InlineData(4, 3, 0, true, "1 1 2 2")]
+    [InlineData(8, 8, 0, true, "1 1 1 2 4 8")]
+    [InlineData(8, 3, 0, true, "1 1 1 2 3")]
+    [InlineData(4, 3, 0, true, "1 1 1 2")]
     [InlineData(1, 8, 0, true, "1 1 1")]
     [InlineData(8, 8, 8, true, "1 1 1")]
     [InlineData(8, 8, 0, false, "1 1 1")]
@@ -92,8 +41,7 @@ public sealed class ShortageLimitTests
         int devices,
         int cores,
         bool grows,
-        string tries,
-        long? updates = null
+        string tries
     )
     {
         var order = Order(run: 1) with { Resources = grows ? WorkerCount.OpenIfAbsent(new()) : new() };
@@ -104,12 +52,8 @@ public sealed class ShortageLimitTests
         for (var epoch = 1u; epoch < 10 && !state.Phase.HasEnded(); epoch++)
         {
             sizes.Add(state.Size.Min);
-            state = state with
-            {
-                Quorum = new() { Epoch = epoch, Members = [.. view.Announced.Take(state.Size.Min)] },
-            };
-            state = ShortageLimit.Count(state, epoch, "needed 2 GiB", updates);
-            var decision = ShortageLimit.Check(state, view);
+            state = RunShort(state, epoch);
+            var decision = RetryLimit.Check(state, view);
             state = decision?.Done ?? decision?.State ?? state;
         }
 
@@ -187,6 +131,16 @@ public sealed class ShortageLimitTests
         var resources = new Resources { Workers = WorkerCount.Exactly(1), Route = route };
         var advice = TrainingWay.Python.AdviseMemory(trial, resources, workers, form);
         Assert.Equal(learns, advice.Contains("NCCL_MAX_CTAS", StringComparison.Ordinal));
+    }
+
+    private static TrialState RunShort(TrialState state, uint epoch)
+    {
+        var failure = new WorkerFailure(epoch, 0, "needed 2 GiB")
+        {
+            MemoryAdvice = "use less",
+            Workers = state.Size.Min,
+        };
+        return RetryLimit.Count(state, failure, _view.Now);
     }
 
     private static TrialState Next(TrialState state) => TrialLifecycle.Next(state, _view, QuorumTimeouts.Default).State;
