@@ -77,7 +77,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     protected ServerOptions Options => options;
 
-    protected ActivationMemory Activations => Choice.Parse<ActivationMemory>(Resources.ActivationMemory);
+    private ActivationMemory Activations => Choice.Parse<ActivationMemory>(Resources.ActivationMemory);
 
     /// <summary>
     /// Loads the data set and creates the networks early, while the trial's other workers may
