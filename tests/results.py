@@ -1,11 +1,12 @@
 """Runs a test program for tests/run, and records each test method as soon as it ends, so that a later run can skip it.
 
-    results.py run FILE SOURCES finish|repeat COMMAND...   runs the tests that FILE lacks; `repeat` adds its failed ones
-    results.py skip FILE REASON                            records that a program can't run on this machine
-    results.py slowest FOLDER                              prints the 20 costliest classes, and the 20 slowest tests
-    results.py failures FOLDER                             prints the failed tests
-    results.py count FOLDER SOURCES                        prints the counts, and fails unless all tests have passed
+    results.py run FILE SOURCES MODE PART COMMAND...   runs the tests that FILE lacks
+    results.py skip FILE REASON                        records that a program can't run on this machine
+    results.py slowest FOLDER                          prints the 20 slowest tests
+    results.py failures FOLDER                         prints the failed tests
+    results.py count FOLDER SOURCES                    prints the counts, and fails unless all tests have passed
 
+MODE is `finish`, or `repeat` to run the failed tests again. PART, such as 2/6, chooses some of the classes.
 SOURCES is a hash of the repository's files. FILE has one JSON object on each line: a test method, an error outside the
 tests, or the program's regular end. COMMAND starts a test program of xUnit, or `python -m pytest`.
 
@@ -16,9 +17,10 @@ beside FILE, whose end is only printed after a failure.
 import json
 import subprocess
 import sys
-from collections import Counter, defaultdict
+from collections import defaultdict
 from pathlib import Path
 
+from parts import is_in_part
 from processor_time import ProcessorTime
 
 OUTCOMES = {"test-passed": "passed", "test-failed": "failed", "test-skipped": "skipped"}
@@ -85,8 +87,11 @@ def print_log(file):
         print(f"The end of {file}:", *lines[-SHOWN_LOG_LINES:], sep="\n", flush=True)
 
 
-def create_record(test_class, method, tests, time):
-    return {"class": test_class, "method": method, "tests": tests, "processor_seconds": time.take(test_class)}
+def create_record(test_class, method, speeds, tests, time):
+    """Returns the record of a method. A test may have several speeds, such as its own and that of its project."""
+    tier = next((speed for speed in ("release", "long", "slow") if speed in speeds), "quick")
+    seconds = time.take(test_class)
+    return {"class": test_class, "method": method, "tier": tier, "tests": tests, "processor_seconds": seconds}
 
 
 def parse_pytest(messages, time):
@@ -98,7 +103,7 @@ def parse_pytest(messages, time):
             test = message["test"]
             time.end(message["test_class"])
             print_outcome(test, message["output"])
-            yield create_record(message["test_class"], test["name"], [test], time)
+            yield create_record(message["test_class"], test["name"], message["speeds"], [test], time)
         elif message["$type"] == "end":
             yield {"end": True}
 
@@ -106,6 +111,7 @@ def parse_pytest(messages, time):
 def parse_xunit(messages, time):
     """Yields records from the messages of xUnit's JSON reporter."""
     names = {}
+    speeds = {}
     tests = defaultdict(list)
     for message in messages:
         kind = message["$type"]
@@ -117,6 +123,7 @@ def parse_xunit(messages, time):
             time.end(names[message["TestClassUniqueID"]])
         elif kind == "test-method-starting":
             names[method] = f"{names[message['TestClassUniqueID']]}.{message['MethodName']}"
+            speeds[method] = message["Traits"].get("speed", [])
         elif kind == "test-starting":
             names[message["TestUniqueID"]] = message["TestDisplayName"]
         elif kind in OUTCOMES:
@@ -129,7 +136,8 @@ def parse_xunit(messages, time):
             print_outcome(test, message.get("Output", ""))
             tests[method].append(test)
         elif kind == "test-method-finished":
-            yield create_record(names[message["TestClassUniqueID"]], names[method], tests.pop(method, []), time)
+            test_class = names[message["TestClassUniqueID"]]
+            yield create_record(test_class, names[method], speeds[method], tests.pop(method, []), time)
         elif "ExceptionTypes" in message:
             error = {"name": kind, "text": describe_failure(message)}
             print(f"{kind}\n{error['text']}", flush=True)
@@ -138,27 +146,41 @@ def parse_xunit(messages, time):
             yield {"end": True}
 
 
-def add_reporter(command, ended):
-    """Returns a command that reports in JSON and leaves out the ended methods, and the parser of its messages."""
+def list_classes(command):
+    """Returns the classes that a test program of xUnit would run."""
+    listed = subprocess.run([*command, "-list", "classes/json"], capture_output=True, text=True, check=True)
+    return json.loads(listed.stdout)
+
+
+def add_reporter(command, ended, part):
+    """Returns a command that reports in JSON, and the parser of its messages.
+
+    The command leaves out the ended methods, and the classes of other parts.
+    """
     if "pytest" in command:
-        options = ["-o", "pythonpath=tests/python", "-p", "json_reporter", "--continue-on-collection-errors"]
-        options += ["-qq", "--no-summary"]
+        options = ["-o", "pythonpath=tests tests/python", "-p", "json_reporter", "--continue-on-collection-errors"]
+        options += ["-qq", "--no-summary", f"--part={part}"]
         return [*command, *options, *(f"--ended={method}" for method in ended)], parse_pytest
 
     options = ["-reporter", "json", "-noAutoReporters"]
     for method in ended:
         options += ["-method-", method]
+    if part != "1/1":
+        for test_class in list_classes(command):
+            if not is_in_part(test_class, part):
+                options += ["-class-", test_class]
     return [*command, *options], parse_xunit
 
 
-def run(file, sources, mode, *command):
+def run(file, sources, mode, part, *command):
     file = Path(file)
     records = select_kept(read(file), mode == "repeat")
     file.write_text("".join(json.dumps(record) + "\n" for record in records))
     if any("end" in record for record in records):
         return 0
 
-    command, parse = add_reporter(command, [record["method"] for record in records if "method" in record])
+    ended = [record["method"] for record in records if "method" in record]
+    command, parse = add_reporter(command, ended, part)
     has_ended = False
     new_records = []
     log_file = file.with_suffix(".log")
@@ -195,16 +217,7 @@ def skip(file, reason):
 
 
 def slowest(folder):
-    records = read_folder(folder)
-    classes = Counter()
-    for record in records:
-        if "method" in record:
-            classes[record["class"]] += record["processor_seconds"]
-    print("The classes with the most processor time:")
-    for name, seconds in classes.most_common(20):
-        print(f"{seconds:6.1f} s  {name.removeprefix('DivCo.')}")
-
-    tests = sorted(list_tests(records), key=lambda test: -test["seconds"])
+    tests = sorted(list_tests(read_folder(folder)), key=lambda test: -test["seconds"])
     print("The slowest tests:")
     for test in tests[:20]:
         print(f"{test['seconds']:6.1f} s  {test['name'].removeprefix('DivCo.')[:180]}")

@@ -18,7 +18,12 @@ jobs:
     # The long tests take hours, which a private repository would pay for.
     if: github.event_name != 'schedule' || !github.event.repository.private
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 330
+    strategy:
+      fail-fast: false
+      matrix:
+        # Six machines share the long tests.
+        part: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '[1, 2, 3, 4, 5, 6]' || '[1]') }}
     # .ci/run installs Debian's packages. Some tests create network namespaces, and others leave orphans for init.
     container:
       image: mcr.microsoft.com/devcontainers/base:bookworm
@@ -37,9 +42,9 @@ jobs:
         run: .ci/run
         timeout-minutes: 90
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: .ci/run --release
+        run: .ci/run --release --part ${{ matrix.part }}/6
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: test-results
+          name: test-results-${{ matrix.part }}
           path: artifacts/tests

@@ -20,7 +20,7 @@ internal static class TestPython
             "import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))";
         Assert.SkipWhen(
             _chosen is null && (!File.Exists(Default) || Execute(".", ["-c", FindAll, .. packages]).ExitCode != 0),
-            $"needs Python with {string.Join(", ", packages)}; install micromamba and run tests/run --ci or --all, or set {Variable}"
+            $"needs Python with {string.Join(", ", packages)}; run tests/run --ci or --all, or set {Variable}"
         );
     }
 

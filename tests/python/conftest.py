@@ -18,6 +18,11 @@ from divco._program import find_program  # noqa: E402
 KERNEL_VARIABLES = {"ATEN_CPU_CAPABILITY": "avx2", "MKL_CBWR": "AVX2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
 
 
+def pytest_addoption(parser):
+    if not importlib.util.find_spec("pytest_timeout"):
+        parser.addini("timeout", "has no effect without pytest-timeout")
+
+
 def pytest_configure():
     for name in ("DIVCO_SERVER", "DIVCO_TOKEN", "DIVCO_CA", "SLURM_JOB_ID"):
         os.environ.pop(name, None)
@@ -26,9 +31,7 @@ def pytest_configure():
 
 def require_packages(*names):
     if missing := [name for name in names if not importlib.util.find_spec(name)]:
-        pytest.skip(
-            f"{sys.executable} lacks {', '.join(missing)}; add what's missing, or install micromamba and use tests/run"
-        )
+        pytest.skip(f"{sys.executable} lacks {', '.join(missing)}; use tests/run, or install tests/requirements*.txt")
 
 
 class ModuleWithPyTorch(pytest.Module):

@@ -17,13 +17,14 @@ from divco._core.errors import ChangedError, StepError
 from divco._core.tensors import arrange
 from divco._state.captured import format_tree, parse_tree
 from divco._state.declared import DeclaredState
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 from ordinary_steps import Base
 from stand_in import Trial
 from test_declared_state import read_tree
 from test_start_from import start
 from torch.optim import lr_scheduler
+
+hypothesis = pytest.importorskip("hypothesis")
+st = hypothesis.strategies
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
 
@@ -362,8 +363,10 @@ NODES = st.recursive(
 
 @pytest.mark.parametrize("examples", [150, pytest.param(1500, marks=pytest.mark.long)])
 def test_no_mutation_of_a_state_calls_creates_or_moves_code(examples):
-    @settings(max_examples=examples, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
-    @given(st.data())
+    @hypothesis.settings(
+        max_examples=examples, deadline=None, derandomize=True, suppress_health_check=list(hypothesis.HealthCheck)
+    )
+    @hypothesis.given(st.data())
     def install_mutation(data):
         def locate():
             return dict(locate_code([step.notes, step.pool, step.outer, vars(step.G[1])]))

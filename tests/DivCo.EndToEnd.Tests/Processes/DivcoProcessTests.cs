@@ -68,6 +68,17 @@ public sealed class DivcoProcessTests
         Assert.Contains("something else", failure.Message, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(59, 1000, false)]
+    [InlineData(61, 61, true)]
+    [InlineData(200, 59, false)]
+    [InlineData(301, 0, true)]
+    public void A_limit_counts_from_the_last_progress_but_not_for_ever(int waited, int silent, bool hasPassed) =>
+        Assert.Equal(
+            hasPassed,
+            Deadline.HasPassed(TimeSpan.FromSeconds(60), TimeSpan.FromSeconds(waited), TimeSpan.FromSeconds(silent))
+        );
+
     private static DivcoProcess Shell(Scenario scenario, string script) =>
         scenario.Start("shell", "/bin/bash", ["-c", script]);
 

@@ -50,7 +50,7 @@ public sealed partial class WithoutLibtorchTests
     {
         Assert.SkipWhen(
             NewestPython is null,
-            $"needs the newest PyTorch; install micromamba and run tests/run --ci, or set {Variable}"
+            $"needs the newest PyTorch; run tests/run --ci, or set {Variable}"
         );
         var scenario = new Scenario();
         Copy(Path.Combine(Installation.Repository, "src/python/divco"), Path.Combine(scenario.Folder, "divco"));

@@ -32,6 +32,9 @@ internal sealed class DivcoProcess : IDisposable
         _process = Process.Start(start)!;
         _process.OutputDataReceived += (_, output) => Output.Add(output.Data);
         _process.ErrorDataReceived += (_, output) => Errors.Add(output.Data);
+        var noteProgress = Deadline.TrackProgress();
+        _process.OutputDataReceived += (_, _) => noteProgress();
+        _process.ErrorDataReceived += (_, _) => noteProgress();
         _process.BeginOutputReadLine();
         _process.BeginErrorReadLine();
         _process.StandardInput.Close();
@@ -64,17 +67,10 @@ internal sealed class DivcoProcess : IDisposable
     /// </summary>
     public async Task<int> WaitForExit(TimeSpan? within = null)
     {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        deadline.CancelAfter(within ?? Deadline.Soon);
-        try
-        {
-            await _process.WaitForExitAsync(deadline.Token);
-            return _process.ExitCode;
-        }
-        catch (OperationCanceledException)
-        {
-            throw new TimeoutException($"Waited {within ?? Deadline.Soon} for {Name} (process {Id}) to end. {this}");
-        }
+        var exit = _process.WaitForExitAsync(TestContext.Current.CancellationToken);
+        await Deadline.Until($"{Name} (process {Id}) to end", () => exit.IsCompleted, within, ToString);
+        await exit;
+        return _process.ExitCode;
     }
 
     /// <summary>Waits for a line of standard output or error that contains <paramref name="text"/>, and returns it.</summary>
