@@ -9,6 +9,11 @@ def assert_mentions(message, *words):
     assert not missing, f"expected {missing} in: {message}"
 
 
+def assert_equal(found, expected):
+    """Checks that tensors, or lists or dictionaries of them, have exactly the same values."""
+    torch.testing.assert_close(found, expected, rtol=0, atol=0)
+
+
 def assert_trained(before, after):
     """Checks that each matrix and each filter of a network has changed."""
     pairs = zip(before.named_parameters(), after.parameters())

@@ -5,6 +5,7 @@ import importlib.util
 import os
 import pathlib
 import sys
+from unittest import mock
 
 import pytest
 
@@ -49,13 +50,17 @@ def pytest_runtest_setup(item):
         require_packages(*marker.args)
 
     if item.get_closest_marker("null_gpu"):
-        if not hasattr(ctypes.CDLL(None), "nullgpu_counters"):
+        if not has_null_gpu():
             pytest.skip("needs PyTorch for CUDA on a null GPU; see tests/null-gpu/README.md")
     elif not is_quick(item):
         try:
             find_program()
         except FileNotFoundError:
             pytest.skip("needs the program; run dotnet build src/DivCo.Cli -c Release")
+
+
+def has_null_gpu():
+    return hasattr(ctypes.CDLL(None), "nullgpu_counters")
 
 
 def is_quick(item):
@@ -75,6 +80,19 @@ def kernels_of_the_program():
     torch.conv2d(torch.ones(16, 8, 32, 32), torch.ones(8, 8, 5, 5))
     for name in KERNEL_VARIABLES:
         del os.environ[name]
+
+
+@pytest.fixture(scope="session", autouse=True)
+def no_real_gpu():
+    """Hides real GPUs from this process. Autograd would start a thread for each, and then refuse to run in a fork.
+
+    PyTorch counts the GPUs only once, so the processes that a test starts still get them.
+    """
+    import torch
+
+    if not has_null_gpu():
+        with mock.patch.dict(os.environ, CUDA_VISIBLE_DEVICES=""):
+            torch.cuda.is_available()
 
 
 @pytest.fixture(autouse=True)

@@ -1,13 +1,11 @@
-"""Iterations for several shards. As a script, it trains the named ones with two processes of DDP, into NAME.pt."""
+"""Iterations for several shards. `train_with_ddp` trains one without divco."""
 
 import contextlib
 import copy
-import datetime
-import multiprocessing
+import hashlib
 import os
 import pathlib
 import signal
-import sys
 import time
 
 import divco
@@ -28,6 +26,7 @@ class Gan(nn.Module):
     """D steps first, as in DCGAN. G is clipped and averaged, and each shard has its own statistics and its own pool."""
 
     wrapped_by_reference = ("G", "D")
+    has_unused_weights = False
     per_shard = ("pool",)
 
     def __init__(self):
@@ -178,10 +177,29 @@ class Branches(nn.Module):
 
 
 class Branched(Gan):
+    has_unused_weights = True
+
     def __init__(self):
         super().__init__()
         self.D = Branches()
         self.d = torch.optim.SGD(self.D.parameters(), 0.1)
+
+
+class Expert(nn.ModuleList):
+    def forward(self, rows, number):
+        return self[number](rows)
+
+
+class SyncsLater(Accumulates):
+    """Only a pass with no_sync reaches the first expert. The next pass must average its gradient all the same."""
+
+    has_unused_weights = True
+
+    def prepare(self):
+        self.D = Expert(nn.Linear(3, 1) for _ in range(2))
+
+    def judge(self, fake, batch):
+        return F.softplus(self.D(fake, int(batch["step"] % 3 != 0))).mean()
 
 
 class Recomputes(Gan):
@@ -280,11 +298,12 @@ class Killed(ForTorchrun):
         return super().judge(fake, batch)
 
 
-class SharesBuckets(Accumulates, Killed):
+class SharesBuckets(Accumulates):
     """D's pending gradients are views of its wrapper's bucket."""
 
+    wrapped_by_reference = ()
+
     def prepare(self):
-        self.rank = distributed.get_rank()
         network = nn.Sequential(nn.Linear(self.D.in_features, 64), nn.Linear(64, 1))
         self.D = DistributedDataParallel(network, gradient_as_bucket_view=True)
 
@@ -340,30 +359,26 @@ class Faulty(Gan):
         return loss
 
 
-def train_with_ddp(rank, names):
-    store = f"file://{os.path.abspath('store')}"
-    os.environ["RANK"] = str(rank)
-    torch.set_num_threads(1)
-    init_process_group("gloo", store, datetime.timedelta(minutes=2), world_size=2, rank=rank)
-    for name in names:
-        divco.manual_seed(0)
-        step = globals()[name]()
-        result = step.state_dict()
-        for network in step.wrapped_by_reference:
-            wrapper = DistributedDataParallel(getattr(step, network), find_unused_parameters=name == "Branched")
-            setattr(step, network, wrapper)
-        data = step.load_data()
-        for number in range(STEPS):
-            rows = [data.train[row] for row in data.batch_sampler[2 * number + rank]]
-            divco.manual_seed(0, number, shard=rank)
-            step.run(torch.utils.data.default_collate(rows) | {"step": number})
-        if rank == 0:
-            torch.save(result, f"{name}.pt")
-    distributed.barrier()
+def seed_torch(*address):
+    """Repeats the formula of a worker's seeds. With divco.manual_seed, a reference would share the worker's faults."""
+    digest = hashlib.blake2b(repr(("torch", address)).encode(), digest_size=8).digest()
+    torch.manual_seed(int.from_bytes(digest, "little"))
 
 
-if __name__ == "__main__":
-    other = multiprocessing.get_context("fork").Process(target=train_with_ddp, args=(1, sys.argv[1:]), daemon=True)
-    other.start()
-    train_with_ddp(0, sys.argv[1:])
-    other.join()
+def train_with_ddp(create):
+    """Trains one rank of the default process group with the seed 0. Returns its state, without our wrappers."""
+    rank = distributed.get_rank()
+    seed_torch(0, "construction")
+    step = create()
+    state = step.state_dict()
+    for name in step.wrapped_by_reference:
+        wrapper = DistributedDataParallel(getattr(step, name), find_unused_parameters=step.has_unused_weights)
+        setattr(step, name, wrapper)
+
+    data = step.load_data()
+    batches = data.batch_sampler[rank :: distributed.get_world_size()]
+    for number in range(STEPS):
+        rows = [data.train[row] for row in batches[number]]
+        seed_torch(0, number, "iteration", rank)
+        step.run(torch.utils.data.default_collate(rows) | {"step": number})
+    return state

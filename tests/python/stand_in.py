@@ -82,6 +82,7 @@ class Child:
 
     def __init__(
         self,
+        worker: Worker,
         create: Create | Bundle,
         shards: int,
         precision: messages.Precision,
@@ -92,27 +93,27 @@ class Child:
         threads: int = 1,
         accumulation: int = 1,
     ):
-        self.worker = Worker()
+        self.worker = worker
         bundle = create if isinstance(create, Bundle) else imitate_bundle(create)
+        self.open_fields: dict[str, Any] = {
+            "arguments": arguments or {},
+            "numbers": {},
+            "seed": seed,
+            "shards": shards,
+            "accumulation": accumulation,
+            "batch_rows": ROWS,
+            "threads": threads,
+            "precision": precision,
+            "is_exact": is_exact,
+            "device": device,
+            "dataloader_workers": 0,
+            "cudnn_workspace_mib": None,
+        }
         with mock.patch.object(self.worker, "_load_bundle", return_value=bundle):
-            self.opened = send(
-                self.worker.open,
-                bundle_file=-1,
-                arguments=arguments or {},
-                numbers={},
-                seed=seed,
-                shards=shards,
-                accumulation=accumulation,
-                batch_rows=ROWS,
-                threads=threads,
-                precision=precision,
-                is_exact=is_exact,
-                device=device,
-                dataloader_workers=0,
-                cudnn_workspace_mib=None,
-            )
+            self.opened = send(self.worker.open, bundle_file=-1, **self.open_fields)
 
-        assert shards == 1 or not self.opened["is_iteration"], "each shard of an iteration needs its own process"
+        needs_others = shards > 1 and self.opened["is_iteration"]
+        assert worker.collectives.link or not needs_others, "each shard of an iteration needs a fork: see forked_shards"
         rows = self.opened["rows"]
         assert rows is not None
         length = max(update["length"] for update in self.opened["updates"])
@@ -149,6 +150,7 @@ class Trial:
 
     Attributes:
         worker: The first worker.
+        shard: The shard whose rows the checks get.
         probed: The first worker's answer to `probe`.
         records: The last worker's numbers of each update so far.
         remark: The last worker's remark on undeclared state.
@@ -175,17 +177,32 @@ class Trial:
         self.records: list[messages.ChildRecord] = []
         self.changed_bytes: list[int] = []
         self.children = [
-            Child(create, shards, precision, is_exact, device, arguments, seed, threads, accumulation)
+            Child(
+                self.create_worker(),
+                create,
+                shards,
+                precision,
+                is_exact,
+                device,
+                arguments,
+                seed,
+                threads,
+                accumulation,
+            )
             for _ in range(workers)
         ]
         self.worker = self.children[0].worker
+        self.shard = self.worker.collectives.shard
         self.updates = self.children[0].opened["updates"]
         self.settings = self.children[0].settings
         first = [self.plan(update, update["start"]) for update in self.updates]
         self.probed, *_ = (
-            send(child.worker.checks.probe, updates=first, batch=self.find_batch(0), steps=10)
+            send(child.worker.checks.probe, updates=first, batch=self.find_batch(self.shard), steps=10)
             for child in self.children
         )
+
+    def create_worker(self) -> Worker:
+        return Worker()
 
     def train(self, until: int, audits: Collection[int] = ()) -> "Trial":
         """Trains up to a step. Audits the state before each step in `audits`."""
@@ -217,7 +234,7 @@ class Trial:
 
     def rehearse(self, method: Callable[..., Answer]) -> Answer:
         updates = [self.plan(update, self.step) for update in self.list_started()]
-        return send(method, updates=updates, decays=self.list_decays(), batch=self.find_batch(0))
+        return send(method, updates=updates, decays=self.list_decays(), batch=self.find_batch(self.shard))
 
     def measure(self, checkpoint: list[dict[str, Tensor]] | None = None) -> dict[str, str | float]:
         """Returns the first row's metrics and the checksums of its samples, for a checkpoint or the present state."""

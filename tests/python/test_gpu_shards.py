@@ -8,8 +8,9 @@ import pytest
 import shard_steps as steps
 import torch
 import workspace
+from assertions import assert_equal
 from gpu_shard_steps import MATRIX_BYTES, Counted
-from test_shards import assert_equal, read_state, train
+from test_shards import read_state, train
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 

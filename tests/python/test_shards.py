@@ -1,23 +1,18 @@
-"""Tests iterations with several shards through the real program, and compares them with real DDP."""
+"""Tests iterations with several shards through the real program. Their variants are in test_shard_variants.py."""
 
 import inspect
 import os
 import pathlib
-import subprocess
-import sys
 import uuid
 
 import divco
 import pytest
 import shard_steps as steps
 import torch
-from conftest import KERNEL_VARIABLES
+from assertions import assert_equal
+from forked_shards import run_with_gloo
 from safetensors.torch import load_file
 from shard_steps import ROWS, STEPS
-from workspace import PATIENCE_SECONDS
-
-USUAL = ["Gan", "ForTorchrun"]
-VARIANTS = ["Accumulates", "SumsByHand", "Scaled", "Branched", "Collects", "Static"]
 
 
 def train(server, step, shards=2, workers=2, route="grpc", **settings):
@@ -38,27 +33,17 @@ def read_state(trial, step=STEPS):
     return [load_file(file) for file in sorted(folder.glob("*.safetensors"), reverse=True)]
 
 
-def assert_equal(found, expected):
-    torch.testing.assert_close(found, expected, rtol=0, atol=0)
-
-
 def find_line(text):
     lines = [line.strip() for line in inspect.getsource(steps).splitlines()]
     return f"shard_steps.py:{lines.index(text) + 1}"
 
 
-@pytest.fixture(scope="class")
-def ddp(shared_folder):
-    command = [sys.executable, steps.__file__, *USUAL, *VARIANTS]
-    subprocess.run(command, env=os.environ | KERNEL_VARIABLES, check=True, timeout=PATIENCE_SECONDS)
-    return {name: torch.load(f"{name}.pt") for name in USUAL + VARIANTS}
-
-
 @pytest.mark.slow
 class TestShards:
-    @pytest.mark.parametrize("name", USUAL + [pytest.param(one, marks=pytest.mark.long) for one in VARIANTS])
-    def test_two_shards_have_the_bits_of_ddp(self, name, ddp, server):
-        assert_equal(read_state(train(server, getattr(steps, name)))[0], ddp[name])
+    @pytest.mark.parametrize("step", [steps.Gan, steps.ForTorchrun, pytest.param(steps.Static, marks=pytest.mark.long)])
+    def test_two_shards_have_the_bits_of_ddp(self, step, server):
+        expected, _ = run_with_gloo(2, lambda: steps.train_with_ddp(step))
+        assert_equal(read_state(train(server, step))[0], expected)
 
     def test_a_second_worker_and_a_kill_change_no_bit(self, server):
         arguments = {"file": os.path.abspath("kill")}
@@ -75,11 +60,6 @@ class TestShards:
         assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
 
     @pytest.mark.long
-    def test_sync_batch_norm_sees_the_whole_batch(self, server):
-        whole = train(server, steps.Normalized, shards=1, workers=1, batch_size=2 * ROWS)
-        torch.testing.assert_close(read_state(train(server, steps.Normalized))[0], read_state(whole)[0])
-
-    @pytest.mark.long
     def test_a_checkpoint_that_lacks_named_state_makes_the_trial_inexact(self, server):
         os.mkdir("kill")
         assert train(server, steps.Forgetful, arguments={"file": os.path.abspath("kill")}).inexact
@@ -89,24 +69,10 @@ class TestShards:
         train(server, steps.Large, steps=1)
 
     @pytest.mark.long
-    def test_a_checkpoint_stores_once_what_the_shards_share(self, server):
-        _, optimizer = read_state(train(server, steps.Gan))
-        own = [name for name in optimizer if name.startswith("+shard1.") and "pool" not in name]
-        assert sorted(own) == ["+shard1.weights.G.2.running_mean", "+shard1.weights.G.2.running_var"]
-
-    @pytest.mark.long
     @pytest.mark.parametrize("step", [steps.Accumulates, steps.ForTorchrun])
     def test_a_fork_continues_each_shard(self, step, server):
         whole = train(server, step)
         assert_equal(read_state(train(server, step, start_from=f"{whole.id}@4"))[0], read_state(whole)[0])
-
-    @pytest.mark.long
-    @pytest.mark.parametrize("shards", [2, 3])
-    def test_views_of_a_bucket_continue_exactly(self, shards, server):
-        arguments = {"file": os.path.abspath("kill")}
-        expected = read_state(train(server, steps.SharesBuckets, shards, arguments=arguments))
-        os.mkdir("kill")
-        assert_equal(read_state(train(server, steps.SharesBuckets, shards, arguments=arguments)), expected)
 
     @pytest.mark.long
     def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
