@@ -10,15 +10,20 @@ import sys
 import weakref
 
 import divco
+import iteration_steps
 import numpy
 import pytest
+import shard_steps
 import torch
+from assertions import assert_equal
+from divco._bundle import packing
 from divco._child.training.state import state
+from divco._client import loading
 from divco._core import tensors
 from divco._core.errors import ChangedError
 from divco._state import descriptions
 from ordinary_steps import Base
-from stand_in import Trial
+from stand_in import Trial, send, write_file
 from torch import nn
 
 SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2}, "progress": False}
@@ -133,6 +138,47 @@ def describe_process():
     generators = torch.get_rng_state().tolist(), random.getstate(), numpy.random.get_state()[1].tolist()
     flags = torch.get_default_dtype(), torch.is_grad_enabled(), torch.are_deterministic_algorithms_enabled()
     return generators, flags, os.getcwd(), dict(os.environ), list(sys.path), list(sys.meta_path), sys.modules[__name__]
+
+
+def load_without_program(trial, create):
+    """Loads a trial of the stand-in, with the answer that PythonStepLoading.cs would give."""
+    digest = packing.pack(packing.Request(create)).value.rpartition(":")[2]
+    listed = send(trial.worker.state.list_state)
+    weights, optimizer = trial.save()
+
+    def store(path, content):
+        with open(path, "wb") as file:
+            return {"path": os.path.abspath(path), "entries": write_file(file.fileno(), content)}
+
+    answer = {
+        "expect": {"reads": [], "results": None, "refusals": {}},
+        "open": trial.children[0].open_fields | {"dataloader_workers": None},
+        "bundle": f"{os.environ['DIVCO_STEPS']}/{digest}.zip",
+        "weights": store("weights", weights),
+        "optimizer": store("optimizer", optimizer) if listed["has_declared_state"] else None,
+        "outline": {"frozen": listed["frozen"], "attributes": listed["attributes"]},
+    }
+    return loading.load_step("sweep/0", answer, device=None)
+
+
+@pytest.mark.usefixtures("unchecked_rows")
+@pytest.mark.filterwarnings("error::UserWarning")
+class TestLoadedStep:
+    @pytest.mark.parametrize("create", [shard_steps.Gan, iteration_steps.Normalized, iteration_steps.Averaged])
+    def test_it_has_the_trained_tensors_and_all_its_layers_evaluate(self, create):
+        trial = Trial(create, shards=1).train(3)
+        step = load_without_program(trial, create)
+        assert_equal(step.state_dict(), trial.worker.step.module.state_dict())
+        assert [name for name, layer in step.named_modules() if layer.training] == []
+
+    def test_it_has_the_arguments_and_the_state_but_needs_no_data_and_leaves_the_process_alone(self):
+        pathlib.Path("length.txt").write_text("8")
+        trial = Trial(Adapter, arguments={"alpha": 4.0, "spread": 0.5}).train(4)
+        before = describe_process()
+        step = load_without_program(trial, Adapter)
+        assert describe_process() == before
+        assert measure(step) == measure(trial.worker.step.module)
+        assert not hasattr(step, "length")
 
 
 @pytest.mark.long
