@@ -14,7 +14,7 @@ from collections import Counter
 
 import results
 
-# In small trainings, a tenth above the last measurement. Before you raise one, see whether variants can share a process.
+# The unit is a small training. Before you raise a budget, see whether variants can share a process.
 BUDGETS = {"quick": 150, "slow": 300, "long": 1100}
 
 PROGRAM = pathlib.Path(__file__).resolve().parents[1] / "artifacts/divco/divco"
