@@ -38,7 +38,7 @@ def test_the_cells_end_with_a_table_although_a_part_fails():
     subprocess.run([sys.executable, "-m", "venv", "--system-site-packages", "--without-pip", "kernel"], check=True)
     variables = os.environ | {
         "NULLGPU_COUNT": "2",
-        "NULLGPU_FAIL": "instantiate:801",
+        "NULLGPU_FAIL": "open_peer:217",
         "PATH": f"{find_program().parent}:{os.environ['PATH']}",
         "PIP_NO_INDEX": "1",
         "PYTHONPATH": "",
@@ -53,9 +53,9 @@ def test_the_cells_end_with_a_table_although_a_part_fails():
     table = end.stdout[end.stdout.rindex("| part |") :]
     print(table)
     outcomes = dict(re.findall(r"\| (\w+) \| outcome \| (\w+)", table))
-    passed = dict.fromkeys(["ready", "hashes", "step", "route", "pace", "ddp"], "passed")
-    assert outcomes == passed | {"graphs": "failed"}, end.stdout
-    assert_mentions(table, "without CUDA graphs", "not supported", "killed", "NCCL", "pytorch-eager", "exact: false")
+    passed = dict.fromkeys(["ready", "hashes", "step", "pace", "ddp"], "passed")
+    assert outcomes == passed | {"route": "failed"}, end.stdout
+    assert_mentions(table, "killed", "NCCL", "the direct route failed", "pytorch-eager", "exact: false")
 
 
 def test_the_installation_on_arm_fails_before_it_builds(monkeypatch):

@@ -85,11 +85,12 @@ class TestBuiltInTask:
         assert found == usual_hash
         assert_mentions(messages, "through the host", "resources.route: grpc")
 
-    def test_an_exclusive_mig_instance_survives_a_lack_of_memory(self, usual_hash):
+    def test_an_exclusive_mig_instance_names_a_lack_of_memory(self):
         machine = quirks.install(quirks.MIG, quirks.EXCLUSIVE)
-        found, messages = train(self.way, 1, {"cuda_graphs": True}, NULLGPU_FAIL="captured_malloc:2", **machine)
-        assert found == usual_hash
-        assert_mentions(messages, "without CUDA graphs", "out of GPU memory", "NVML")
+        trial = "{dataset: {name: modes}, model: {width: 64, image_size: 128}, batch_size: 512, steps: 1}"
+        end = call("run", trial, NULLGPU_MIB="4096", NULLGPU_VALUES="start", **machine)
+        assert end.returncode == 1, end.stderr
+        assert_mentions(end.stdout + end.stderr, "ran out of memory", "NVML", "batch_size")
 
 
 class TestStep:
