@@ -59,7 +59,7 @@ internal static partial class GpuTest
     /// <exception cref="TorchUnusableException">The GPU is gone, or doesn't compute correctly.</exception>
     public static void RunHere(int number)
     {
-        new Thread(ExitWithParent) { IsBackground = true }.Start();
+        ExitWithParentAsync().Ignore();
         var driver = GpuDriver.Read();
         if (driver.Gpus is not [var gpu, ..])
         {
@@ -71,12 +71,12 @@ internal static partial class GpuTest
     }
 
     /// <summary>Keeps a test that hangs from outliving a server that is stopped during its start.</summary>
-    private static void ExitWithParent()
+    private static async Task ExitWithParentAsync()
     {
         var parent = GetParentId();
         while (GetParentId() == parent)
         {
-            Thread.Sleep(TimeSpan.FromSeconds(1));
+            await Task.Delay(TimeSpan.FromSeconds(1), TimeProvider.System);
         }
 
         Supervisor.Exit(1);
