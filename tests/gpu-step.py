@@ -93,8 +93,7 @@ codes = torch.randn(rows, latent, device=device)
 labels = functional.one_hot(torch.arange(rows, device=device) % classes, classes).float()
 reals = torch.rand(batch, 1, size, size, device=device) * 2 - 1
 of_generator, of_discriminator = (
-    torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True)
-    for net in (generator, discriminator)
+    torch.optim.Adam(net.parameters(), 2e-4, (0.5, 0.999), fused=True) for net in (generator, discriminator)
 )
 
 

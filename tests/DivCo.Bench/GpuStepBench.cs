@@ -59,11 +59,7 @@ internal static class GpuStepBench
 
         // The first two rounds warm up: .NET compiles, and libtorch allocates its memory.
         var steps = (arguments.GetValue(BenchOptions.Steps) + Period - 1) / Period * Period;
-        var measured = new Dictionary<BenchProcess, List<NullGpuCounters>>
-        {
-            [trial] = [],
-            [pytorch] = [],
-        };
+        var measured = new Dictionary<BenchProcess, List<NullGpuCounters>> { [trial] = [], [pytorch] = [] };
         for (var round = -2; round < arguments.GetValue(BenchOptions.Repeats); round++)
         {
             foreach (var (process, rounds) in measured)

@@ -54,7 +54,11 @@ public sealed class AccessGateTests
             AccessToken.CreateLine("sam", AccessRole.Submitter, _submitter),
         ];
         var time = new FakeTimeProvider();
-        var tokens = new CurrentTokens(TokenFile.Parse("tokens", lines).Tokens!, time, NullLogger<CurrentTokens>.Instance);
+        var tokens = new CurrentTokens(
+            TokenFile.Parse("tokens", lines).Tokens!,
+            time,
+            NullLogger<CurrentTokens>.Instance
+        );
         using var limits = new RateLimits();
         var gate = new AccessGate(new(NullLogger<AccessLog>.Instance), limits, time, new(_key), tokens: tokens);
 

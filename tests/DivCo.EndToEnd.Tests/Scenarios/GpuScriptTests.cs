@@ -44,9 +44,7 @@ public sealed class GpuScriptTests
         scenario.Environment["PYTHON"] = NullGpus.Python ?? "false";
         scenario.Environment["TORCHDYNAMO_DISABLE"] = "1"; // a null GPU can't run compiled kernels
         var numbers = (await Run(scenario, part)).GetProperty("numbers");
-        string[] names = NullGpus.Python is null
-            ? ["divco"]
-            : ["divco", "pytorch-eager", "pytorch-compiled"];
+        string[] names = NullGpus.Python is null ? ["divco"] : ["divco", "pytorch-eager", "pytorch-compiled"];
         Assert.All(names, name => Assert.True(numbers.GetProperty($"{name}-{trial}").GetDouble() > 0));
     }
 

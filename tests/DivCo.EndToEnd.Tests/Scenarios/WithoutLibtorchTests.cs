@@ -48,10 +48,7 @@ public sealed partial class WithoutLibtorchTests
 
     private static Scenario CreateScenario()
     {
-        Assert.SkipWhen(
-            NewestPython is null,
-            $"needs the newest PyTorch; run tests/run --ci, or set {Variable}"
-        );
+        Assert.SkipWhen(NewestPython is null, $"needs the newest PyTorch; run tests/run --ci, or set {Variable}");
         var scenario = new Scenario();
         Copy(Path.Combine(Installation.Repository, "src/python/divco"), Path.Combine(scenario.Folder, "divco"));
         Copy(

@@ -400,9 +400,7 @@ public sealed class SweepSpecRulesTests
     [InlineData("bf16", 0)]
     public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, int warnings)
     {
-        var spec = Specs.Of(
-            $$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} } }"""
-        );
+        var spec = Specs.Of($$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} } }""");
         Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
     }
 

@@ -28,10 +28,20 @@ public sealed class GpuLayoutTests : NullGpuTest
     {
         var trial = GpuTrial.Create(name, dataShards: name == "classes" ? 4 : 2, negativeShards: 2);
         var expected = await TrainAlone(trial);
-        List<int[]> layouts = [[3], [4, 4]];
+        List<int[]> layouts =
+        [
+            [3],
+            [4, 4],
+        ];
         if (name == "classes")
         {
-            layouts.AddRange([[1], [2], [8], [1, 1], [2, 1]]);
+            layouts.AddRange([
+                [1],
+                [2],
+                [8],
+                [1, 1],
+                [2, 1],
+            ]);
         }
 
         foreach (var processes in layouts)

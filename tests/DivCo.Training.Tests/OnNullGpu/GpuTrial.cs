@@ -101,19 +101,18 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
         var hashes = await RunRanks(processes, communicator =>
         {
             using var replica = new BuiltInReplica(Config, Data, deviceOf(communicator.Rank));
-            var run = folder.Rank(replica, communicator) with { ActivationMemory = Memory
-            };
+            var run = folder.Rank(replica, communicator) with { ActivationMemory = Memory };
             TrainingLoop.Run(run, TestContext.Current.CancellationToken);
             return replica.Sha256();
         });
         Assert.Single(hashes.Distinct());
         return
-            [
-                .. folder.Written.Select(checkpoint => checkpoint.Manifest.StateSha256),
-                .. from report in folder.Reports
-                from metric in report.Metrics
-                where metric.Key != MetricNames.SamplesPerS
-                select $"step {report.Step}: {metric.Key} {metric.Value:R}",
-            ];
+        [
+            .. folder.Written.Select(checkpoint => checkpoint.Manifest.StateSha256),
+            .. from report in folder.Reports
+            from metric in report.Metrics
+            where metric.Key != MetricNames.SamplesPerS
+            select $"step {report.Step}: {metric.Key} {metric.Value:R}",
+        ];
     }
 }

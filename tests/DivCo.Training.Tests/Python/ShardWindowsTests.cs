@@ -25,7 +25,14 @@ public sealed class ShardWindowsTests
     [MemberData(nameof(Devices))]
     public void Each_shard_gets_the_parts_of_all_in_their_order(int devices)
     {
-        byte[][] parts = [[1, 2, 3], [], [4], [5, 6, 7, 8, 9], [10, 11]];
+        byte[][] parts =
+        [
+            [1, 2, 3],
+            [],
+            [4],
+            [5, 6, 7, 8, 9],
+            [10, 11],
+        ];
         var lengths = Array.ConvertAll(parts, part => part.Length);
         byte[] expected = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11];
         AssertResult(devices, parts, expected, windows => windows.Gather(lengths, () => new Operation(0, 0)));

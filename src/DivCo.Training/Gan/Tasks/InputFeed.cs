@@ -47,9 +47,7 @@ internal sealed class InputFeed(ComputeDevice device) : IDisposable
     public Tensor[] GetOrCreate(object name, Func<int, Tensor[]> fill)
     {
         var began = Stopwatch.GetTimestamp();
-        var inputs = device.KeepsInputs
-            ? Array.ConvertAll(Fetch(name, fill), tensor => tensor.detach())
-            : fill(_step);
+        var inputs = device.KeepsInputs ? Array.ConvertAll(Fetch(name, fill), tensor => tensor.detach()) : fill(_step);
         Waited += Stopwatch.GetElapsedTime(began);
         return inputs;
     }
