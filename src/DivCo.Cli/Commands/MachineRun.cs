@@ -127,17 +127,28 @@ internal sealed class MachineRun(
             cancel
         );
         _remarks = [.. DescribeDevices(planned, devices)];
+        List<Gpu> used = [];
         var options = devices.Select(
             (each, i) =>
                 run.CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
                 {
                     Code = SweepCode.Of(spec).Add(run.Amendment?.Planned),
-                    ChooseDevices = ChoosesAtEachStart(planned)
-                        ? () => ChooseGpus(AssignFree(planned)[0], folder)
-                        : null,
+                    ChooseDevices = ChoosesAtEachStart(planned) ? ChooseForNextStart : null,
                 }
         );
         return servers.BeginAsync([.. options]);
+
+        DeviceChoice ChooseForNextStart()
+        {
+            var chosen = ChooseGpus(AssignFree(planned)[0], folder, used);
+            used.AddRange(LocalMachine.ListGpus(chosen));
+            if (!chosen.Gpus.SequenceEqual(devices[0].Gpus))
+            {
+                terminal.WriteInfo($"the server starts with {chosen} instead of {devices[0]}");
+            }
+
+            return chosen;
+        }
     }
 
     private bool ChoosesGpus => _machine.Gpus.Count > 0 && arguments.GetValue(Arguments.Devices) is null;
@@ -150,7 +161,7 @@ internal sealed class MachineRun(
     {
         var assigned = AssignFree(planned);
         return ChoosesAtEachStart(planned)
-            ? [LocalMachine.ChooseAgain(assigned[0], servers.Folder.Layout, broken: [])]
+            ? [LocalMachine.ChooseAgain(assigned[0], servers.Folder.Layout, broken: [], used: [])]
             : assigned;
     }
 
@@ -209,14 +220,14 @@ internal sealed class MachineRun(
     }
 
     /// <summary>Chooses GPUs, and replaces those that fail their test. The server can't do that, because it doesn't see the others.</summary>
-    private DeviceChoice ChooseGpus(DeviceChoice before, ResultsFolder folder)
+    private DeviceChoice ChooseGpus(DeviceChoice before, ResultsFolder folder, List<Gpu> used)
     {
         List<Gpu> tested = [];
         List<Gpu> broken = [];
         while (true)
         {
             var chosen = folder.ReserveDevices(
-                () => [LocalMachine.ChooseAgain(before, folder.Layout, broken)],
+                () => [LocalMachine.ChooseAgain(before, folder.Layout, broken, used)],
                 before.Count,
                 cancel
             )[0];

@@ -98,9 +98,16 @@ internal static class LocalMachine
     /// all of that kind, and takes those that become usable first.
     /// </summary>
     /// <param name="broken">The GPUs that have failed their test.</param>
-    public static DeviceChoice ChooseAgain(DeviceChoice before, ResultsLayout results, IReadOnlyCollection<Gpu> broken)
+    /// <param name="used">The GPUs of each earlier start. A server restarts after a failure, so it prefers others.</param>
+    public static DeviceChoice ChooseAgain(
+        DeviceChoice before,
+        ResultsLayout results,
+        IReadOnlyCollection<Gpu> broken,
+        IReadOnlyCollection<Gpu> used
+    )
     {
         var gpus = GpuDriver.Start([]).Gpus;
+        var reserved = ListReserved(results);
         var kinds = ListGpus(before).Select(gpu => gpu.Hardware);
         return DeviceChoice.Cuda(kinds.CountBy(kind => kind).SelectMany(kind => Choose(kind.Key, kind.Value)));
 
@@ -111,6 +118,7 @@ internal static class LocalMachine
             [
                 .. from gpu in Rank(alike, results)
                 where !broken.Contains(gpu) && gpu.ExplainFull(gpu.ReadTakenBytes()) is null
+                orderby reserved.Contains(gpu.Id), used.Count(gpu.Equals)
                 select gpu.Number,
             ];
             return usable.Count >= count ? usable.Take(count) : alike.Select(gpu => gpu.Number);

@@ -74,6 +74,21 @@ public sealed class GpuFaultTests
         Assert.Single(scenario.GpuLog.Events, one => one.Kind == "injected");
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_run_that_has_chosen_its_GPU_takes_an_idle_one_after_an_error()
+    {
+        await using var scenario = CreateScenario();
+        scenario.Environment["NULLGPU_FAIL"] = "launch:214:2000"; // later than the end of a GPU's test
+        scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 4, workers: 1));
+        var result = await scenario.Run("run", "sweep.yaml");
+        result.MustSucceed();
+        Assert.Mentions(result.Errors, "cuda:2 instead of cuda:1");
+        Assert.Equal(1, Assert.Single(scenario.GpuLog.Events, one => one.Kind == "injected").Gpu);
+        Assert.Contains(scenario.GpuLog.Events, one => one is { Kind: "update", Gpu: 2 });
+    }
+
     /// <summary>Returns a machine with four GPUs, of which somebody has filled the first. conda's libraries aren't on the library path.</summary>
     private static Scenario CreateScenario()
     {

@@ -23,9 +23,16 @@ internal static class ExportCommand
         var own = checkpoint.Config.Step is null
             ? null
             : PythonStepExport.Write(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder);
+
+        // In another version's manifest, names and formats may mean something else.
+        var known = checkpoint.Manifest.IsOfOtherVersion ? null : checkpoint.Manifest;
         var files = own?.Files
-            ?? PyTorchExport.Write(checkpoint.Config, checkpoint.LoadWeights(), folder, checkpoint.Manifest.ClassNames);
-        files = [.. files, .. PyTorchExport.WriteValues(checkpoint.Manifest, folder)];
+            ?? PyTorchExport.Write(checkpoint.Config, checkpoint.LoadWeights(), folder, known?.ClassNames);
+        if (known is not null)
+        {
+            files = [.. files, .. PyTorchExport.WriteValues(known, folder)];
+        }
+
         string?[] remarks = [checkpoint.VersionWarning, own?.Warning];
         remarks.OfType<string>().ToList().ForEach(terminal.WriteRemark);
 

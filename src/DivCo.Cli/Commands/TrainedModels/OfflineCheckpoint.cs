@@ -144,7 +144,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             var checkpoints = new CheckpointFolder(Path.GetDirectoryName(folder)!);
             var hash = unknown is null ? TrialHash.Of(trial) : null;
             var manifest = checkpoints.Verify(folder, hash, anyName: true);
-            unknown ??= manifest.IsOfOtherVersion ? "its manifest has unknown content" : null;
+            unknown ??= manifest.IsOfOtherVersion ? "manifest.json beside it has unknown content" : null;
             if (unknown is not null && !onlyWeights)
             {
                 throw new InvalidDataException(
@@ -191,7 +191,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 Trial = trial,
                 VersionWarning = unknown is null
                     ? null
-                    : $"warning: the checkpoint is from another version of divco ({unknown}); the weights are exact, but check the exported settings",
+                    : $"warning: the checkpoint is from another version of divco ({unknown}); the weights are exact, but the exported code and settings ignore what this version doesn't know, so they may not fit the model; that version exports it completely",
             };
         }
         catch (InvalidDataException e)
