@@ -123,7 +123,7 @@ def parse_xunit(messages, time):
             time.end(names[message["TestClassUniqueID"]])
         elif kind == "test-method-starting":
             names[method] = f"{names[message['TestClassUniqueID']]}.{message['MethodName']}"
-            speeds[method] = message["Traits"].get("speed", [])
+            speeds[method] = message.get("Traits", {}).get("speed", [])
         elif kind == "test-starting":
             names[message["TestUniqueID"]] = message["TestDisplayName"]
         elif kind in OUTCOMES:

@@ -11,7 +11,7 @@ public sealed class GpuSkipTests : NullGpuTest
     private static readonly OutlierImages _images = new(isInCondition: true);
 
     [Fact]
-    public void A_replayed_step_whose_updates_are_skipped_changes_no_bit_and_the_average_goes_on()
+    public void A_step_whose_updates_are_skipped_changes_no_bit_and_the_average_goes_on()
     {
         using var folder = new TrainingFolder { Data = _images, DeviceOf = Gpu };
         folder.Run(OutlierImages.Config, workers: 1);
