@@ -192,7 +192,7 @@ public sealed record WorkerFailure(uint Epoch, long Updates, string Cause)
 
     public bool IsHang { get; init; }
 
-    /// <summary>The device that restarts because of the failure, alone or with its server. Null if none does.</summary>
+    /// <summary>The device that the next try avoids. Null if another one wouldn't help.</summary>
     public string? DeviceId { get; init; }
 
     /// <summary>The changes with which the trial needs less memory. Null unless it has run out.</summary>

@@ -176,6 +176,5 @@ internal sealed class BuiltInTrial(
         };
 
     /// <summary>Reports a failure for which the server restarts.</summary>
-    private void ReportFault(WorkerFailure failure) =>
-        Deliver(Grain.ReportFailure(failure with { DeviceId = Owner.Device.Id }));
+    private void ReportFault(WorkerFailure failure) => Deliver(Grain.ReportFailure(AvoidDevice(failure)));
 }

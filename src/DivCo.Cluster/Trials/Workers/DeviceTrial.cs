@@ -281,6 +281,15 @@ internal abstract class DeviceTrial<TReplica>(
             Workers = Assignment?.Members.Count ?? 1,
         };
 
+    /// <summary>
+    /// Names this device in a failure, so that the next try takes another one. After a lack of memory, that only helps if other programs use this one.
+    /// </summary>
+    protected WorkerFailure AvoidDevice(WorkerFailure failure)
+    {
+        var mayHelp = failure.MemoryAdvice is null || Owner.Gpu?.ReadTakenBytes(Owner.Compute) > 0;
+        return mayHelp ? failure with { DeviceId = Owner.Device.Id } : failure;
+    }
+
     protected string AdviseMemory(StepForm form = StepForm.Unknown) =>
         TrainingWay.Of(Ticket.Trial).AdviseMemory(Ticket.Trial, Resources, Assignment!.Members.Count, form);
 

@@ -339,7 +339,12 @@ internal sealed class PythonTrial(
     /// <summary>Makes the device restart, so that it gets a test, and the trial another device if there is one.</summary>
     private (QuorumExit Exit, string Reason) Retire(WorkerFailure failure)
     {
-        _fault = failure with { DeviceId = Owner.Device.Id };
+        if (failure.MemoryAdvice is not null)
+        {
+            Dispose(); // until the child has ended, its memory can't be told from that of other programs
+        }
+
+        _fault = AvoidDevice(failure);
         return (QuorumExit.Interrupted, States.Headline(failure.Cause));
     }
 }
