@@ -9,7 +9,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
 {
     private const int UpdatesBeforeFault = 7;
 
-    /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 288 MiB, cuDNN switches engines first.</summary>
+    /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 284 MiB, cuDNN switches engines first.</summary>
     [Fact]
     public async Task A_trial_has_one_hash_for_any_memory_and_after_any_earlier_trial()
     {
@@ -17,7 +17,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         scenario.Environment["NULLGPU_WORKSPACES"] = "1";
         var server = await scenario.Server("north", options: ["--devices", "cuda:0,1"]);
         List<Hashes> hashes = [await Train("80 GiB", workers: 1, runsShort: false)];
-        foreach (var mebibytes in (string[])["288", "244"])
+        foreach (var mebibytes in (string[])["284", "244"])
         {
             await server.Stop();
             scenario.Environment["NULLGPU_MIB"] = mebibytes;
