@@ -30,11 +30,10 @@ public sealed class FolderOrderTests
         ["DivCo.Cluster"] =
         [
             "Server",
-            "ChildProcesses",
             "Sweeps",
             "Results",
             "Trials",
-            "Devices",
+            "ChildProcesses Devices",
             "Options",
             "",
             "Storage",

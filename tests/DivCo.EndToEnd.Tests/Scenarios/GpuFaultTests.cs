@@ -82,7 +82,7 @@ public sealed class GpuFaultTests
         scenario.Environment["NULLGPU_FAIL"] = "launch:214:2000"; // later than the end of a GPU's test
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 4, workers: 1));
-        var result = await scenario.Run("run", "sweep.yaml");
+        var result = await scenario.Run("run", "sweep.yaml", "--output", "json");
         result.MustSucceed();
         Assert.Mentions(result.Errors, "cuda:2 instead of cuda:1");
         Assert.Equal(1, Assert.Single(scenario.GpuLog.Events, one => one.Kind == "injected").Gpu);
