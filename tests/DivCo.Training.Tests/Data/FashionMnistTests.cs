@@ -99,6 +99,7 @@ public sealed class FashionMnistTests
     [Fact]
     public void Torn_endless_and_unreadable_files_are_named()
     {
+        _ = SystemRoot();
         using var folder = new TemporaryFolder();
         File.Copy(GzipOf(LabelsFile), folder.File(LabelsFile + ".gz"));
         string path = folder.File(ImagesFile + ".gz");
