@@ -92,6 +92,7 @@ public sealed class DataCheckTests : IDisposable
 
     /// <summary>The default data set depends on the task, so a spec with defaults doesn't name one.</summary>
     [Fact]
+    [Trait("speed", "slow")] // the default data sets come from Fashion-MNIST, which the quick tests don't need
     public async Task A_search_over_tasks_needs_no_data_set()
     {
         File.WriteAllText(

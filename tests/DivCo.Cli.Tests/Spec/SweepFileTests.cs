@@ -26,7 +26,7 @@ public sealed class SweepFileTests
           resources: {workers: 2}
           trial:
             task: class_conditional
-            dataset: {name: fashion-mnist}
+            dataset: {name: modes}
             model: {width: 32}
             optimizer: {lr: 1e-3}
             batch_size: 64
@@ -58,7 +58,7 @@ public sealed class SweepFileTests
             Trial = new TrialSpec
             {
                 Task = "class_conditional",
-                Dataset = new DatasetSpec { Name = "fashion-mnist" },
+                Dataset = new DatasetSpec { Name = "modes" },
                 Model = new ModelSpec { Width = 32 },
                 Optimizer = new OptimizerSpec { Lr = 1e-3 },
                 BatchSize = 64,

@@ -301,7 +301,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task Add_sends_another_folder_ranges_are_refused_and_viewers_get_no_images()
+    public async Task Extend_sends_another_folder_ranges_are_refused_and_viewers_get_no_images()
     {
         await using var scenario = new Scenario();
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
