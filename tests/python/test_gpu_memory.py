@@ -169,7 +169,7 @@ class TestShortages:
         settings = self.SETTINGS | {"step": Returns, "arguments": {"width": 1024}, "shards": {"data": 4}}
         sweep = divco.run(**settings, devices="cuda:0,1,2,3")
         assert sweep.best.state == "succeeded"
-        assert_mentions(capfd.readouterr(), "needs at least", "ran out of memory on")
+        assert_mentions(capfd.readouterr(), "out of GPU memory")  # idle GPUs may join before the trial asks for them
         assert follow_advice(**settings, devices="cuda:0", results="alone").state == "succeeded"
 
     def test_shards_of_an_iteration_take_more_gpus_or_say_how_many(self, monkeypatch, capfd, folder):
