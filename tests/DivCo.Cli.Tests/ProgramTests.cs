@@ -63,7 +63,8 @@ public sealed class ProgramTests : IDisposable
     [Fact]
     public async Task A_missing_data_set_is_reported_before_a_server_starts()
     {
-        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), SweepFileTests.Valid);
+        var spec = SweepFileTests.Valid.Replace("{name: modes}", "{name: fashion-mnist}");
+        File.WriteAllText(Path.Combine(_folder, "sweep.yaml"), spec);
         Directory.CreateDirectory(Path.Combine(_folder, "fashion-mnist"));
         var run = await RunAsync(AppContext.BaseDirectory, new() { ["DIVCO_DATA"] = _folder }, "run", "sweep.yaml");
 
