@@ -10,7 +10,7 @@ public sealed class GpuFaultTests
     {
         await using var scenario = CreateScenario();
         scenario.Environment["CUDA_VISIBLE_DEVICES"] = "0,3,1";
-        scenario.Environment["NULLGPU_FAIL"] = "launch:2:2000";
+        scenario.Environment["NULLGPU_FAIL"] = "elementwise:2:900";
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         var spec = Specs.Tiny(steps: 6, every: 6);
         scenario.Write("sweep.yaml", spec.Replace("{data: 4}", "{data: 2}"));

@@ -48,6 +48,10 @@ void launch_kernel(const char *name, dim3 grid, dim3 block, Stream &stream) {
     }
 
     check_current(*stream.gpu, name, "a stream");
+    if (strstr(name, "elementwise")) {
+        fail_if_injected("elementwise");
+    }
+
     launch(stream, Kernels, name);
     mark_update(stream, name);
 }
