@@ -4,19 +4,18 @@ import gc
 import json
 import pathlib
 import re
-import subprocess
 import sys
 
 import divco
 import memory_meter
 import pytest
 import torch
+import workspace
 from assertions import assert_mentions
 from divco._core import tensors
 from divco._program import find_program
 from stand_in import Trial, send
 from torch import nn
-from workspace import PATIENCE_SECONDS
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu, pytest.mark.filterwarnings("ignore")]
 
@@ -204,7 +203,7 @@ def test_plan_predicts_the_memory_of_four_shards_on_a_gpu_that_holds_one(gpus, m
     host = memory_meter.find_peak(samples)
     print(f"bytes for each weight: {used / memory_meter.WEIGHTS:.1f} on a GPU; the host has used {host} bytes")
     print(f"on a GPU, PyTorch has used {used:.0f} bytes, and NCCL {nccl:.0f}")
-    plan = json.loads(subprocess.check_output(command, timeout=PATIENCE_SECONDS))
+    plan = json.loads(workspace.check_output(command))
     print(plan)
     assert used / memory_meter.WEIGHTS <= most
     assert plan["memory_bytes"] == pytest.approx(used + nccl, rel=0.1)

@@ -118,6 +118,6 @@ class TestProgram:
         run = subprocess.Popen([sys.executable, "-c", script], env=os.environ | {"DIVCO_SERVER_STALL_MINUTES": "600"})
         workspace.wait_until("the child freezes", lambda: list(pathlib.Path().glob("* at 15, 0")))
         run.send_signal(signal.SIGINT)
-        run.wait(workspace.PATIENCE_SECONDS)
+        workspace.wait_for_exit(run)
         [table] = pathlib.Path("results").glob("*/trials.csv")
         assert "stopped" in table.read_text()

@@ -1,11 +1,10 @@
 """Tests which files of /dev/shm divco deletes. test_nccl.py has whole runs."""
 
 import mmap
-import subprocess
 import sys
 
+import workspace
 from divco._child.process import shared_memory
-from workspace import PATIENCE_SECONDS
 
 FORKS_AND_DIES = """
 import glob, os, torch
@@ -34,4 +33,4 @@ def test_only_buffers_of_nccl_that_nobody_has_are_deleted(folder, monkeypatch):
 
 
 def test_neither_a_process_nor_its_fork_has_a_file_of_openmp():
-    assert subprocess.check_output([sys.executable, "-c", FORKS_AND_DIES], timeout=PATIENCE_SECONDS) == b""
+    assert workspace.check_output([sys.executable, "-c", FORKS_AND_DIES]) == b""

@@ -15,6 +15,9 @@ from divco._program import find_program
 
 PATIENCE_SECONDS = 120
 
+MAX_STRETCH = 5
+"""A process may print or compute for ever without getting anywhere, so a wait lasts at most so many times as long."""
+
 MARK = "STARTED_BY_TEST_IN"
 """The environment variable by which we find a test's processes, even after their parents have died."""
 
@@ -68,7 +71,7 @@ def serve(*options):
         yield json.loads(ready.read_text())["api"]
     finally:
         server.terminate()
-        server.wait(PATIENCE_SECONDS)
+        wait_for_exit(server)
 
 
 @contextlib.contextmanager
@@ -82,9 +85,45 @@ def use_credentials():
         yield "--tls=certs", "--tokens=tokens"
 
 
-def wait_until(description, condition):
-    deadline = time.monotonic() + PATIENCE_SECONDS
+def wait_until(description, condition, measure_progress=None):
+    """Polls a condition. The limit counts from the last progress, because a busy machine only makes things slower.
+
+    `measure_progress` returns a value that changes with each progress. By default, that's the test's output.
+    """
+    measure_progress = measure_progress or measure_output
+    started = last_progress = time.monotonic()
+    progress = measure_progress()
     while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {PATIENCE_SECONDS} s until {description}")
+        now = time.monotonic()
+        if (newest := measure_progress()) != progress:
+            progress, last_progress = newest, now
+        if now - last_progress > PATIENCE_SECONDS or now - started > MAX_STRETCH * PATIENCE_SECONDS:
+            raise TimeoutError(f"waited {now - started:.0f} s until {description}")
         time.sleep(0.05)
+
+
+def measure_output():
+    """Returns the bytes that the test and its processes have printed. pytest captures both streams in files."""
+    return os.fstat(1).st_size + os.fstat(2).st_size
+
+
+def wait_for_exit(process):
+    """Waits until a process has ended. A command may work in silence, so each processor second counts as progress."""
+
+    def measure_progress():
+        fields = pathlib.Path(f"/proc/{process.pid}/stat").read_bytes().rpartition(b")")[2].split()
+        own_and_childrens_ticks = sum(map(int, fields[11:15]))
+        return measure_output(), own_and_childrens_ticks // os.sysconf("SC_CLK_TCK")
+
+    if process.poll() is None:
+        wait_until(f"{process.args[0]} has ended", lambda: process.poll() is not None, measure_progress)
+
+
+def check_output(command, **options):
+    """Returns what a command prints, like subprocess.check_output, with the limit of `wait_for_exit`."""
+    with tempfile.TemporaryFile() as output:
+        process = subprocess.Popen(command, stdout=output, **options)
+        wait_for_exit(process)
+        assert process.returncode == 0, f"{command} has ended with exit code {process.returncode}"
+        output.seek(0)
+        return output.read()
