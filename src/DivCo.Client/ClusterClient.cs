@@ -14,7 +14,8 @@ public sealed class ClusterClient : ClusterApi, IDisposable
     public const string UsualServer = "http://127.0.0.1:7400";
 
     /// <summary>Time limit for connecting to a server, including the TLS handshake.</summary>
-    public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
+    /// <remarks>That's gRPC's own minimum. On a busy machine, a server's first handshake can take more than five seconds.</remarks>
+    public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(20);
 
     private static readonly TimeSpan _outageTimeout = TimeSpan.FromMinutes(5);
 

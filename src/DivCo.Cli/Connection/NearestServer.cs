@@ -138,7 +138,7 @@ internal sealed class NearestServer(
         try
         {
             using var probe = new FolderProbe(folder);
-            var deadline = TimeProvider.System.GetUtcNow().UtcDateTime + (2 * ClusterClient.ConnectTimeout);
+            var deadline = TimeProvider.System.GetUtcNow().UtcDateTime + ClusterClient.ConnectTimeout;
             return connection.Cluster.FindProbe(new FindProbeRequest { Id = $"{probe.Id}" }, deadline: deadline).Found;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

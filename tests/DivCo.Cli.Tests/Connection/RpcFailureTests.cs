@@ -14,7 +14,7 @@ public sealed class RpcFailureTests
         frozen.Start();
         var address = $"https://{frozen.LocalEndpoint}/";
         var list = await Divco.RunAsync("list", "--server", address);
-        Assert.Mentions(list.Error, $"{address}", "5 s");
+        Assert.Mentions(list.Error, $"{address}", "20 s");
         Assert.Equal((int)ExitCode.Unreachable, list.Code);
     }
 }

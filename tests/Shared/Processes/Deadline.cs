@@ -4,8 +4,8 @@ using System.Diagnostics;
 namespace DivCo.Tests;
 
 /// <summary>
-/// Time limits for waiting. A limit counts from the last line that a process of the test has printed, because a busy machine makes everything
-/// slower, but doesn't stop it. After the limit, an exception says what was expected and what was found instead.
+/// Time limits for waiting. A limit counts from the last progress of the test's processes, because a busy machine makes everything slower, but
+/// doesn't stop it. Each printed line is progress, and so is each second of processor time. After the limit, an exception says what was expected and what was found instead.
 /// </summary>
 internal static class Deadline
 {
@@ -15,7 +15,7 @@ internal static class Deadline
     /// <summary>Limit for a training run that normally takes a few seconds.</summary>
     public static readonly TimeSpan Training = TimeSpan.FromMinutes(5);
 
-    /// <summary>A process may print for ever without getting anywhere, so a wait lasts at most this many times its limit.</summary>
+    /// <summary>A process may print or compute for ever without getting anywhere, so a wait lasts at most this many times its limit.</summary>
     private const int MaxStretch = 5;
 
     private static readonly TimeSpan _period = TimeSpan.FromMilliseconds(50);

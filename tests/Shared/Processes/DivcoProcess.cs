@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 
 namespace DivCo.Tests;
@@ -6,6 +7,7 @@ namespace DivCo.Tests;
 internal sealed class DivcoProcess : IDisposable
 {
     private readonly Process _process;
+    private readonly PeriodicTimer _progressTimer = new(TimeSpan.FromSeconds(1));
 
     public DivcoProcess(
         string name,
@@ -38,6 +40,7 @@ internal sealed class DivcoProcess : IDisposable
         _process.BeginOutputReadLine();
         _process.BeginErrorReadLine();
         _process.StandardInput.Close();
+        _ = WatchProcessorTime(Id, noteProgress);
     }
 
     /// <summary>Name of the process in messages.</summary>
@@ -92,7 +95,36 @@ internal sealed class DivcoProcess : IDisposable
             Send(Signal.Kill);
         }
 
+        _progressTimer.Dispose();
         _process.Dispose();
+    }
+
+    /// <summary>Returns the whole processor seconds that a process has used. Null if it has ended.</summary>
+    private static int? ReadProcessorSeconds(int id)
+    {
+        try
+        {
+            using var process = Process.GetProcessById(id);
+            return (int)process.TotalProcessorTime.TotalSeconds;
+        }
+        catch (Exception e) when (e is ArgumentException or InvalidOperationException or Win32Exception)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>A process may work in silence, as a new server does while it compiles the code for its first call.</summary>
+    private async Task WatchProcessorTime(int id, Action noteProgress)
+    {
+        var noted = 0;
+        while (await _progressTimer.WaitForNextTickAsync() && ReadProcessorSeconds(id) is { } seconds)
+        {
+            if (seconds > noted)
+            {
+                noted = seconds;
+                noteProgress();
+            }
+        }
     }
 
     private string? Find(string text) =>
