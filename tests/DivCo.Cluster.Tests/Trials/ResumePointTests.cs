@@ -71,6 +71,13 @@ public sealed class ResumePointTests : IDisposable
     }
 
     [Fact]
+    public void A_later_quorum_wins_over_a_stale_worker_that_has_trained_further()
+    {
+        var found = new FoundCheckpoints(3, [Specs.Checkpoint(90, 1), Specs.Checkpoint(50, 3)], []);
+        Assert.Equal("step-000050-e3", ResumePoint.Choose(Queued(), found).Checkpoint!.Name);
+    }
+
+    [Fact]
     public void A_checkpoint_beyond_the_last_step_is_not_taken()
     {
         Write(100, epoch: 1);
