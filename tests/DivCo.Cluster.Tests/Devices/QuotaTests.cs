@@ -20,6 +20,18 @@ public sealed class QuotaTests
     }
 
     [Fact]
+    public void Each_thread_of_a_worker_counts_as_a_device()
+    {
+        for (var trial = 0; trial < 4; trial++)
+        {
+            _pool.Ask(new($"bob/{trial}", 1) { Owner = "bob", Threads = 2 });
+        }
+
+        _pool.Limit(CreateQuota(4, "bob"));
+        Assert.Equal("bob/0 bob/1", _pool.Running);
+    }
+
+    [Fact]
     public void The_members_of_a_team_share_its_limit_once_their_trials_have_paid_for_their_start()
     {
         _pool.Limit(CreateQuota(4, "ann", "bob"));
