@@ -73,7 +73,7 @@ public sealed class ResumePointTests : IDisposable
     [Fact]
     public void A_later_quorum_wins_over_a_stale_worker_that_has_trained_further()
     {
-        var found = new FoundCheckpoints(3, [Specs.Checkpoint(90, 1), Specs.Checkpoint(50, 3)], []);
+        var found = new FoundCheckpoints(3, [Specs.Checkpoint(90, 1), Specs.Checkpoint(50, 1, epoch: 3)], []);
         Assert.Equal("step-000050-e3", ResumePoint.Choose(Queued(), found).Checkpoint!.Name);
     }
 
