@@ -1,4 +1,4 @@
-"""Trains a step with the real program and with `plain_loop`, on the same rows and with the same random numbers."""
+"""Trains a step with divco and with `plain_loop`, on the same rows and with the same random numbers."""
 
 import pathlib
 import tempfile
@@ -7,6 +7,7 @@ from typing import NamedTuple
 import divco
 import numpy as np
 import plain_loop
+import stand_in
 import torch
 from safetensors.torch import load_file
 
@@ -75,9 +76,7 @@ def compare(create, source=None, *, rows=None, names=None, steps=2, batch_size=4
         checkpoint = read_checkpoint(folder, trials[0])
 
     def run_loop(is_nudged):
-        step = plain_loop.construct(create)
-        for weight in (weight for weight in step.parameters() if weight.requires_grad and is_nudged):
-            weight.data = torch.nextafter(weight.data, weight.data * 2 * torch.rand_like(weight))
+        step = plain_loop.construct(nudge(create) if is_nudged else create)
         reader = plain_loop.DatasetReader(step, names) if rows is None else None
         count = len(reader.dataset if rows is None else next(iter(rows.values())))
 
@@ -90,8 +89,30 @@ def compare(create, source=None, *, rows=None, names=None, steps=2, batch_size=4
         loop = plain_loop.Loop(step, steps, shards, precision=settings.get("precision", "float32"))
         return loop.run(read_shard)
 
-    loop = run_loop(is_nudged=False)
-    nudged = run_loop(is_nudged=True).read_state()
+    return measure(trials[0].weights_sha256, checkpoint, run_loop(is_nudged=False), run_loop(is_nudged=True))
+
+
+def compare_in_process(create, steps):
+    """Like `compare`, but with two workers of `stand_in`. So the step needs its own Dataset and constant rates."""
+    trial = stand_in.Trial(create, shards=2, workers=2).train(steps)
+    loops = [stand_in.run_loop(one, steps, shards=2) for one in (create, nudge(create))]
+    return measure(trial.hash(), trial.save(), *loops)
+
+
+def nudge(create):
+    """Returns a function like `create` whose trained weights differ in their last bits."""
+
+    def create_nudged():
+        step = create()
+        for weight in (weight for weight in step.parameters() if weight.requires_grad):
+            weight.data = torch.nextafter(weight.data, weight.data * 2 * torch.rand_like(weight))
+        return step
+
+    return create_nudged
+
+
+def measure(weights_sha256, checkpoint, loop, nudged_loop):
+    nudged = nudged_loop.read_state()
     twin = [{name: nudged[name] for name in file if name in nudged} for file in checkpoint]
     errors = plain_loop.measure_errors(loop, *checkpoint)
-    return Comparison(trials[0].weights_sha256, checkpoint, errors, plain_loop.measure_errors(loop, *twin))
+    return Comparison(weights_sha256, checkpoint, errors, plain_loop.measure_errors(loop, *twin))

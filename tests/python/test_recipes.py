@@ -7,6 +7,7 @@ import step_peer
 import torch
 from divco import losses, models, recipes
 from papers import acgan, biggan, cyclegan, dcgan, pix2pix, spade, stylegan2, wgan_gp
+from torch.utils.data import StackDataset
 
 ROWS = 16
 
@@ -126,17 +127,29 @@ PAPERS = [
 
 @pytest.mark.long
 class TestComparison:
-    @pytest.mark.parametrize("create", RECIPES + PAPERS)
-    def test_it_trains_as_in_pytorch(self, create):
-        torch.manual_seed(0)
-        _, rows = create()
-        source = [{name: tensor[row] for name, tensor in rows.items()} for row in range(ROWS)]
-        steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
-        settings = {"steps": steps, "batch_size": 8, "workers": (2,), "goal": "loss_g"}
-        found = step_peer.compare(lambda: create()[0], source, rows=rows, **settings)
+    def assert_close(self, found):
         print(f"{found.errors}; sensitivity: {found.sensitivity}")
         for error, own in zip(found.errors, found.sensitivity):
             assert error < max(1e-4, 10 * own)
+
+    @pytest.mark.usefixtures("unchecked_rows")
+    @pytest.mark.parametrize("create", [one for one in RECIPES + PAPERS if one is not create_flow_matching])
+    def test_it_trains_as_in_pytorch(self, create):
+        _, rows = create()
+
+        def create_with_rows():
+            step, _ = create()
+            step.load_data = lambda: StackDataset(**rows)
+            return step
+
+        steps = 5 if create is create_stylegan2 else 2  # ADA adapts in the fourth
+        self.assert_close(step_peer.compare_in_process(create_with_rows, steps))
+
+    def test_so_does_a_recipe_with_a_warmup_in_the_program(self):
+        _, rows = create_flow_matching()
+        settings = {"batch_size": 8, "workers": (2,), "goal": "loss_g"}
+        found = step_peer.compare(lambda: create_flow_matching()[0], StackDataset(**rows), rows=rows, **settings)
+        self.assert_close(found)
 
 
 class TestDevices:
