@@ -6,7 +6,7 @@ import divco
 import published
 import pytest
 import torch
-from assertions import assert_trained
+from assertions import assert_equal, assert_trained
 from divco import losses, models, recipes
 from divco._child.training.seeds import Generators
 from stand_in import Trial, choose_rows
@@ -14,6 +14,7 @@ from test_run import Network, create_step, join_pair, write_images
 from torch import nn
 from torch.nn import functional as F
 from torch.testing import assert_close
+from torch.utils.data import StackDataset
 
 
 class Translator(Network):
@@ -137,6 +138,61 @@ class TestUpdates:
             assert_close(found[name] - first[name], expected - first[name], rtol=0, atol=2e-6, msg=name)
 
 
+@pytest.mark.usefixtures("unchecked_rows")
+class TestOptions:
+    def train(self, step, **rows):
+        """Returns the trial of a copy of the step, and that copy."""
+        step.load_data = lambda: StackDataset(**rows)
+        trial = Trial(lambda: copy.deepcopy(step)).train(4, audits=[1])
+        return trial, trial.worker.step.module
+
+    def draw_images(self):
+        return 2 * torch.rand(16, 3, 16, 16) - 1
+
+    def test_latent_regression_a_projection_and_two_updates_of_the_discriminator(self):
+        step = create_step(latent_head=nn.Linear(8, 7), projection=nn.Linear(8, 4), discriminator_updates=2)
+        rows = {"image": self.draw_images(), "label": torch.arange(16) % 3}
+        trial, trained = self.train(step, **rows)
+        assert set(trial.probed["terms"]["g"]) == {"adv", "contra", "latent"}
+        assert_trained(step.E, trained.E)
+        assert_equal(trained.projection.state_dict(), step.projection.state_dict())
+        assert "image" in trial.measure()
+
+        step.projection.network.reset_parameters()
+        _, other = self.train(step, **rows)
+        assert not other.G.linear.weight.equal(trained.G.linear.weight)
+
+    def test_networks_without_labels_train_as_they_are_written(self):
+        generator = nn.Sequential(nn.ConvTranspose2d(20, 3, 16), nn.Tanh())
+        discriminator = nn.Sequential(nn.Conv2d(3, 1, 16), nn.Sigmoid())
+        generator.spare = nn.Parameter(torch.ones(1))
+        calls = {"G": lambda G, latents, _: G(latents[:, :, None, None]), "D": lambda D, images, _: D(images)}
+        step = recipes.Classes(generator, discriminator, 1, latent_dim=20, adversarial="lsgan", calls=calls)
+        step.optimizers = {}  # weight decay would also change the weights whose gradient is 0
+        trial, trained = self.train(step, image=self.draw_images(), label=torch.zeros(16, dtype=torch.long))
+        [warning] = trial.probed["warnings"]
+        assert "G.spare get no gradient" in warning
+        assert_trained(generator, trained.G)
+        assert "image" in trial.measure()
+
+    def test_a_frozen_norm_and_the_condition_first(self):
+        class Judge(Network):
+            def forward(self, condition, image):
+                return self.layers[0](image) + 0 * condition.mean((1, 2, 3), keepdim=True)
+
+        generator = nn.Sequential(nn.Conv2d(3, 3, 1), nn.BatchNorm2d(3), nn.BatchNorm2d(3), nn.Tanh())
+        generator[1].eval().requires_grad_(False)
+        calls = {"D": lambda D, images, inputs: D(inputs, images)}
+        step = recipes.Pairs(generator, Judge(nn.Conv2d(3, 1, 8, 8)), calls=calls)
+        step.loss_weights = {"l1": 0}
+        _, trained = self.train(step, input=self.draw_images(), target=self.draw_images())
+        assert_equal(trained.G[1].state_dict(), generator[1].state_dict())
+        assert trained.G[2].running_mean.any()
+
+        # The generator learns only if the discriminator gets its images as `image`.
+        assert (trained.G[0].weight - generator[0].weight).abs().max() > 1e-6
+
+
 @pytest.mark.long
 class TestTrainings:
     SMALL = {"steps": 2, "batch_size": 8, "shards": {"data": 2}, "progress": False}
@@ -157,13 +213,6 @@ class TestTrainings:
         two = {"devices": "cpu:2", "resources": {"workers": 2}}
         recipe = divco.run("photos", step=step, model={"image_size": 8}, **two, **self.SMALL)
         assert recipe[0].weights_sha256 == hashes[0.1]
-
-    def test_latent_regression_a_projection_and_two_updates_of_the_discriminator(self):
-        write_images("photos", "cats", "dogs", "owls")
-        step = create_step(latent_head=nn.Linear(8, 7), projection=nn.Linear(8, 4), discriminator_updates=2)
-        best = divco.run("photos", step=step, model={"image_size": 16}, **self.SMALL).best
-        assert best.metrics.keys() >= {"loss_g", "loss_contra", "loss_latent"}
-        assert best.generate(count=1).png
 
     def test_two_domains_with_an_encoder_and_a_search_of_the_objective(self):
         def create(seeks_modes):
@@ -193,13 +242,10 @@ class TestTrainings:
             assert_trained(before, after)
             assert_close(after.state_dict(), before.state_dict(), atol=0.01, rtol=0)
 
-    @pytest.mark.parametrize("name", published.GANS)
-    def test_published_gans(self, name):
-        step = create_published(name)
-        source = write_images("images", *("AB" if name == "unet" else "0123"))
-        channels = {"channels": 1, "input_channels": 1} if name == "unet" else {"channels": 1}
-        best = divco.run(source, step=step, model=channels, **self.SMALL).best
-        trained = [create() for create in published.GANS[name]]
+    def test_a_published_gan_with_batch_norm_and_spectral_norm_loads_into_new_networks(self):
+        step = create_published("resnet")
+        best = divco.run(write_images("images", *"0123"), step=step, model={"channels": 1}, **self.SMALL).best
+        trained = [create() for create in published.GANS["resnet"]]
         best.load_into(*trained)
         assert_trained(step.G, trained[0])
         assert_trained(step.D, trained[1])

@@ -1,11 +1,9 @@
 """Tests divco.run with the real program."""
 
 import contextlib
-import copy
 import io
 import os
 import pathlib
-import re
 import shutil
 import signal
 import subprocess
@@ -105,7 +103,7 @@ class TestBudgets:
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
     def test_the_program_starts_twice_for_a_function(self):
-        write_images("photos", "cats", "dogs", "owls")
+        write_images("photos", ".")  # without classes
         assert self.count_processes(**SIZED) == len(["run", "the server"])
 
     def test_too_few_devices_are_refused_before_anything_is_written(self):
@@ -234,55 +232,16 @@ class TestTasks:
         assert_trained(generator, trained[0])
         assert (trained[0].linear.weight - generator.linear.weight).abs().max() < 0.01
 
-    def test_networks_without_labels_train_as_they_are_written(self):
-        generator = nn.Sequential(nn.ConvTranspose2d(20, 3, 16), nn.Tanh())
-        discriminator = nn.Sequential(nn.Conv2d(3, 1, 16), nn.Sigmoid())
-        generator.spare = nn.Parameter(torch.ones(1))
-        calls = {"G": lambda G, latents, _: G(latents[:, :, None, None]), "D": lambda D, images, _: D(images)}
-        with contextlib.redirect_stderr(io.StringIO()) as lines:
-            sweep = divco.run(
-                write_images("flat", "."),
-                step=recipes.Classes(generator, discriminator, 1, latent_dim=20, adversarial="lsgan", calls=calls),
-                devices="cpu:1",
-                **SIZED,
-            )
-        assert re.search("G.spare get no gradient", lines.getvalue())
-
-        trained = copy.deepcopy(generator)
-        sweep.best.load_into(trained)
-        assert_trained(generator, trained)
-        assert sweep.generate("generated", count=1).png[:4] == PNG
-
-    def test_pairs_with_an_own_metric_as_the_goal(self):
+    def test_pairs_with_an_own_metric_as_the_goal(self, capsys):
         step = recipes.Pairs(translator(), nn.Conv2d(6, 1, 8, 8), calls={"D": join_pair})
+        step.G.spare = nn.Parameter(torch.ones(1))
         pairs = write_images("pairs", "A", "B")
         sweep = divco.run(pairs, step=step, metrics={"ssim": metrics.SSIM()}, goal="ssim", devices="cpu:1", **SMALL)
         assert sweep.best.value == sweep.best.metrics["ssim"]
 
-    def test_a_frozen_norm_and_the_condition_first(self):
-        class Judge(Network):
-            def forward(self, condition, image):
-                return self.layers[0](image) + 0 * condition.mean((1, 2, 3), keepdim=True)
-
-        generator = nn.Sequential(nn.Conv2d(3, 3, 1), nn.BatchNorm2d(3), nn.BatchNorm2d(3), nn.Tanh())
-        generator[1].eval().requires_grad_(False)
-        discriminator = Judge(nn.Conv2d(3, 1, 8, 8))
-        with contextlib.redirect_stderr(io.StringIO()) as lines:
-            sweep = divco.run(
-                write_images("pairs", "A", "B"),
-                step=recipes.Pairs(generator, discriminator, calls={"D": lambda D, images, inputs: D(inputs, images)}),
-                loss_weights={"l1": 0},
-                devices="cpu:1",
-                **SMALL,
-            )
-        trained = copy.deepcopy(generator)
-        sweep.best.load_into(trained, copy.deepcopy(discriminator))
-        torch.testing.assert_close(trained[1].state_dict(), generator[1].state_dict(), rtol=0, atol=0)
-        assert trained[2].running_mean.any()
-
-        # The generator learns only if the discriminator gets its images as `image`.
-        assert (trained[0].weight - generator[0].weight).abs().max() > 1e-6
-        [chosen] = [line for line in lines.getvalue().splitlines() if "chosen by divco" in line]
+        shown = capsys.readouterr().err
+        assert "G.spare get no gradient" in shown
+        [chosen] = [line for line in shown.splitlines() if "chosen by divco" in line]
         assert "task=paired" in chosen
         assert "shards" not in chosen
         assert "steps" not in chosen
