@@ -10,6 +10,7 @@ from assertions import assert_mentions
 from divco._client.weights import read_file
 from divco._program import call
 from test_run import write_images
+from trials import list_trials
 
 SMALL = {"steps": cases.LAST_STEP, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 4}}
 BAD_NAME = f"row {cases.BAD_ROW} (clip{cases.BAD_ROW}.wav)"
@@ -21,7 +22,7 @@ def train(*faults, **settings):
     search = {"parameters": {"arguments.fault": names}, "method": "grid"}
     sweep = divco.run(step=f"{cases.__file__}:create", progress=False, **search, **(SMALL | settings))
     assert_finite_checkpoints()
-    trials = {sweep[index].parameters["arguments.fault"]: sweep[index] for index in range(len(names))}
+    trials = {trial.parameters["arguments.fault"]: trial for trial in list_trials(sweep)}
     assert trials["Base"].skipped_updates == 0
     return {fault: trials[fault.__name__] for fault in faults}
 
@@ -63,15 +64,6 @@ class TestBlankFile:
 
 @pytest.mark.long
 @pytest.mark.needs("pandas")
-class TestBadRows:
-    def test_each_is_named_by_step_line_and_row(self):
-        faults = (cases.SilentClip, cases.BufferOnly, cases.GuardedLoss, cases.GuardedRoot, cases.NanInData)
-        for case, trial in train(*faults).items():
-            assert_bad_row(trial, case, BAD_NAME)
-
-
-@pytest.mark.long
-@pytest.mark.needs("pandas")
 class TestHalfPrecision:
     def test_an_overflow_is_named_as_such(self):
         [trial] = train(cases.HalfOverflow, precision="fp16").values()
@@ -81,17 +73,29 @@ class TestHalfPrecision:
 
 @pytest.mark.long
 @pytest.mark.needs("pandas")
-class TestNoBadRow:
-    def test_neither_an_unlucky_row_nor_an_earlier_step_is_blamed(self):
-        dropped, table = (trial.skips() for trial in train(cases.DroppedWords, cases.NanInTable).values())
+class TestExplanations:
+    """Has one fault for each kind of explanation. test_examination.py traces many more to their lines."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def trials(cls, shared_folder):
+        skipping = [cases.SilentClip, cases.BufferOnly, cases.DroppedWords, cases.NanInTable, cases.RootInLastStep]
+        return train(*skipping, cases.HighRate, cases.HighOwnRate, cases.SpoiledTeacher)
+
+    @pytest.mark.parametrize("case", [cases.SilentClip, cases.BufferOnly])
+    def test_a_bad_row_is_named_by_step_line_and_row(self, trials, case):
+        assert_bad_row(trials[case], case, BAD_NAME)
+
+    def test_neither_an_unlucky_row_nor_an_earlier_step_is_blamed(self, trials):
+        dropped, table = (trials[case].skips() for case in (cases.DroppedWords, cases.NanInTable))
         assert not any([*dropped.bad_rows, *table.bad_rows])
         assert_mentions(dropped.explanation[0], cases.find_line(cases.DroppedWords), "random numbers")
         assert_mentions(table.explanation[0], "table", cases.find_line(cases.NanInTable), "before the training")
 
-    def test_each_is_named_by_step_and_line_and_gets_its_own_cure(self):
-        trials = train(cases.RootInLastStep, cases.HighRate, cases.HighOwnRate, cases.SpoiledTeacher)
-        assert [trial.state for trial in trials.values()] == ["succeeded", "failed", "failed", "failed"]
-        root, rate, own_rate, teacher = trials.values()
+    def test_other_faults_are_named_by_step_and_line_and_get_their_own_cures(self, trials):
+        faults = (cases.RootInLastStep, cases.HighRate, cases.HighOwnRate, cases.SpoiledTeacher)
+        assert [trials[case].state for case in faults] == ["succeeded", "failed", "failed", "failed"]
+        root, rate, own_rate, teacher = (trials[case] for case in faults)
         [explanation] = root.skips().explanation
         assert_mentions(explanation, "Step 12 ", "backward", cases.find_line(cases.RootInLastStep), "is 11")
         assert_mentions(rate.reason, "Step 2 ", cases.find_line(cases.HighRate), "(now 1e+25)")

@@ -18,6 +18,7 @@ from divco._child.data.rows import Request, Rows
 from divco._child.process import interruption
 from divco._child.process.device import Device
 from divco._child.worker import Worker
+from trials import list_trials
 
 STEP = f"{flaky_steps.__file__}:Flaky"
 SETTINGS = {"steps": 30, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 10}, "progress": False}
@@ -83,7 +84,9 @@ class TestProgram:
             **SETTINGS,
         )
         assert [fault for fault in faults if not list(pathlib.Path().glob(f"{fault} at *"))] == []
-        return [sweep[index] for index in range(1 + len(faults))]
+        trials = list_trials(sweep)
+        assert len(trials) == 1 + len(faults)
+        return trials
 
     @pytest.mark.parametrize("workers", [1, 2])
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):

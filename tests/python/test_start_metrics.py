@@ -12,6 +12,7 @@ import torch
 from divco._child.training.state.state import FROZEN_BYTES
 from killed_steps import claim
 from torch import nn
+from trials import list_trials
 
 pytestmark = pytest.mark.long
 
@@ -107,7 +108,9 @@ def run(step, parameters, workers=1):
     resources = {"devices": f"cpu:{workers}", "resources": {"workers": workers}}
     search = {"method": "grid", "parameters": {name: {"values": values} for name, values in parameters.items()}}
     sweep = divco.run(divco.Data(rows, validation=rows), step=step, **settings, **resources, **search)
-    return [sweep[index] for index in range(math.prod(map(len, parameters.values())))]
+    trials = list_trials(sweep)
+    assert len(trials) == math.prod(map(len, parameters.values()))
+    return trials
 
 
 def read_start(trial):
