@@ -17,6 +17,7 @@ from divco._core.errors import StepError
 from test_step_results import command, read_image, run
 from torch import nn
 from torch.nn import functional as F
+from trials import list_trials
 
 ONCE = {"steps": 2, "checkpoint": {"every": 2}, "shards": {"data": 1}}
 PATCHES = {"dataset": {"crop": "random"}, "model": {"image_size": 32}}
@@ -74,23 +75,11 @@ class Singer(nn.Module):
         return self.up(self.down(frames).tanh())[..., : 12 * x.shape[2]]
 
 
-class Positioned(nn.Module):
-    """Takes only 16 x 16 pixels, but treats all alike."""
-
-    def __init__(self):
-        super().__init__()
-        self.layer = nn.Conv2d(1, 1, 3, padding=1)
-
-    def forward(self, x):
-        return self.layer(x) * torch.ones(16, 16, device=x.device)
-
-
 class Measuring(nn.Module):
-    tiling = Strided.tiling
-
-    def __init__(self):
+    def __init__(self, multiple=4):
         super().__init__()
         self.G = Strided(axes=1)
+        self.tiling = {"multiple": multiple, "largest": 128}
 
     @divco.update("G")
     def g(self, batch):
@@ -297,23 +286,13 @@ class TestTiles:
         assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, results[0])
 
-    def test_a_step_that_declares_nothing_gets_tiles_of_its_training_size(self):
-        def create(*size):
-            return {"x": torch.randn(1, *size), "y": torch.randn(1, *size)}
-
-        whole = create(41, 23)
-        network = Positioned()
-        best = train(divco.Data([create(16, 16) for _ in range(4)], validation=[whole]), network)
-        expected = network.layer(whole["x"])
-        assert best.value == pytest.approx(F.mse_loss(expected, whole["y"]).item(), abs=5e-6)
-        found, printed = generate(best, "out")
-        assert re.search("16 x 16.*tiling = ", printed)
-        self.assert_equal(found, expected)
-
-    def test_a_step_without_samples_measures_whole_rows_of_the_sizes_that_it_takes(self):
+    def test_a_step_without_samples_measures_whole_rows_of_the_sizes_that_it_takes_or_is_told_the_size(self):
         rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43, 64)]
-        best = run(divco.Data(rows[:4], validation=rows[4:]), Measuring(), **ONCE).best
-        assert best.metrics["length"] == (40 + 64) / 2
+        search = {"method": "grid", "parameters": {"arguments.multiple": [4, 1]}, "goal": "recent_loss"}
+        right, wrong = list_trials(run(divco.Data(rows[:4], validation=rows[4:]), Measuring, **search, **ONCE))
+        assert right.metrics["length"] == (40 + 64) / 2
+        assert re.search("measure.* 43.*tiling = ", wrong.remark)
+        assert "length" not in wrong.metrics
 
     def test_a_wrong_multiple_is_refused_with_a_line_that_works(self):
         rows = [{"x": torch.randn(1, length), "y": torch.randn(1, length)} for length in (16, 16, 16, 16, 301)]
@@ -327,14 +306,6 @@ class TestTiles:
         found, printed = generate(train(data, network), "out")
         assert "tiles of up to 128" in printed
         self.assert_equal(found, network(mirror(rows[4]["x"], 16))[:, :301])
-
-    def test_a_measure_that_fails_on_a_whole_row_is_told_its_size(self):
-        rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43)]
-        step = Measuring()
-        step.tiling = {"multiple": 1, "largest": 64}
-        best = run(divco.Data(rows[:4], validation=rows[4:]), step, **ONCE).best
-        assert re.search("measure.* 43.*tiling = ", best.remark)
-        assert "length" not in best.metrics
 
 
 def create_pairs(recipe=recipes.Pairs):

@@ -1,5 +1,6 @@
 """Runs the commands and the Python of the README and of the guides for the first hour, as they are printed."""
 
+import itertools
 import os
 import pathlib
 import re
@@ -76,15 +77,18 @@ class Guide:
         if until:
             text = text[: text.index(f"\n## {until}")]
         python = ""
-        for language, code in re.findall(r"^```(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL):
+        blocks = re.findall(r"^```(?!text\n)(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+        next_languages = [language for language, _ in blocks[1:]]
+        for (language, code), next_language in itertools.zip_longest(blocks, next_languages):
             if language == "yaml":
                 name = re.search(r"metadata: {name: ([\w-]+)", code)[1]
                 (self.folder / f"{name}.yaml").write_text(code)
             elif language == "python":
                 python += code
-                (self.folder / "example.py").write_text(python)
-                self.execute(sys.executable, "example.py")
-            elif language != "text":
+                if next_language != "python":  # otherwise, this block would train twice
+                    (self.folder / "example.py").write_text(python)
+                    self.execute(sys.executable, "example.py")
+            else:
                 self.execute("bash", "-c", SHELL + code)
 
     def execute(self, *command):

@@ -1,7 +1,5 @@
 """Tests that built-in tasks and Python steps have one judge."""
 
-import contextlib
-import io
 import os
 import re
 import runpy
@@ -148,42 +146,33 @@ class TestScores:
         assert {"image_distance", "fit_gap", "frechet_distance", "l1_error", "psnr"} <= one.keys()
         self.assert_close(one, other)
 
-    @pytest.mark.parametrize(
-        ("write", "task", "model", "step"),
-        [
-            (write_classes, "class_conditional", {"channels": 1, **SIZE}, Lookup),
-            (write_pairs, "unpaired", {"image_size": 32}, Swapping),
-        ],
-    )
-    def test_real_images_get_the_same_scores_for_classes_and_for_domains(self, write, task, model, step):
-        folder = write("images")
+    def assert_real_images_get_the_same_scores(self, trial, folder, task, model):
         built_in = divco.run(folder, task=task, model={"width": 4, **model}, **SHORT).best
-        python = divco.run(folder, task=task, model=model, step=step, **SHORT).best
-        self.assert_close(evaluate(built_in, "--real"), evaluate(python, "--real"))
+        self.assert_close(evaluate(built_in, "--real"), evaluate(trial, "--real"))
 
-
-class TestLabels:
-    @pytest.mark.parametrize("kind", ["images", "Dataset"])
-    def test_the_wrong_class_gets_a_bad_fit_wherever_the_labels_come_from(self, kind):
-        training, test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
-        sources = {
-            "images": (write_classes("classes"), {"model": {"channels": 1, **SIZE}}),
-            "Dataset": (divco.Data(training, validation=test), {}),
-        }
-        source, settings = sources[kind]
+    def search_the_shift(self, source, **settings):
+        """Checks that the wrong class gets a bad fit, and returns the trial with the right one."""
         search = {"method": "grid", "parameters": {"numbers.shift": [1, 0]}}
         sweep = divco.run(source, step=Lookup(), **search, **settings, **SHORT)
-        assert sweep.best.parameters["numbers.shift"] == 0
+        best = sweep.best
+        assert best.parameters["numbers.shift"] == 0
         assert sweep[0].metrics["fit_gap"] > 1
-        assert sweep[1].metrics["fit_gap"] < 0.05
+        assert best.metrics["fit_gap"] < 0.05
+        return best
 
-    def test_without_a_condition_the_fit_is_left_out_and_the_user_is_told(self):
-        with contextlib.redirect_stderr(io.StringIO()) as remarks:
-            best = divco.run(torch.utils.data.TensorDataset(*draw_classes(40)), step=Unconditional, **SHORT).best
-            figures = evaluate(best, "--against=train", "--metrics=fit_gap")
-        assert "fit_gap" not in best.metrics | figures
-        assert best.value == best.metrics["realism_gap"]
-        assert remarks.getvalue().count("fit_gap is left out") == 2
+    def test_the_wrong_class_of_a_dataset_gets_a_bad_fit(self):
+        training, test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
+        self.search_the_shift(divco.Data(training, validation=test))
+
+    def test_so_does_that_of_a_folder_whose_real_images_get_the_same_scores(self):
+        model = {"channels": 1, **SIZE}
+        best = self.search_the_shift(write_classes("images"), model=model)
+        self.assert_real_images_get_the_same_scores(best, "images", "class_conditional", model)
+
+    def test_the_real_images_of_two_domains_get_the_same_scores(self):
+        model = {"image_size": 32}
+        best = divco.run(write_pairs("images"), task="unpaired", model=model, step=Swapping, **SHORT).best
+        self.assert_real_images_get_the_same_scores(best, "images", "unpaired", model)
 
 
 class TestEvaluations:
@@ -204,12 +193,18 @@ class TestEvaluations:
         figures = evaluate(sweep.best, "--metrics", "frechet_distance", "kernel_distance")
         assert figures == {name: two.metrics[name] for name in ("frechet_distance", "kernel_distance")}
 
-    def test_without_held_out_rows_fid_is_no_goal_and_the_trial_says_why_it_has_none(self):
-        settings = {"step": Lookup(), "evaluation": {"samples": 100}, **SHORT}
+    def test_fid_needs_held_out_rows_and_the_fit_a_condition_and_the_user_is_told(self, capsys):
+        settings = {"step": Unconditional, "evaluation": {"samples": 100}, **SHORT}
         with pytest.raises(ValueError, match="needs validation rows"):
             divco.run(self.training, goal="frechet_distance", **settings)
+        capsys.readouterr()
+
         best = divco.run(self.training, **settings).best
         assert re.search("left out evaluation.*validation", _program.call("get", best.id)["reason"])
+        figures = evaluate(best, "--against=train", "--metrics=fit_gap")
+        assert "fit_gap" not in best.metrics | figures
+        assert best.value == best.metrics["realism_gap"]
+        assert capsys.readouterr().err.count("fit_gap is left out") == 2
 
     def test_a_step_that_ignores_its_noise_collapses(self):
         search = {"method": "grid", "parameters": {"numbers.noise": [0, 0.1]}, "on_collapse": "stop"}

@@ -60,7 +60,7 @@ class TestExample:
 class Strips(nn.Module):
     """Draws a vertical strip for each class, or ignores the classes. Some of its points are NaN."""
 
-    def __init__(self, reads_label):
+    def __init__(self, reads_label=True):
         super().__init__()
         self.G = nn.Parameter(torch.ones(()))
         self.reads_label = reads_label
@@ -81,24 +81,23 @@ class Strips(nn.Module):
 
 
 class TestPlots:
-    def draw(self, reads_label, workers=1):
-        settings = {"steps": 2, "batch_size": 48, "shards": {"data": 2}, "resources": {"workers": workers}}
-        sweep = divco.run(
-            step=Strips(reads_label), results=f"on-{workers}", devices=f"cpu:{workers}", progress=False, **settings
-        )
-        return sweep.best.picture().png
+    def draw(self, reads_label, workers):
+        """Returns a picture for each value of `reads_label`."""
+        settings = {"steps": 2, "batch_size": 48, "shards": {"data": 2}, "progress": False}
+        search = {"method": "grid", "parameters": {"arguments.reads_label": reads_label}}
+        place = {"results": f"on-{workers}", "devices": f"cpu:{workers}", "resources": {"workers": workers}}
+        sweep = divco.run(step=Strips, **settings, **search, **place)
+        return [sweep[index].picture().png for index in range(len(reads_label))]
 
     def list_colours(self, png):
         """Returns the bright colours in each half of the two plots, without the headings."""
         pixels = numpy.array(PIL.Image.open(io.BytesIO(png)).convert("RGB"))
         return [set(map(tuple, half[half.max(2) > 250])) for half in numpy.array_split(pixels, 4, axis=1)]
 
-    def test_samples_have_the_colours_of_their_classes_for_any_workers(self):
-        png = self.draw(reads_label=True)
-        first, second, *samples = self.list_colours(png)
+    def test_samples_have_the_colours_of_their_classes_for_any_workers_or_else_are_white(self):
+        conditional, unconditional = self.draw(reads_label=[True, False], workers=1)
+        first, second, *samples = self.list_colours(conditional)
         assert [len(first), len(second), len(first | second)] == [1, 1, 2]
         assert samples == [first, second]
-        assert png == self.draw(reads_label=True, workers=2)
-
-    def test_unconditional_samples_are_white(self):
-        assert self.list_colours(self.draw(reads_label=False))[2:] == [{(255, 255, 255)}] * 2
+        assert self.list_colours(unconditional)[2:] == [{(255, 255, 255)}] * 2
+        assert [conditional] == self.draw(reads_label=[True], workers=2)

@@ -80,12 +80,19 @@ class TestSettings:
         assert [sweep[index].metrics["loss_g"] for index in range(2)] == [2, -1]
 
     def test_the_trial_overrides_the_optimizers_of_the_step(self):
-        step = Simple(lambda x: x)
-        step.optimizers = {"G": {"lr": 0.5}}
-        for rate, settings in ((0.25, {}), (0.125, {"optimizers": {"G": {"lr": 0.125}}})):
-            trial = self.run_step(step, optimizer={"lr": 0.25}, **settings)[0]
-            weights, _ = step_peer.read_checkpoint("results", trial)
-            torch.testing.assert_close(weights["G.bias"], step.G.bias - 2 * rate)
+        class Step(Simple):
+            optimizers = dict.fromkeys("GH", {"lr": 0.5})
+
+            @divco.update("H")
+            def h(self, batch):
+                return self.H(batch["image"])
+
+        step = Step(lambda x: x)
+        step.H = nn.Conv2d(1, 4, 4, 4)
+        trial = self.run_step(step, optimizer={"lr": 0.25}, optimizers={"H": {"lr": 0.125}})[0]
+        weights, _ = step_peer.read_checkpoint("results", trial)
+        torch.testing.assert_close(weights["G.bias"], step.G.bias - 2 * 0.25)
+        torch.testing.assert_close(weights["H.bias"], step.H.bias - 2 * 0.125)
 
     def test_unknown_names_are_refused(self):
         settings = {"tau": 1, "parameters": {"optimizers.H.lr": [0.1, 0.2]}}

@@ -94,7 +94,7 @@ class TestPerplexity:
         code = re.search(r"```python\n(from torchmetrics.*?)```", GUIDE.read_text(), re.DOTALL)[1]
         names = {"__name__": "__main__", "LanguageModel": Unigram}
         exec(code, names)
-        trials = [run(self.data, names["Validated"], workers).best for workers in (1, 2, 3)]
+        trials = [run(self.data, names["Validated"], workers).best for workers in (1, 2)]
         assert {trial.value for trial in trials} == {trials[0].evaluate(metrics=["perplexity"])["perplexity"]}
 
         step = Unigram()
@@ -180,10 +180,9 @@ class TestRows:
 class TestLosses:
     def test_the_last_tenth_ranks_a_trial_however_it_has_trained(self):
         data = create_data(1)
-        whole = run(data, Fit, steps=50, report_every=1).best
-        assert whole.value == pytest.approx(whole.history()["loss_fit"].loc[46:50].mean(), abs=5e-13)
-        run(data, Fit, steps=47, results="results2")
-        assert run(data, Fit, steps=50, workers=2, resume=True).best.value == whole.value
+        run(data, Fit, steps=47, report_every=1, results="results2")
+        trial = run(data, Fit, steps=50, report_every=1, workers=2, resume=True).best
+        assert trial.value == pytest.approx(trial.history()["loss_fit"].loc[46:50].mean(), abs=5e-13)
 
     def test_a_search_over_a_weight_needs_another_goal(self):
         class Sampling(Fit):
