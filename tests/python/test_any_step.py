@@ -80,6 +80,7 @@ class Way:
         cls.server = server
         cls.reference = cls.train(checkpoint={"every": 1, "keep_last": STEPS})
         cls.sweep = cls.train()
+        cls.trial = cls.sweep[0]
 
     @classmethod
     def train(cls, **settings):
@@ -141,12 +142,6 @@ class Checkpoints(Way):
         assert answer.code == 3
         assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
 
-    def test_a_step_that_was_not_trained_is_refused(self):
-        with pytest.raises(LookupError, match=f"13.*0 to {STEPS}"):
-            self.sweep[0].export("unused", at_step=13)
-        with pytest.raises(LookupError, match=f"1 to {STEPS}"):
-            self.sweep[0].batch(0)
-
     def test_other_hardware_or_arithmetic_is_refused(self):
         file = find_checkpoint(self.sweep, 10) / "manifest.json"
         original = file.read_text()
@@ -172,12 +167,12 @@ class Folders(Way):
             self.assert_only_approximates(address, "data in .*images")
             assert self.export(address)[0].code == 1
             with pytest.raises(RuntimeError, match="images.*inexact=True"):
-                self.sweep[0].batch(6)
+                self.trial.batch(6)
         self.assert_opens(address, find_checkpoint(self.reference, 6))
 
     def test_a_batch_has_the_images_of_its_names(self):
         mirrored = 0
-        batches = [self.sweep[0].batch(step) for step in range(1, 7)]
+        batches = [self.trial.batch(step) for step in range(1, 7)]
         for batch in batches:
             for name, image, label in zip(batch.names, batch["image"], batch["label"], strict=True):
                 index = int(pathlib.Path(name).stem)
@@ -214,10 +209,10 @@ class Steps(Way):
         seen = []
         torch.set_num_threads(2)
         process = describe_process()
-        replay = self.sweep[0].replay(8, before=watch)
+        replay = self.trial.replay(8, before=watch)
         assert process == describe_process()
         assert [batch["step"] for batch in seen] == [7, 7]
-        assert torch.cat([batch["image"] for batch in seen]).equal(self.sweep[0].batch(8)["image"])
+        assert torch.cat([batch["image"] for batch in seen]).equal(self.trial.batch(8)["image"])
 
         # A user's process may have other kernels than a child.
         saved = load_file(find_checkpoint(self.reference, 8) / "weights.safetensors")
@@ -232,9 +227,15 @@ class TestBuiltIn(Checkpoints, Folders):
     source = FOLDER
     own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
 
+    def test_a_step_that_was_not_trained_is_refused(self):
+        with pytest.raises(LookupError, match=f"13.*0 to {STEPS}"):
+            self.trial.export("unused", at_step=13)
+        with pytest.raises(LookupError, match=f"1 to {STEPS}"):
+            self.trial.batch(0)
+
     def test_there_is_no_replay(self):
         with pytest.raises(divco.InputError, match=r"built-in.*trial.batch\(3\)"):
-            self.sweep[0].replay(3)
+            self.trial.replay(3)
 
     def test_divco_run_forks_from_a_recomputed_step(self):
         shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
@@ -254,11 +255,11 @@ class TestStepWithFolder(Folders, Steps):
             answer, messages = self.export(address)
             assert answer.code == 2
             assert "--trust-code" in messages
-            assert len(self.sweep[0].batch(6).names) == 4
+            assert len(self.trial.batch(6).names) == 4
             self.assert_opens(address, find_checkpoint(self.reference, 6), "--trust-code")
 
     def test_the_skipped_step_has_the_blank_image(self):
-        assert name_file(BLANK) in self.sweep[0].batch(self.find_skipped_step()).names
+        assert name_file(BLANK) in self.trial.batch(self.find_skipped_step()).names
 
 
 class TestStepWithDataset(Checkpoints, Steps):
@@ -295,9 +296,9 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
     def test_a_replay_shows_a_skip_and_a_batch_its_row(self):
         step = self.find_skipped_step()
         with contextlib.redirect_stderr(io.StringIO()) as printed:
-            assert self.sweep[0].replay(step).skipped == ["d"]
+            assert self.trial.replay(step).skipped == ["d"]
         assert re.search(r"(?s)aten\.div.*opened_steps\.py:\d+", printed.getvalue())
-        batch = self.sweep[0].batch(step)
+        batch = self.trial.batch(step)
         assert [f"row {index}" for index in batch["index"].tolist()] == batch.names
         assert BLANK in batch["index"]
 
@@ -317,4 +318,5 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
         with pytest.raises(RuntimeError, match="skipped 10 times"):
             sweep.wait()
         self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
-        assert re.search(f"diverged.*{sweep[0].step}", self.export(f"{sweep.id}/0@{sweep[0].step + 1}")[1])
+        last = sweep[0].step
+        assert re.search(f"diverged.*{last}", self.export(f"{sweep.id}/0@{last + 1}")[1])

@@ -111,6 +111,14 @@ class Features:
         assert whole[0].weights_sha256 == longer[0].weights_sha256
         assert whole[0].value == longer[0].value
 
+    def test_the_size_of_the_batch_can_be_searched(self):
+        sweep = self.train(seed=4, steps=1, batch_size=None, parameters={"batch_size": [4, 6]}, method="grid")
+        assert sweep[0].weights_sha256 != sweep[1].weights_sha256
+
+
+class Training(Features):
+    """The tests that don't depend on where the rows come from, so one kind of Python step is enough."""
+
     def test_a_falling_rate_continues_from_before_its_decay(self):
         self.train(seed=2, steps=4, optimizer={"schedule": "cosine", "decay_from": 2})
         longer = self.train(seed=2, steps=6, optimizer={"schedule": "cosine", "decay_from": 4})
@@ -141,19 +149,16 @@ class Features:
                 is_large = gradient.abs() > 1e-14
                 torch.testing.assert_close(after[name][is_large], expected[is_large])
 
-    def test_the_size_of_the_batch_can_be_searched(self):
-        sweep = self.train(seed=4, steps=1, batch_size=None, parameters={"batch_size": [4, 6]}, method="grid")
-        assert sweep[0].weights_sha256 != sweep[1].weights_sha256
-
     def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
         self.train(seed=7, steps=2)
         sweep = self.train(seed=7, steps=2, evaluation={"samples": 100}, goal="frechet_distance")
         assert self.find_first_step(sweep) == 2
-        assert sweep.best.value > 0
-        assert sweep.best.metrics["frechet_distance"] == sweep.best.value
+        best = sweep.best
+        assert best.value > 0
+        assert best.metrics["frechet_distance"] == best.value
 
 
-class TestBuiltIn(Features):
+class TestBuiltIn(Training):
     source = FOLDER
     own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
     prefixes = {"G": "generator.", "D": "discriminator."}
@@ -169,7 +174,7 @@ class TestStepWithFolder(Features):
         assert re.search(f"step 0.*{first.id}/0.*schedule.*start_from", status["remark"])
 
 
-class TestStepWithDataset(Features):
+class TestStepWithDataset(Training):
     source = divco.Data(*(TensorDataset(images[:, None] / 127.5 - 1, labels) for images, labels in SPLITS.values()))
     own_settings = {"step": Gan}
 

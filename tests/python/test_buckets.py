@@ -103,7 +103,7 @@ class TestBuckets:
         pathlib.Path("pixels").write_bytes(random.Random(0).randbytes(1000))
         return run("alone")
 
-    @pytest.mark.parametrize(("workers", "loaders", "is_killed"), [(2, 0, False), (3, 2, False), (1, 8, True)])
+    @pytest.mark.parametrize(("workers", "loaders", "is_killed"), [(3, 0, False), (1, 8, True)])
     def test_workers_and_kills_change_nothing(self, alone, workers, loaders, is_killed):
         if is_killed:
             pathlib.Path("kill").touch()

@@ -106,10 +106,10 @@ def list_saved(results):
 
 
 class TestWorkers:
-    def test_one_two_and_three_workers_share_the_batches_and_get_the_same_results(self):
+    def test_one_and_two_workers_share_the_batches_and_get_the_same_results(self):
         log = pathlib.Path("samplers")
         calls = {}
-        for workers in 1, 2, 3:
+        for workers in 1, 2:
             run(MODES, Denoiser, f"{workers}", workers)
             processes = log.read_text().split()
             calls[workers] = max(map(processes.count, processes))

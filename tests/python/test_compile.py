@@ -315,6 +315,13 @@ class Limited(Base):
         return {"error": self.G.weight.square().sum(), "is_limited": float(torch._inductor.config.deterministic)}
 
 
+@pytest.mark.parametrize("is_exact", [True, False])
+def test_only_an_exact_trial_limits_inductor(is_exact):
+    [record] = Trial(Limited, shards=1, is_exact=is_exact).train(1).records
+    [losses] = record["losses"]
+    assert losses["curves"]["is_limited"] == is_exact
+
+
 class Gan(Base):
     """Each shard has another length, and each process its own cache, as on different machines."""
 
@@ -358,11 +365,6 @@ class TestProgram:
     def test_the_user_sees_what_varies(self, capfd):
         divco.run(step=Varying(), steps=12, batch_size=8, devices="cpu:1")
         assert_mentions("".join(capfd.readouterr()), "axis 1 of tokens", "dynamic=True")
-
-    @pytest.mark.parametrize("exact", [True, False])
-    def test_only_an_exact_trial_limits_inductor(self, exact):
-        trial = divco.run(step=Limited, steps=2, batch_size=8, exact=exact, devices="cpu:1").best
-        assert trial.metrics["loss_is_limited"] == exact
 
     @pytest.mark.skipif(not shutil.which(os.environ.get("CXX", "g++")), reason="needs g++, which .ci/run installs")
     def test_inductor_gives_one_hash_on_one_and_two_workers(self):

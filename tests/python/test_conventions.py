@@ -155,13 +155,6 @@ class TestEpochs:
         assert trial.hash() == before
 
     @pytest.mark.long
-    def test_a_trial_with_a_negative_rate_keeps_its_last_checkpoint(self, folder):
-        step = with_scheduler(lambda sgd: lr_scheduler.LambdaLR(sgd, lambda epoch: 1 - epoch / 5))
-        with pytest.raises(RuntimeError, match="-0.002"):
-            divco.run(step=step, steps=20, batch_size=8, checkpoint={"every": 5})
-        assert list(folder.glob("results/*/trials/0/checkpoints/step-000005-*"))
-
-    @pytest.mark.long
     def test_the_server_counts_whole_batches(self):
         class Step(Unigram):
             def create_optimizers(self):

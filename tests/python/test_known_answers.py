@@ -17,7 +17,8 @@ from torch.utils.data import StackDataset
 pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 ROWS = 320
-VARIETIES = {"truth": 1, "collapsed": 0, "one_answer": 1, "narrow": 0.5, "wide": 2, "noise": 1, "ignoring": 1}
+KINDS = ["truth", "one_answer", "ignoring"]
+"""These flaws show if a step's random numbers or conditions get lost. TrueDistributionTests has those of the images."""
 
 
 def read_garments():
@@ -43,7 +44,7 @@ def paint(grey, styles):
 
 
 class Formula(Still):
-    """A generator for pairs, with one of the flaws in VARIETIES."""
+    """A generator for pairs, of one of the KINDS."""
 
     def __init__(self, kind="truth"):
         super().__init__()
@@ -61,14 +62,13 @@ class Formula(Still):
         if self.kind == "one_answer":
             seeds = (1000 * (grey + 1).sum((1, 2, 3))).long().tolist()
             styles = torch.stack([torch.randn(5, generator=torch.Generator().manual_seed(seed)) for seed in seeds])
-        images = paint(self.follow(grey.clone()), VARIETIES[self.kind] * styles)
-        return images + 0.05 * torch.randn_like(images) if self.kind == "noise" else images
+        return paint(self.follow(grey.clone()), styles)
 
 
 class ClassFormula(Formula):
     def sample(self, batch):
         matches = (batch["label"][:, None] == self.labels).float()
-        rows = matches.argmax(1) if self.kind in ("collapsed", "one_answer") else matches.multinomial(1)[:, 0]
+        rows = matches.argmax(1) if self.kind == "one_answer" else matches.multinomial(1)[:, 0]
         return {"image": self.colour(self.unseen[rows])}
 
 
@@ -85,7 +85,7 @@ class TestTrueDistribution:
         self.painted = paint(self.grey, torch.randn(ROWS, 5, generator=torch.Generator().manual_seed(1)))
 
     def judge_all(self, step, **tensors):
-        search = {"method": "grid", "parameters": {"arguments.kind": list(VARIETIES)}}
+        search = {"method": "grid", "parameters": {"arguments.kind": KINDS}}
         sweep = divco.run(StackDataset(**tensors), step=step, **search, **SHORT)
         table = sweep.trials().set_index("params.arguments.kind")
         print(step.__name__, table.filter(regex="image_distance|_gap|spread").round(3).to_string(), sep="\n")

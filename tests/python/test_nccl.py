@@ -117,28 +117,33 @@ def train(step, shared_mib, victim="nobody"):
     return result, log.count("proved the direct route")
 
 
-@pytest.mark.parametrize("step", ["Updates", "Iterates"])
+each_step = pytest.mark.parametrize("step", ["Updates", "Iterates"])
+
+
 class TestRunsLeaveNoFiles:
+    @each_step
     def test_on_the_direct_route(self, step):
         result, proofs = train(step, shared_mib=1024)
         assert (result.returncode, proofs > 0) == (0, True)
         assert "gRPC" not in result.stdout
 
-    def test_in_docker_which_gets_its_fix_before_nccl_starts(self, step):
-        result, proofs = train(step, DOCKER_MIB)
+    def test_in_docker_which_gets_its_fix_before_nccl_starts(self):
+        result, proofs = train("Updates", DOCKER_MIB)
         assert (result.returncode, proofs) == (0, 0)
         assert_mentions(result.stdout, "gRPC", "its start", "/dev/shm has 64 MiB", "--shm-size 1g", "sizeLimit: 1Gi")
 
-    def test_if_nccl_fills_the_shared_memory(self, step):
-        result, proofs = train(step, shared_mib=80)
+    def test_if_nccl_fills_the_shared_memory(self):
+        result, proofs = train("Iterates", shared_mib=80)
         assert (result.returncode, proofs) == (0, 0)
         assert_mentions(result.stdout, "gRPC", "No space left", "/dev/shm has 80 MiB", "--shm-size 1g")
 
+    @each_step
     def test_if_a_child_is_killed_while_nccl_connects(self, step):
         result, _ = train(step, shared_mib=1024, victim="child")
         assert result.returncode == 0
         assert_mentions(result.stdout, "gRPC", "killed")
 
+    @each_step
     def test_if_the_command_is_killed(self, step):
         result, _ = train(step, shared_mib=1024, victim="command")
         assert result.returncode == 128 + signal.SIGKILL

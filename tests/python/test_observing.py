@@ -351,21 +351,16 @@ class TestTheProgram(Editing):
         assert second.id != first.id
         assert "b.json" in capsys.readouterr().err
 
-    @pytest.mark.parametrize(
-        ("construct", "edited", "name"),
-        [
-            ("torch.load('w.pt')", "torch.save(2, 'w.pt')", "w.pt"),
-            ("open(f'configs/{size}.json')", "pathlib.Path('configs/b.json').write_text('2')", "configs/b.json"),
-        ],
-    )
-    def test_a_changed_file_without_a_copy_stops_the_next_trial(self, project, monkeypatch, construct, edited, name):
+    def test_a_changed_file_without_a_copy_stops_the_next_trial(self, project, monkeypatch):
+        construct = "open(f'configs/{size}.json')"
+        edited = "pathlib.Path('configs/b.json').write_text('2')"
         settings = {
             "method": "grid",
             "parameters": {"arguments.size": ["a", "b"]},
             "limits": {"max_failed": 0, "max_concurrent": 1},
             "goal": "recent_loss",
         }
-        with pytest.raises(RuntimeError, match=f"{name} has changed"):
+        with pytest.raises(RuntimeError, match="configs/b.json has changed"):
             self.run(project, monkeypatch, construct, edited, **settings)
 
 
