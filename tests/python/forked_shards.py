@@ -45,9 +45,9 @@ class Seat:
 class Shard(stand_in.Trial):
     """One shard of a trial. All shards must call the same methods in the same order."""
 
-    def __init__(self, seat, create):
+    def __init__(self, seat, create, **settings):
         self._seat = seat
-        super().__init__(create, seat.shards)
+        super().__init__(create, seat.shards, **settings)
 
     def create_worker(self):
         worker = Worker(self._seat.announce)
@@ -62,10 +62,14 @@ class Shard(stand_in.Trial):
         applied = send(trainer.apply, unreached=[], rates={}, decays=decays, shares=False, changes=[])
         self.records.append(applied["record"])
 
+    def compare(self):
+        """Raises StepError if the shards have drifted apart."""
+        send(self.worker.state.inspect_state)
+        return self
+
     def save_all(self):
         """Returns the checkpoint of all shards in shard 0, and None in the others."""
-        send(self.worker.state.inspect_state)
-        send(self.worker.state.gather_shards)
+        send(self.compare().worker.state.gather_shards)
         return self.save() if self.shard == 0 else None
 
 
@@ -92,7 +96,7 @@ def run_with_our_group(ranks, work):
 
     def run(seat):
         collectives = Collectives(ranks, Link(seat.window_file, seat.shard, ranks, seat.announce))
-        process_group.intercept()
+        process_group.launch(collectives, "cpu")
         process_group.install(collectives, "cpu")
         with collectives.connected():
             return work()
@@ -105,7 +109,7 @@ def run_with_gloo(ranks, work):
 
     def run(rank, _):
         process_group.uninstall()
-        os.environ.update(RANK=str(rank), GLOO_SOCKET_IFNAME="lo")
+        os.environ.update(RANK=str(rank), LOCAL_RANK=str(rank), WORLD_SIZE=str(ranks), GLOO_SOCKET_IFNAME="lo")
         torch.set_num_threads(1)
         distributed.init_process_group("gloo", f"file://{folder}/store", world_size=ranks, rank=rank)
         return work()

@@ -1,11 +1,13 @@
-"""An iteration that writes down the counters of its null GPU."""
+"""Iterations for null GPUs."""
 
 import ctypes
 import importlib
+import os
 import pathlib
 
 import divco
 import torch
+from shard_steps import Single
 from torch import distributed, nn
 from torch.nn.parallel import DistributedDataParallel
 
@@ -13,8 +15,23 @@ WIDTH = 128
 MATRIX_BYTES = 4 * WIDTH**2
 
 
+class OnLocalRank(Single):
+    """Only its iteration sends tensors to the GPU with that number."""
+
+    def prepare(self):
+        self.local_rank = int(os.environ["LOCAL_RANK"])
+        torch.cuda.set_device(self.local_rank)
+        torch.accelerator.set_device_index(self.local_rank)
+        self.G = DistributedDataParallel(self.G, device_ids=[self.local_rank], output_device=self.local_rank)
+
+    def compute_loss(self, rows):
+        distributed.barrier(device_ids=[self.local_rank])
+        noise = torch.randn(3, device=f"cuda:{self.local_rank}")
+        return super().compute_loss(rows.cuda(self.local_rank) + noise)
+
+
 class Counted(nn.Module):
-    """Each of its four matrices fills a bucket."""
+    """It writes down the counters of its GPU. Each of its four matrices fills a bucket."""
 
     def __init__(self, folder, wraps):
         super().__init__()

@@ -86,12 +86,11 @@ class Struck(FourUpdates):
 
 
 class Iteration(torch.nn.Module):
-    """One backward pass has the collectives of a wrapper, of SyncBatchNorm, and of a network without a wrapper."""
+    """One backward pass has the collectives of SyncBatchNorm and of the gradients' mean. The buffers travel too."""
 
     def __init__(self):
         super().__init__()
-        encoder = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))
-        self.E = torch.nn.parallel.DistributedDataParallel(encoder, device_ids=[0])
+        self.E = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))
         self.G = torch.nn.Conv2d(2, 1, 3, padding=1)
         self.optimizer = torch.optim.Adam(self.parameters())
 

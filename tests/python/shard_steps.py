@@ -23,7 +23,7 @@ ROWS = 4
 
 
 class Gan(nn.Module):
-    """D steps first, as in DCGAN. G is clipped and averaged, and each shard has its own statistics and its own pool."""
+    """D steps first, as in DCGAN. G has statistics, and is clipped and averaged. Each shard has its own pool."""
 
     wrapped_by_reference = ("G", "D")
     has_unused_weights = False
@@ -74,18 +74,19 @@ class Gan(nn.Module):
 
 
 class ForTorchrun(Gan):
-    """It has its own wrapper, other weights in each rank, an average only in rank 0, and a collective in `sample`."""
+    """It has its own wrappers, other weights in each rank, an average only in rank 0, and a collective in `sample`."""
 
-    wrapped_by_reference = ("D",)
+    wrapped_by_reference = ()
 
     def prepare(self):
         if distributed.get_backend() != "gloo":
             init_process_group("nccl")
-        self.rank = int(os.environ.get("RANK", 0))
+        self.rank = int(os.environ["LOCAL_RANK"])
         torch.manual_seed(self.rank)
         self.G[0].reset_parameters()
         self.D.reset_parameters()
         self.G = DistributedDataParallel(self.G)
+        self.D = DistributedDataParallel(self.D)
         self.average = None if self.rank else self.average
 
     def move_average(self):
@@ -109,10 +110,11 @@ def mix_ranks(rows):
 class Static(Gan):
     """Its wrapper has a static graph, and it compiles its collectives."""
 
-    wrapped_by_reference = ("D",)
+    wrapped_by_reference = ()
 
     def prepare(self):
         self.G = DistributedDataParallel(self.G, static_graph=True)
+        self.D = DistributedDataParallel(self.D)
 
     def judge(self, fake, batch):
         return super().judge(fake, batch | {"x": torch.compile(mix_ranks, backend="aot_eager")(batch["x"])})
@@ -345,8 +347,10 @@ class Faulty(Gan):
         match self.mistake if batch["step"] >= 3 and distributed.get_rank() == 1 else None:
             case "barrier":
                 distributed.barrier()
-            case "subgroup":
-                distributed.new_group([1])
+            case "send":
+                distributed.send(loss, 0)
+            case "drift":
+                self.D.bias.data += 1
             case "zero":
                 from torch.distributed.optim import ZeroRedundancyOptimizer
 
@@ -354,8 +358,241 @@ class Faulty(Gan):
             case "counter":
                 self.calls += 1
                 return loss * self.calls
-            case "root" if batch["step"] == 3:
+            case "root" if batch["x"][0, 0].isclose(torch.tensor(28.0).sin()):
                 return loss.neg().sqrt()
+        return loss
+
+
+class Reseeded(Gan):
+    """It has no wrapper, and other weights in each rank."""
+
+    def prepare(self):
+        torch.manual_seed(distributed.get_rank())
+        self.G[0].reset_parameters()
+        self.D.reset_parameters()
+
+
+class Single(nn.Module):
+    """One network with one optimizer."""
+
+    wrapped_by_reference = ("G",)
+    has_unused_weights = False
+    load_data = Gan.load_data
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Linear(3, 3)
+        self.prepare()
+        self.optimizer = torch.optim.SGD([weight for weight in self.parameters() if weight.requires_grad], 0.1, 0.9)
+
+    def prepare(self):
+        pass
+
+    def compute_loss(self, rows):
+        return (self.G(rows) - rows.roll(1, 1)).square().mean()
+
+    def backward(self, loss):
+        loss.backward()
+
+    @divco.iteration
+    def run(self, batch):
+        self.optimizer.zero_grad()
+        loss = self.compute_loss(batch["x"])
+        self.backward(loss)
+        self.optimizer.step()
+        return loss
+
+
+class Quantizer(nn.Module):
+    """Its results depend on buffers of three widths, which follow the rows. It assigns one of them anew."""
+
+    def __init__(self):
+        super().__init__()
+        self.encoder = nn.Linear(3, 3)
+        self.register_buffer("is_used", torch.zeros(3, dtype=torch.bool))
+        self.register_buffer("codes", torch.randn(3, 3))
+        self.register_buffer("counts", torch.ones(3, dtype=torch.int64))
+
+    def forward(self, rows):
+        latents = self.encoder(rows)
+        chosen = torch.cdist(latents, self.codes).argmin(1)
+        result = latents * self.codes[chosen] + self.is_used / self.counts
+        self.codes.data[chosen[0]] = latents[0].detach()
+        self.is_used = rows[0] > 0
+        self.counts += chosen.bincount(minlength=3)
+        return result
+
+
+class Codebook(Single):
+    def prepare(self):
+        self.G = Quantizer()
+
+
+class CodebookTwice(Codebook):
+    def compute_loss(self, rows):
+        return super().compute_loss(rows) + super().compute_loss(rows.cos())
+
+
+class CodebookWithoutGradients(Codebook):
+    """DDP doesn't broadcast after a pass without gradients, not even in the next iteration."""
+
+    def compute_loss(self, rows):
+        with torch.no_grad():
+            rows = self.G(rows)
+        loss = super().compute_loss(rows)
+        with torch.no_grad():
+            self.G(rows.cos())
+        return loss
+
+
+class CodebookAccumulates(Codebook):
+    def run(self, batch):
+        no_sync = getattr(self.G, "no_sync", divco.no_sync)
+        with no_sync() if batch["step"] % 2 == 0 else contextlib.nullcontext():
+            self.compute_loss(batch["x"]).backward()
+        if batch["step"] % 2 == 1:
+            self.optimizer.step()
+            self.optimizer.zero_grad()
+
+
+class CodebookByMethod(Codebook):
+    """Nobody calls the network itself, as with a LightningModule's training_step. Lightning's wrapper does."""
+
+    def compute_loss(self, rows):
+        return (self.G.forward(rows) - rows.roll(1, 1)).square().mean()
+
+
+class LocalRank(Single):
+    """It finds its positives among the gathered rows by LOCAL_RANK, and its GPU too."""
+
+    def prepare(self):
+        if distributed.get_backend() != "gloo":
+            torch.cuda.set_device(distributed.get_rank() % torch.cuda.device_count())
+            torch.cuda.set_device(int(os.environ["LOCAL_RANK"]))
+            self.G.to(f"cuda:{os.environ['LOCAL_RANK']}")
+
+    def compute_loss(self, rows):
+        keys = [torch.empty_like(rows) for _ in range(distributed.get_world_size())]
+        distributed.all_gather(keys, rows)
+        positives = torch.arange(len(rows), device=rows.device) + len(rows) * int(os.environ["LOCAL_RANK"])
+        return F.cross_entropy(self.G(rows) @ torch.cat(keys).T, positives)
+
+
+class GroupsOfOne(Single):
+    def prepare(self):
+        self.group, _ = distributed.new_subgroups(group_size=1)
+
+    def compute_loss(self, rows):
+        total = rows.clone()
+        distributed.all_reduce(total, group=self.group)
+        distributed.broadcast(total, distributed.get_rank(), group=self.group)
+        return super().compute_loss(total * distributed.get_world_size(self.group) + distributed.get_rank(self.group))
+
+
+class ForgetsHead(Single):
+    """It wraps its network, but not its head."""
+
+    wrapped_by_reference = ()
+
+    def prepare(self):
+        self.G = DistributedDataParallel(self.G)
+        self.head = nn.Sequential(nn.Linear(3, 3))
+
+    def compute_loss(self, rows):
+        return (self.head(self.G(rows)) - rows).square().mean()
+
+
+class OwnHead(ForgetsHead):
+    per_shard = ("head",)
+
+
+class OwnScale(Single):
+    """It has no wrapper. One weight and one buffer belong to each shard from the start."""
+
+    per_shard = ("scale", "last")
+
+    def prepare(self):
+        self.scale = nn.Parameter(torch.tensor(distributed.get_rank() + 1.0))
+        self.register_buffer("last", torch.zeros(3))
+
+    def compute_loss(self, rows):
+        loss = super().compute_loss(rows * self.scale + self.last)
+        self.last = rows[0]
+        return loss
+
+
+class LocalSgd(Single):
+    """The shards only average their weights in every third step."""
+
+    wrapped_by_reference = ()
+    per_shard = ("G",)
+
+    def run(self, batch):
+        super().run(batch)
+        for weight in self.G.parameters() if batch["step"] % 3 == 2 else []:
+            distributed.all_reduce(weight.data.div_(distributed.get_world_size()))
+
+
+class AssignsGradients(Single):
+    def backward(self, loss):
+        for weight, gradient in zip(self.parameters(), torch.autograd.grad(loss, list(self.parameters()))):
+            weight.grad = gradient
+
+
+class BypassesWrapper(Single):
+    def prepare(self):
+        self.G = DistributedDataParallel(self.G)
+
+    def compute_loss(self, rows):
+        return self.G.module(rows).square().mean()
+
+
+class AveragesInFirst(Single):
+    """Only rank 0 moves the average."""
+
+    per_shard = ("calls",)
+
+    def prepare(self):
+        self.calls = 0
+        self.average = copy.deepcopy(self.G).requires_grad_(False)
+
+    def run(self, batch):
+        super().run(batch)
+        if distributed.get_rank() == 0:
+            self.average.weight.lerp_(self.G.weight.detach(), 0.1)
+
+
+class WritesToConstant(Single):
+    def prepare(self):
+        self.register_buffer("table", torch.zeros(1 << 17, dtype=torch.uint8))
+
+    def compute_loss(self, rows):
+        self.table[distributed.get_rank()] = 1
+        return super().compute_loss(rows)
+
+
+class Drifts(AssignsGradients):
+    def __init__(self, file):
+        super().__init__()
+        self.file = file
+
+    def run(self, batch):
+        with open(self.file, "a") as calls:
+            calls.write(f"{int(batch['step'])}\n")
+        return super().run(batch)
+
+
+class Saves(Codebook):
+    """Rank 0 saves the final model, and fails beyond the last step."""
+
+    def __init__(self, file):
+        super().__init__()
+        self.file = file
+
+    def run(self, batch):
+        loss = super().run(batch)
+        if distributed.get_rank() == 0 and range(STEPS)[int(batch["step"])] == STEPS - 1:
+            torch.save(self.state_dict(), self.file)
         return loss
 
 
@@ -366,11 +603,10 @@ def seed_torch(*address):
 
 
 def train_with_ddp(create):
-    """Trains one rank of the default process group with the seed 0. Returns its state, without our wrappers."""
+    """Trains one rank of the default process group with the seed 0 and DDP's defaults. Returns its state."""
     rank = distributed.get_rank()
     seed_torch(0, "construction")
     step = create()
-    state = step.state_dict()
     for name in step.wrapped_by_reference:
         wrapper = DistributedDataParallel(getattr(step, name), find_unused_parameters=step.has_unused_weights)
         setattr(step, name, wrapper)
@@ -381,4 +617,6 @@ def train_with_ddp(create):
         rows = [data.train[row] for row in batches[number]]
         seed_torch(0, number, "iteration", rank)
         step.run(torch.utils.data.default_collate(rows) | {"step": number})
-    return state
+    for name in step.wrapped_by_reference:
+        setattr(step, name, getattr(step, name).module)
+    return step.state_dict()

@@ -68,6 +68,9 @@ def imitate_bundle(create: Create) -> Any:
     return types.SimpleNamespace(
         create=construct,
         names_other_gpu=False,
+        names_local_rank=lambda: False,
+        find_early_rank=lambda: None,
+        forget_modules=lambda: None,
         data=None,
         list_libraries=list,
         list_warnings=list,

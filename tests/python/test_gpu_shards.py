@@ -9,7 +9,7 @@ import shard_steps as steps
 import torch
 import workspace
 from assertions import assert_equal
-from gpu_shard_steps import MATRIX_BYTES, Counted
+from gpu_shard_steps import MATRIX_BYTES, Counted, OnLocalRank
 from test_shards import read_state, train
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
@@ -51,9 +51,13 @@ class TestShards:
         sharded = train(server, steps.Normalized, route="direct")
         torch.testing.assert_close(read_state(sharded)[0], read_state(whole)[0])
 
-    @pytest.mark.parametrize("step", [steps.Recomputes, steps.Collects])
+    @pytest.mark.parametrize("step", [steps.Recomputes, steps.Collects, steps.CodebookTwice])
     def test_the_direct_route_changes_no_bit(self, step, server):
         assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+
+    def test_local_rank_names_the_gpu_of_each_shard(self, server):
+        direct = train(server, OnLocalRank, route="direct")
+        assert_equal(read_state(direct), read_state(train(server, OnLocalRank, workers=1)))
 
     def test_a_kill_on_the_direct_route_changes_no_bit(self, server, shared_folder):
         mark = shared_folder / "kill"

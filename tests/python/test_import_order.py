@@ -69,3 +69,9 @@ def test_the_parts_of_the_child_import_only_downwards(part):
     below = CHILD_PARTS[CHILD_PARTS.index(part) :]
     allowed = [f"divco._child.{name}" for name in below]
     assert find_uses(f"_child/{part}/**/*.py", "divco._child", allowed) == {}
+
+
+@pytest.mark.parametrize("form", ["updates", "iterations"])
+def test_neither_the_other_form_nor_their_shared_code_imports_a_form(form):
+    users = find_uses("_child/training/**/*.py", f"divco._child.training.{form}")
+    assert [file for file in users if not file.startswith(f"_child/training/{form}/")] == []

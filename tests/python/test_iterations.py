@@ -2,6 +2,7 @@
 
 import copy
 import functools
+import os
 import pathlib
 
 import divco
@@ -132,6 +133,37 @@ def test_a_schedule_may_end_with_the_trial(monkeypatch):
     assert_same(trial, run_loop(OneCycle, range(4)))
 
 
+def test_any_error_past_the_last_step_only_ends_the_proof(monkeypatch):
+    class Decaying(steps.Plain):
+        def run(self, batch):
+            torch.bernoulli(1 - batch["step"])
+            return super().run(batch)
+
+    trial = Trial(Decaying).train(2)
+    monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)
+    assert trial.audit() == trial.prove()
+
+
+def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(capfd):
+    class Counting(steps.Plain):
+        """The audit repeats a step to find out what `calls` is."""
+
+        calls = 0
+
+        def run(self, batch):
+            had = self.optimizer.state.get(self.G[0].weight, {}).get("step", 0)
+            os.write(1, f"{int(batch['step'] - had)} ".encode())
+            self.calls += 1
+            return super().run(batch)
+
+    trial = Trial(Counting).train(3, audits=[0, 1, 2])
+    trial.prove()
+    fields = {"update": "run", "shard": 0, "redraw": 0, "seconds": None}
+    send(trial.worker.checks.examine, step=1, next_step=3, batch=trial.find_batch(0), **fields)
+    assert_mentions(trial.remark, "calls")
+    assert set(capfd.readouterr().out.split()) == {"0"}
+
+
 @pytest.mark.filterwarnings("error:.*optimizer.step")
 def test_the_schedulers_of_a_copied_instance_do_not_warn():
     assert_same(Trial(lambda: copy.deepcopy(steps.WithTrainer())).train(4), run_loop(steps.WithTrainer, range(4)))
@@ -255,7 +287,8 @@ class TestNotFinite:
         trial = Trial(kind, arguments={"bad_row": 0})
         bad = trial.find_batch(0)
         before = trial.train(1).hash()
-        examine = functools.partial(send, trial.worker.checks.examine, step=0, update="run", shard=0, redraw=0)
+        fields = {"step": 0, "next_step": 1, "update": "run", "shard": 0, "redraw": 0}
+        examine = functools.partial(send, trial.worker.checks.examine, **fields)
         assert_mentions(examine(batch=bad, seconds=600)["fault"], "G.0.weight", 'batch["x"]')
         assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "obstacle": None, "finite_calls": 0}
         assert trial.hash() == before
@@ -306,6 +339,8 @@ class TestProgram:
         skips = pathlib.Path("results", sweep.id, "trials/0/skips.jsonl").read_text()
         assert_mentions(skips, "Step 4 skipped the optimizer step of G", "since step 3", "The cause is row 9")
         assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 10)
+        replay = sweep[0].replay(4)
+        assert (replay.difference, replay.skipped) == (None, ["run"])
         assert_mentions(sweep[1].reason, "after step 100", "G.1.running_mean", 'batch["x"]', "can't undo")
         assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))
 

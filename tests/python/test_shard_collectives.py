@@ -283,7 +283,7 @@ class TestOwnRules:
         calls = {
             "send": lambda: distributed.send(create(2), 1 - get_rank()),
             "recv": lambda: distributed.recv(create(2), 1 - get_rank()),
-            "subgroup": lambda: distributed.new_group([0]),
+            "subgroup": lambda: distributed.new_group([0, 2]),
             "all_to_all_single": lambda: distributed.all_to_all_single(create(2), create(2)),
             "different shapes": lambda: distributed.all_to_all([create(1), create(2)], [create(1), create(2)]),
         }

@@ -1,15 +1,26 @@
 """Tests iterations with several shards in forks, without the program. test_shards.py has the program's paths."""
 
+import io
+import os
+import pathlib
 import random
+import re
+import sys
 
 import divco
 import numpy
 import pytest
 import shard_steps as steps
 import torch
-from assertions import assert_equal
+from assertions import assert_equal, assert_mentions
+from divco._bundle import bundle, packing
+from divco._child.process import remarks
+from divco._core import torchrun
+from divco._core.errors import StepError
 from forked_shards import Shard, run_shards, run_with_gloo
+from observed_project import read_bundle
 from shard_steps import ROWS, STEPS
+from stand_in import Trial
 from torch import distributed, nn
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
@@ -26,6 +37,19 @@ VARIANTS = [
     steps.Collects,
     steps.SharesBuckets,
     steps.Static,
+    steps.Reseeded,
+    steps.LocalRank,
+    steps.GroupsOfOne,
+    steps.OwnHead,
+    steps.OwnScale,
+    steps.LocalSgd,
+]
+CODEBOOKS = [
+    steps.Codebook,
+    steps.CodebookTwice,
+    steps.CodebookWithoutGradients,
+    steps.CodebookAccumulates,
+    steps.CodebookByMethod,
 ]
 
 
@@ -45,7 +69,7 @@ def train(create, shards, audits=()):
     """Returns the weights and buffers of each shard."""
 
     def work(seat):
-        trial = Shard(seat, create).train(STEPS, audits)
+        trial = Shard(seat, create).train(STEPS, audits).compare()
         assert trial.remark is None
         return trial.worker.step.module.state_dict()
 
@@ -70,10 +94,186 @@ class TestTwoShards:
 
 
 class TestThreeShards:
-    @pytest.mark.parametrize("create", [steps.ForTorchrun, steps.SyncsLater, steps.Branched])
+    @pytest.mark.parametrize("create", [steps.Reseeded, steps.SyncsLater, steps.Branched])
     def test_they_only_add_in_another_order_than_ddp(self, create):
         for found, expected in zip(train(create, 3), train_with_ddp(create, 3), strict=True):
             torch.testing.assert_close(drop_statistics(found), drop_statistics(expected))
+
+
+def list_collectives(create):
+    """Returns the names of the collectives in the first real step, except for those of its backward passes."""
+
+    def work(seat):
+        names = []
+        announce = seat.announce
+        seat.announce = lambda call: names.append(call["name"]) or announce(call)
+        trial = Shard(seat, create)
+        names.clear()
+        trial.train(1)
+        return [name for name in names if not name.startswith("backward")]
+
+    return run_shards(2, work)[0]
+
+
+class TestBuffers:
+    @pytest.mark.parametrize("create", CODEBOOKS)
+    def test_each_forward_pass_sees_those_that_ddp_would_give_it(self, create):
+        assert_equal(train(create, 2, AUDITS)[0], train_with_ddp(create, 2)[0])
+
+    def test_batch_norms_need_one_collective_and_a_step_without_buffers_none(self):
+        class Twice(steps.CodebookTwice):
+            def prepare(self):
+                self.G = nn.Sequential(self.G, nn.BatchNorm1d(3))
+
+        assert len(list_collectives(Twice)) == 1
+        assert list_collectives(steps.Single) == []
+
+    def test_a_network_can_be_saved_whole_and_compiled_as_one_graph(self):
+        class Saving(steps.Single):
+            def prepare(self):
+                self.G = nn.Sequential(self.G, nn.BatchNorm1d(3))
+
+            @torch.compile(backend="eager", fullgraph=True)
+            def compute_loss(self, rows):
+                return self.G(rows).sin().mean()
+
+            def backward(self, loss):
+                loss.backward()
+                torch.save(self.G, file := io.BytesIO())
+                assert b"divco" not in file.getvalue()
+
+        assert_equal(*train(Saving, 2))
+
+
+def find_drift(create):
+    """Returns the error that all shards get after their first step."""
+
+    def work(seat):
+        trial = Shard(seat, create).train(1)
+        with pytest.raises(StepError) as error:
+            trial.compare()
+        return str(error.value)
+
+    [message] = set(run_shards(2, work))
+    return message
+
+
+class TestDrift:
+    @pytest.mark.parametrize(
+        ("create", "words"),
+        [
+            (steps.AssignsGradients, ["G.weight", "autograd.grad", '`per_shard = ("G",)`']),
+            (steps.BypassesWrapper, ["G.module.weight", "bypasses", '`per_shard = ("G.module",)`']),
+            (steps.ForgetsHead, ["head.0.weight", "Wrap its network", '`per_shard = ("head",)`']),
+            (steps.AveragesInFirst, ["average.weight", "No optimizer", '`per_shard = ("calls", "average")`']),
+            (steps.WritesToConstant, ["table", '`replicated = ("table",)`']),
+        ],
+    )
+    def test_the_error_names_the_tensor_the_cause_and_a_line_that_works(self, create, words):
+        message = find_drift(create)
+        assert_mentions(message, *words)
+
+        declared = {}
+        exec(re.search("`(.*)`", message)[1], {}, declared)
+        train(type("Declared", (create,), declared), 2, audits=[1])
+
+    def test_a_step_with_a_wrapper_does_not_get_the_weights_of_shard_0(self):
+        class Projecting(steps.OwnHead):
+            def prepare(self):
+                super().prepare()
+                self.projection = nn.Parameter(torch.tensor(float(distributed.get_rank())), requires_grad=False)
+
+        assert_mentions(find_drift(Projecting), "projection")
+
+    def test_a_nan_in_one_shard_is_left_to_its_own_explanation(self):
+        def work(seat):
+            trial = Shard(seat, steps.Single)
+            trial.worker.step.module.G.bias.data.div_(seat.shard)
+            return trial.worker.state.inspect_state()["non_finite"]
+
+        assert run_shards(2, work) == [["G.bias"], []]
+
+
+SCRIPT = """
+import os, divco, torch, shard_steps, test_accumulation
+from torch import distributed
+SEEN = dict(os.environ), int(os.environ.get("WORLD_SIZE", -1))
+if "RANK" in os.environ:
+    torch.cuda.set_device(int(os.environ["LOCAL_RANK"]))
+    distributed.init_process_group("nccl")
+    RANK = distributed.get_rank()
+
+class Iterates(shard_steps.Single):
+    def compute_loss(self, rows):
+        return super().compute_loss(rows.cuda(RANK))
+
+class Updates(test_accumulation.Returns):
+    pass
+
+def create_updates():
+    return Updates()
+"""
+
+
+class TestTorchrun:
+    @pytest.fixture
+    def pack(self, monkeypatch):
+        """Returns a function that packs a name in a file, whose top level is written for torchrun."""
+        monkeypatch.setattr(packing, "_STARTED", float("inf"))
+        file = pathlib.Path("launched.py").absolute()
+        file.write_text(SCRIPT)
+
+        def pack(name):
+            source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(f"{file}:{name}")))))
+            assert "launched" not in sys.modules
+            assert not distributed.is_initialized()
+            assert torchrun.NAMES.isdisjoint(os.environ)
+            sys.path.append(str(file.parent))
+            source._is_installed = True
+            source.list_modules = lambda: ["launched"]
+            return source
+
+        yield pack
+        sys.modules.pop("launched", None)
+
+    @pytest.mark.parametrize("shards", [1, 2])
+    def test_the_import_sees_its_variables_and_may_create_the_group(self, shards, pack):
+        source = pack("Iterates")
+
+        def work(seat):
+            trial = Shard(seat, source).train(1)
+            module = sys.modules["launched"]
+            return module.SEEN[0], module.RANK, [read["name"] for read in trial.worker.list_reads()]
+
+        for shard, (seen, rank, inputs) in enumerate(run_shards(shards, work)):
+            assert [seen[name] for name in ("RANK", "LOCAL_RANK", "ROLE_RANK")] == [str(shard)] * 3
+            assert [seen[f"{kind}WORLD_SIZE"] for kind in ("", "LOCAL_", "ROLE_")] == [str(shards)] * 3
+            assert (seen["GROUP_RANK"], seen["GROUP_WORLD_SIZE"], rank) == ("0", "1", shard)
+            assert torchrun.NAMES.isdisjoint(inputs)
+
+    def test_no_variable_of_the_real_agent_is_missing(self):
+        agent = pathlib.Path(distributed.__file__).parent / "elastic/agent/server/local_elastic_agent.py"
+        names = set(re.findall(r'"([A-Z_]+)": ', agent.read_text().partition("worker_env = {")[2].partition("}")[0]))
+        assert {name for name in names - torchrun.NAMES if "NCCL" not in name} == set()
+        assert "ROLE_RANK" in names
+
+    @pytest.mark.parametrize("name", ["Updates", "create_updates"])
+    def test_updates_see_none_of_that(self, name, pack):
+        Trial(pack(name), shards=2)
+        assert sys.modules["launched"].SEEN[1] == -1
+        assert not distributed.is_initialized()
+        assert torchrun.NAMES.isdisjoint(os.environ)
+
+    def test_a_script_that_has_read_its_rank_too_early_gets_a_remark(self):
+        file = pathlib.Path("early.py").absolute()
+        lines = ["import os", "RANK = os.getenv('RANK', 0)", "def create():", "    return RANK or Single()"]
+        file.write_text("\n".join(lines))
+        script = {"__name__": "__main__", "Single": steps.Single}
+        exec(compile(file.read_text(), file, "exec"), script)
+        source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(script["create"])))))
+        source._is_installed = True
+        found, _ = run_shards(2, lambda seat: Shard(seat, source) and remarks.take())
+        assert_mentions(found, f"{file}:2", "__init__")
 
 
 class TestCheckpoints:
@@ -86,6 +286,8 @@ class TestCheckpoints:
             (steps.Scaled, 2),
             (steps.SharesBuckets, 2),
             (steps.SharesBuckets, 3),
+            (steps.OwnHead, 2),
+            (steps.CodebookWithoutGradients, 2),
         ],
     )
     def test_each_shard_continues_exactly_in_a_new_process(self, create, shards):
@@ -99,9 +301,9 @@ class TestCheckpoints:
         assert found == list(expected)
 
     def test_a_checkpoint_stores_once_what_the_shards_share(self):
-        (_, optimizer), _ = run_shards(2, lambda seat: Shard(seat, steps.Gan).train(2).save_all())
-        own = [name for name in optimizer if name.startswith("+shard1.") and "pool" not in name]
-        assert sorted(own) == ["+shard1.weights.G.2.running_mean", "+shard1.weights.G.2.running_var"]
+        (_, optimizer), _ = run_shards(2, lambda seat: Shard(seat, steps.OwnScale).train(2).save_all())
+        own = [name for name in optimizer if name.startswith("+shard1.weights.")]
+        assert sorted(own) == ["+shard1.weights.last", "+shard1.weights.scale"]
 
 
 def draw():
@@ -119,6 +321,33 @@ class Draws(steps.Gan):
         return super().run(batch)
 
 
+class Chooses(steps.Single):
+    """It has each kind of generator with one seed for all ranks, and then with a seed for each."""
+
+    per_shard = ("drawn",)
+
+    def prepare(self):
+        self.drawn = []
+        self.generators = [
+            create(seed)
+            for seed in (7, distributed.get_rank())
+            for create in (random.Random, numpy.random.default_rng, numpy.random.RandomState, seed_generator)
+        ]
+
+    def run(self, batch):
+        self.drawn = [*self.drawn, list(map(draw_from, self.generators))]
+        return super().run(batch)
+
+
+def seed_generator(seed):
+    return torch.Generator().manual_seed(seed)
+
+
+def draw_from(generator):
+    is_torch = isinstance(generator, torch.Generator)
+    return torch.rand((), generator=generator).item() if is_torch else generator.random()
+
+
 class TestSeeds:
     def test_each_shard_and_step_has_its_own_numbers_which_manual_seed_repeats(self):
         drawn = run_shards(3, lambda seat: Shard(seat, Draws).train(2).worker.step.module.drawn)
@@ -127,6 +356,20 @@ class TestSeeds:
         for shard, step in numpy.ndindex(3, 2):
             divco.manual_seed(0, step, shard)
             assert draw() == drawn[shard][step]
+
+    def test_generators_that_the_constructor_leaves_equal_stay_equal_also_in_a_new_process(self):
+        def train_whole(seat):
+            trial = Shard(seat, Chooses).train(1)
+            return trial.save_all(), trial.train(2, audits=[1]).worker.step.module.drawn
+
+        def resume(seat):
+            return Shard(seat, Chooses).load(1, checkpoints[0]).train(2).worker.step.module.drawn
+
+        checkpoints, drawn = zip(*run_shards(2, train_whole))
+        first, second = numpy.array(drawn)
+        assert (first == second).tolist() == [[True] * 4 + [False] * 4] * 2
+        assert len(numpy.unique(first)) == first.size
+        assert run_shards(2, resume) == list(drawn)
 
 
 class TestSyncBatchNorm:

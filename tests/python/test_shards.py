@@ -87,7 +87,8 @@ class TestShards:
         ("mistake", "message"),
         [
             ("barrier", f"shard 0 calls backward.*shard_steps.py.*shard 1 .*{find_line('distributed.barrier()')}"),
-            ("subgroup", f"shard 1.*{find_line('distributed.new_group([1])')} uses a subgroup"),
+            ("send", f"shard 1.*{find_line('distributed.send(loss, 0)')} uses send"),
+            ("drift", 'different values of D.bias.*per_shard = ."pool", "'),
             ("zero", "shard 1.*uses ZeroRedundancyOptimizer"),
             ("counter", 'shard 1.*per_shard = .*"calls"'),
         ],
@@ -100,6 +101,19 @@ class TestShards:
     @pytest.mark.long
     @pytest.mark.needs("pandas")
     def test_a_nan_is_traced_to_its_shard_and_its_line(self, server):
-        [skip] = train(server, steps.Faulty, arguments={"mistake": "root"}, steps=20).skips()["explanation"]
+        [skip] = train(server, steps.Faulty, arguments={"mistake": "root"}, steps=12).skips()["explanation"]
         assert "in shard 1" in skip
         assert find_line("return loss.neg().sqrt()") in skip
+
+    @pytest.mark.long
+    def test_drift_fails_the_trial_before_the_second_step_even_if_it_is_inexact(self, server, folder):
+        with pytest.raises(RuntimeError, match="different values of G.weight"):
+            train(
+                server, steps.Drifts, arguments={"file": str(folder / "calls")}, exact=False, checkpoint={"every": 100}
+            )
+        assert set((folder / "calls").read_text().split()) == {"0"}
+
+    @pytest.mark.long
+    def test_the_last_proof_leaves_the_model_that_the_last_step_has_saved(self, server, folder):
+        trial = train(server, steps.Saves, arguments={"file": str(folder / "final.pt")})
+        assert_equal(dict(torch.load(folder / "final.pt")), read_state(trial)[0])

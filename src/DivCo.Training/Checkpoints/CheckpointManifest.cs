@@ -73,7 +73,7 @@ public sealed record CheckpointManifest(
     /// <summary>
     /// Version of the arithmetic. It increases with each release that computes different bits for the same trial.
     /// </summary>
-    public const int CurrentArithmetic = 19;
+    public const int CurrentArithmetic = 20;
 
     internal const int CurrentFormatVersion = 1;
 

@@ -17,6 +17,7 @@ public static class ChildEnvironment
     private static readonly string[] _ranks =
     [
         "GROUP_RANK",
+        "GROUP_WORLD_SIZE",
         "LOCAL_RANK",
         "LOCAL_WORLD_SIZE",
         "MASTER_ADDR",
@@ -26,6 +27,9 @@ public static class ChildEnvironment
         "PMI_",
         "PMIX_",
         "RANK",
+        "ROLE_NAME",
+        "ROLE_RANK",
+        "ROLE_WORLD_SIZE",
         "SLURM_LOCALID",
         "SLURM_NODEID",
         "SLURM_NPROCS",

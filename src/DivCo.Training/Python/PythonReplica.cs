@@ -380,12 +380,8 @@ public sealed class PythonReplica : Replica
                 $"the step now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
             { Proof: not null } when !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other rows",
-            { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast), IsIteration),
-            { FirstProof: { } proof } when isKept => PythonStepOutline.FindChange(
-                proof,
-                _state.Probe.Proof,
-                IsIteration
-            ),
+            { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast)),
+            { FirstProof: { } proof } when isKept => PythonStepOutline.FindChange(proof, _state.Probe.Proof),
             _ => null,
         };
         return change is null ? null : CreateRefusal(manifest, outline, change, fits: true);

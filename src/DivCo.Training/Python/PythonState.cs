@@ -265,6 +265,10 @@ internal sealed class PythonState : IDisposable
         }
     }
 
+    /// <summary>Compares the weights of an iteration's shards, as each checkpoint does.</summary>
+    /// <exception cref="ChildException">They have drifted apart.</exception>
+    public void CompareShards() => Inspect();
+
     /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
     /// <param name="shards">The losses of all shards. Null if only the child has them.</param>
     /// <param name="record">The child's numbers. Null if they are still on its GPU.</param>

@@ -122,6 +122,13 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     private Fault? Compute(Experiment experiment, int shard)
     {
         Deadline.Check();
+
+        // The iteration may fail for a number beyond the last step, and a shard that fails ends the others too.
+        if (state.IsSharded && state.Step >= state.Config.Steps)
+        {
+            throw new ExaminationException("the trial has no further step; in Python, trial.replay explains this one");
+        }
+
         var group = state.Python.Group;
         group.Broadcast(() => experiment);
         var answers = group.CallAll(own => experiment.CreateRequest(state, state.IsSharded ? own : shard));
@@ -153,7 +160,8 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
             var batch = mixed.ConvertAll(part =>
                 part is DatasetBatch rows ? rows with { Draws = [.. rows.Draws.Select(draw => draw + Redraw)] } : part
             );
-            return new(Step - 1, Update, shard, batch, Redraw, Seconds);
+            int? nextStep = state.Definition.IsIteration ? state.Step : null;
+            return new(Step - 1, Update, shard, batch, Redraw, Seconds, nextStep);
         }
     }
 }

@@ -37,7 +37,7 @@ internal sealed record PythonStepOutline(
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
-    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has rehearsed its last step instead of the next one.</summary>
+    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has the rows of its last step instead of the next one.</summary>
     public bool IsLast { get; init; }
 
     /// <summary>The proof of the trial's first step, if an error has prevented <see cref="Proof"/>. It's only compared after a change of the code or the data.</summary>
@@ -101,7 +101,7 @@ internal sealed record PythonStepOutline(
 
     /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
     /// <param name="proof">The child's rehearsal of the same step.</param>
-    public static string? FindChange(IReadOnlyDictionary<string, string> saved, StateProof proof, bool isIteration)
+    public static string? FindChange(IReadOnlyDictionary<string, string> saved, StateProof proof)
     {
         var parts = ListParts(proof);
         var part = saved.Keys.Union(parts.Keys).FirstOrDefault(IsDifferent);
@@ -111,7 +111,6 @@ internal sealed record PythonStepOutline(
             RowsPart => "the next step gets other rows",
             StatePart =>
                 "the iteration, the optimizers, or the methods with @divco.after, compute other values, or the step declares other state",
-            _ when isIteration => "the iteration computes other gradients",
             _ => $"the {part} computes other gradients",
         };
 

@@ -58,6 +58,10 @@ internal sealed class PythonStepSchedule(
         || step == stepsPerEpoch
         || definition.Updates.Any(update => step == update.Start || int.IsPow2(step - update.Start));
 
+    /// <summary>Returns true if the shards of an iteration compare their weights once the trial has trained so many steps itself.</summary>
+    /// <remarks>They also do before each checkpoint.</remarks>
+    public static bool IsCompared(int trainedSteps) => int.IsPow2(trainedSteps);
+
     /// <summary>Returns true if the rehearsal of a step computes just what the step does, so that an audit can keep it.</summary>
     public bool IsRehearsedWhole(int step, int shards) =>
         shards == 1 && definition.Updates.All(update => update.Start > step || update.IsDue(step));
@@ -69,13 +73,15 @@ internal sealed class PythonStepSchedule(
     /// <summary>Returns the rehearsal for an audit or a proof: all updates that have started, even if they aren't due.</summary>
     /// <param name="step">Number of completed steps.</param>
     /// <param name="isLast">True to rehearse the step before, because the user's tables and schedulers may end with the trial.</param>
+    /// <remarks>An iteration only takes the rows of that step. It may have saved its final model under that number, and would overwrite it.</remarks>
     public Rehearsal PlanRehearsal(int step, bool isLast)
     {
         var rehearsed = isLast ? step - 1 : step;
+        var number = definition.IsIteration ? step : rehearsed;
         var started = definition.Updates.Where(update => update.Start <= rehearsed);
         return new(
             rehearsed,
-            [.. started.Select(update => Rehearse(update, rehearsed))],
+            [.. started.Select(update => Rehearse(update, number))],
             isLast ? null : ListDecays(step)
         );
     }

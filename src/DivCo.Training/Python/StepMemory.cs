@@ -36,7 +36,7 @@ public sealed record StepMemory
     /// <summary>The trial's workers in all servers. Null if each shard may get its own.</summary>
     public int? AllWorkers { get; init; }
 
-    /// <summary>The trained weights that are in no wrapper of DDP.</summary>
+    /// <summary>The trained weights that divco averages. 0 for a step with a wrapper of DDP.</summary>
     public long UnwrappedBytes { get; init; }
 
     /// <summary>True if the children should take turns to construct the module.</summary>

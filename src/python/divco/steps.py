@@ -57,8 +57,8 @@ def iteration(method: _Function, /) -> _Function:
     scalers that the step has after its construction. `batch` is that of `update`. The method returns the values for
     its curves: a tensor or a number, a dictionary of those, or None.
 
-    Each shard runs it in a process of its own, as a rank of the default process group. A backward pass ends with the
-    shards' mean of the gradients, as in DDP.
+    Each shard runs it in a process of its own, as under torchrun on one machine. Unless the step has a wrapper of DDP,
+    divco does what that would do: it averages the gradients of each backward pass, and broadcasts the buffers.
 
     Raises:
         TypeError: It's given the name of a network.
@@ -73,7 +73,7 @@ def no_sync() -> Iterator[None]:
     """Leaves the gradients of a block's backward passes in their shard, like `DistributedDataParallel.no_sync`.
 
     The next pass outside such a block averages them too. If your iteration adds up its gradients by hand, put
-    `@divco.no_sync()` on the whole method. A network in a wrapper of your own follows that wrapper instead.
+    `@divco.no_sync()` on the whole method. In a step with a wrapper of your own, use that wrapper's method instead.
     """
     global syncs_gradients
     before = syncs_gradients

@@ -76,6 +76,19 @@ public sealed class PythonStepScheduleTests
         Assert.True(schedule.PlanRehearsal(Steps, isLast: true) is { Step: Steps - 1, Decays: null });
     }
 
+    [Theory]
+    [InlineData(false, Steps - 1)]
+    [InlineData(true, Steps)]
+    public void After_the_last_step_only_an_iteration_gets_the_next_number(bool isIteration, int number)
+    {
+        var rehearsal = Create(new(), _step with { IsIteration = isIteration }).PlanRehearsal(Steps, isLast: true);
+        Assert.Equal((Steps - 1, number), (rehearsal.Step, rehearsal.Updates[0].Step));
+    }
+
+    [Fact]
+    public void Shards_are_compared_after_their_first_step_and_then_ever_more_rarely() =>
+        Assert.Equal([1, 2, 4, 8, 16], Enumerable.Range(0, Steps).Where(PythonStepSchedule.IsCompared));
+
     [Fact]
     public void A_term_is_the_mean_of_the_shards_that_have_it()
     {
@@ -95,9 +108,13 @@ public sealed class PythonStepScheduleTests
         Assert.Equal(2, PythonStepLosses.Average(shards)["loss_g"]);
     }
 
-    private static PythonStepSchedule Create(OptimizersSpec late)
+    private static PythonStepSchedule Create(OptimizersSpec late, PythonStepDefinition? step = null)
     {
         var trial = new TrialSpec { Steps = Steps, Optimizers = { ["D"] = late } };
-        return new(_step, new PythonStepSettings(trial, new(_step.ListStarts(), new TrialSpec())), Timeline.Empty);
+        return new(
+            step ?? _step,
+            new PythonStepSettings(trial, new(_step.ListStarts(), new TrialSpec())),
+            Timeline.Empty
+        );
     }
 }

@@ -45,13 +45,15 @@ internal static class ChecksRole
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
     /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
+    /// <param name="NextStep">The number that an iteration gets instead of <paramref name="Step"/>: that of the steps which its weights have had. Null for updates.</param>
     public sealed record Examine(
         int Step,
         string Update,
         int Shard,
         IReadOnlyList<TrainingBatch> Batch,
         int Redraw,
-        double? Seconds
+        double? Seconds,
+        int? NextStep
     ) : ChildRequest<ExaminedShard>;
 
     /// <summary>Makes each later <see cref="TrainingRole.Apply"/> look for the operator that spoils the state.</summary>
@@ -66,7 +68,7 @@ internal sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string
 /// <summary>The sizes of a child, in bytes.</summary>
 /// <param name="Module">All weights and buffers.</param>
 /// <param name="Gradients">The gradients of all trained weights, in float32.</param>
-/// <param name="Unwrapped">The trained weights that are in no wrapper of DDP.</param>
+/// <param name="Unwrapped">The trained weights that divco averages. 0 for a step with a wrapper of DDP.</param>
 /// <param name="Own">The main memory of the child and its loaders.</param>
 /// <param name="Inherited">The main memory that all children share with their fork server.</param>
 internal sealed record ChildMemory(long Module, long Gradients, long Unwrapped, long Own, long Inherited);
@@ -75,7 +77,7 @@ internal sealed record ChildMemory(long Module, long Gradients, long Unwrapped, 
 internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string, double> Rates);
 
 /// <summary>The checksums of a rehearsal.</summary>
-/// <param name="Updates">That of each update's gradients and buffers, by its name.</param>
+/// <param name="Updates">That of each update's gradients and buffers, by its name. Empty for an iteration.</param>
 /// <param name="State">That of the state after the step.</param>
 internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, string> Updates, string State)
 {

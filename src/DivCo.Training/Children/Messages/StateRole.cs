@@ -7,7 +7,7 @@ namespace DivCo.Training.Children;
 /// <summary>The messages that save and replace the state, as the two files of a checkpoint. <c>divco/_child/handlers/state.py</c> answers them.</summary>
 internal static class StateRole
 {
-    /// <summary>Checks the tensors of a checkpoint, which stay on the device.</summary>
+    /// <summary>Checks the tensors of a checkpoint, which stay on the device. Refuses an iteration whose shards have drifted apart.</summary>
     public sealed record InspectState : ChildRequest<InspectedState>;
 
     /// <summary>Gives shard 0 of an iteration what the others differ in, for its next <see cref="ListState"/>. It follows <see cref="InspectState"/>.</summary>

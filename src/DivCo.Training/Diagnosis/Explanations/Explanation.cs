@@ -19,7 +19,7 @@ internal static class Explanation
             DescribeDamage(finding, trial),
             .. DescribeOrigin(finding.Fault?.Origin),
             DescribeLoss(finding),
-            DescribeCause(finding, badRows, trial.Call),
+            DescribeCause(finding, badRows, trial.Call, trial.IsIteration),
             finding.Obstacle is null ? null : $"The examination is incomplete: {finding.Obstacle}.",
             ChooseCure(finding, badRows, trial, isFatal),
             SuggestReplay(finding, trial),
@@ -74,9 +74,16 @@ internal static class Explanation
             _ => "The loss was finite.",
         };
 
-    private static string? DescribeCause(Finding finding, IReadOnlyList<string> badRows, string call) =>
+    private static string? DescribeCause(
+        Finding finding,
+        IReadOnlyList<string> badRows,
+        string call,
+        bool isIteration
+    ) =>
         finding.Cause switch
         {
+            FaultCause.NotRepeated when isIteration =>
+                $"The {call} was finite when it was computed again, with the present weights and the next step's number. In Python, trial.replay({finding.Step}) repeats it exactly.",
             FaultCause.NotRepeated =>
                 $"The {call} was finite when it was computed again. Later {call}s may have moved the weights, or the device may be faulty.",
             FaultCause.Rows when badRows is [var row] => $"The cause is {row}: with other rows, the {call} is finite.",

@@ -1,5 +1,6 @@
 using DivCo.Training.Children;
 using DivCo.Training.Loop;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
@@ -27,7 +28,7 @@ internal sealed class ShardedStepRunner : IStepRunner
     private ShardGroup Group => _state.Python.Group;
 
     /// <inheritdoc/>
-    /// <exception cref="ChildException">A child has failed, or an audit has.</exception>
+    /// <exception cref="ChildException">A child has failed, or an audit has, or the shards have drifted apart.</exception>
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
         using var loan = _state.Python.Borrow(abort);
@@ -50,6 +51,11 @@ internal sealed class ShardedStepRunner : IStepRunner
             OptimizerSteps = [.. records.SelectMany(record => record.OptimizerSteps ?? [])],
         };
         _state.Commit(shards: null, joined);
+        if (PythonStepSchedule.IsCompared(_state.Step - StartFields.GetFirstStep(_state.Config.Spec)))
+        {
+            _state.CompareShards();
+        }
+
         return stops;
     }
 

@@ -32,7 +32,7 @@ from divco._bundle import command_line, digests, pickling, script_names
 from divco._bundle.module_variables import compare_variables, describe_variables
 from divco._bundle.reads import Reads
 from divco._bundle.sources import BundledSources, is_own, remember_lines
-from divco._core import messages, switches
+from divco._core import messages, switches, torchrun
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
 
@@ -156,6 +156,23 @@ class Bundle:
     def list_modules(self) -> list[str]:
         """Returns the names of the user's modules whose sources the bundle has."""
         return list(self._contents["modules"])
+
+    def forget_modules(self) -> None:
+        """Makes the next `create` import the user's modules again."""
+        for name in self.list_modules() if self._is_installed else []:
+            sys.modules.pop(name, None)
+
+    def names_local_rank(self) -> bool:
+        """Returns True if the user's code has that word. It may then choose a GPU by it at any time."""
+        files = [name for name in self._archive.namelist() if name.startswith(("sources/", "cells/"))]
+        return any(b"local_rank" in self._archive.read(name).lower() for name in files)
+
+    def find_early_rank(self) -> str | None:
+        """Returns a line of the caller's script that has read a rank, and that no worker runs again, or None."""
+        for index, file in enumerate(self._contents["cells"]):
+            if line := torchrun.find_top_level_read(self._archive.read(f"cells/{index}")):
+                return f"{file}:{line}"
+        return None
 
     def list_warnings(self) -> list[str]:
         """Returns warnings about what the caller has assigned in the own modules of the step. Valid after `create`."""

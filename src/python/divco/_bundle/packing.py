@@ -33,7 +33,8 @@ from divco._bundle.digests import hash_libraries, hash_stream, hash_value
 from divco._bundle.identity import CODE, DATA_TENSORS, Identity
 from divco._bundle.module_variables import describe_variables
 from divco._bundle.own_modules import OwnModules
-from divco._core import messages, openmp, placement, switches
+from divco._bundle.reads import Reads
+from divco._core import messages, openmp, placement, switches, torchrun
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError, format_names
 from divco._program import Json
@@ -99,7 +100,10 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             stack.enter_context(placement.keep_visible_gpus())
             if imported_files is None:
                 stack.enter_context(_sparing_caller())
-            with command_line.guard(request.has_arguments):
+            elif request.is_step:
+                stack.enter_context(placement.Redirection("cpu").applying())
+            launch = torchrun.being_only_rank() if request.is_step else contextlib.nullcontext()
+            with command_line.guard(request.has_arguments), launch:
                 if not request.is_trusted:
                     trust.check_target(request.step, module, request.is_step)
                 target = bundle.import_target(module, attribute, name)
@@ -186,14 +190,16 @@ def _extended_path(step: Any) -> Iterator[tuple[str | None, str | None]]:
 def _sparing_caller() -> Iterator[None]:
     """Keeps the import of a step's file away from the caller's switches, seeds and GPUs.
 
-    If the file has used a switch or a GPU, the caller's own import must run it again.
+    If the file has used a switch, a GPU or a variable of torchrun, the caller's own import must run it again.
     """
     known = set(sys.modules)
     before = switches.read()
     redirection = placement.Redirection("cpu")
+    reads = Reads(os.getcwd())
     with switches.preserve(), placement.preserve_seeds(), redirection.applying():
-        yield
-        if redirection.is_needed or switches.read() != before:
+        with reads.watch_variables():
+            yield
+        if redirection.is_needed or reads.has_asked_for_rank or switches.read() != before:
             for name in set(_list_own_modules()) - known:
                 del sys.modules[name]
 

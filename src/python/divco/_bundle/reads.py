@@ -21,7 +21,7 @@ import torch
 from divco._bundle import digests, environment
 from divco._bundle.sources import Caller, find_caller
 from divco._bundle.stored_files import StoredFiles
-from divco._core import messages
+from divco._core import messages, torchrun
 from divco._core.errors import MissingError
 
 ABSENT = "absent"  # StepRead.Absent
@@ -45,10 +45,12 @@ class Reads:
 
     Attributes:
         project: The folder to which the names of files in it are relative.
+        has_asked_for_rank: True once the user's code has read a variable of torchrun. Those are no inputs.
     """
 
     def __init__(self, project: str):
         self.project = project
+        self.has_asked_for_rank = False
         self._files: dict[str, messages.StepRead] = {}
         self._variables: dict[str, messages.StepRead] = {}
         self._looped: list[str] = []
@@ -231,6 +233,9 @@ class Reads:
     def _note_variable(self, _: object, name: object) -> None:
         if self._looped[-1:] == [name]:
             self._looped.pop()
+            return
+        if name in torchrun.NAMES:
+            self.has_asked_for_rank |= find_caller() is Caller.USER
             return
         if self._is_busy or not isinstance(name, str) or name in self._variables or environment.is_job_variable(name):
             return

@@ -4,10 +4,8 @@ Only `apply`, `load` and `start_from` change the state. After an error, the serv
 """
 
 import dataclasses
-import functools
 import os
 import sys
-from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -30,12 +28,13 @@ from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
 from divco._child.training import construction
-from divco._child.training.exchange import nccl_faults, process_group
+from divco._child.training.exchange import nccl_faults
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.gradient_sums import Slots
 from divco._child.training.exchange.link import Announce, Link
-from divco._child.training.iterations.iteration import Iteration, take_first_weights
+from divco._child.training.iterations.agreement import find_equal_generators, take_first_weights
+from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.seeds import Generators
 from divco._child.training.state.carried import Carried
@@ -44,7 +43,7 @@ from divco._child.training.state.state import State, StoredFile
 from divco._child.training.step import Step, has_iteration
 from divco._child.training.updates.buffers import BufferChanges
 from divco._child.training.updates.losses import Losses
-from divco._child.training.updates.updates import Places, Training
+from divco._child.training.updates.updates import Places, Updates
 from divco._core import messages, tensors
 from divco._core.errors import (
     AloneError,
@@ -65,7 +64,12 @@ from divco._core.placement import Redirection
 
 @dataclasses.dataclass
 class _Opened:
-    """The result of `open`, on which the training and the sampling build."""
+    """The result of `open`, on which the training and the sampling build.
+
+    Attributes:
+        buffers, places: Only for updates.
+        common, equal_generators: Only for an iteration with several shards.
+    """
 
     source: bundle.Bundle
     constructor: construction.Constructor
@@ -74,10 +78,11 @@ class _Opened:
     is_exact: bool
     switches: Switches
     optimizers: Optimizers
-    buffers: BufferChanges
     first_buffers: dict[str, Tensor]
+    buffers: BufferChanges | None
     places: dict[str, Places]
     common: list[str]
+    equal_generators: list[object]
 
 
 class Worker(messages.Child):
@@ -188,7 +193,13 @@ class Worker(messages.Child):
             source, arguments, numbers, seed, device, precision, is_exact, switches, redirection
         )
         self.collectives = Collectives(shards, self._link)
-        module, data = self._construct(constructor, needs_data=dataloader_workers is not None)
+        with self.collectives.connected():
+            module = self._construct(constructor)
+            if has_iteration(module) and source.names_local_rank():
+                redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
+            data = constructor.load_data(module, needs_data=dataloader_workers is not None)
+        if has_iteration(module):
+            self._remark_on_ranks(source)
         switches.enforce()
         defaults = construction.set_numbers(module, numbers)
 
@@ -216,17 +227,30 @@ class Worker(messages.Child):
         if redirection.is_needed:
             torch.overrides._push_mode(redirection)  # for the rest of the process
         step.declare_state(optimizers.list_objects())
-        buffers = BufferChanges(step)
+        with self.collectives.connected():
+            equal = find_equal_generators(_list_roots(step, optimizers), device, self.collectives)
+        buffers = None if step.iteration else BufferChanges(step)
         first_buffers = copy_buffers(step)
-        places = {name: Places(step, name, buffers) for name in step.updates}
+        places = {name: Places(step, name, buffers) for name in step.updates} if buffers else {}
         self._opened = _Opened(
-            source, constructor, step, seed, is_exact, switches, optimizers, buffers, first_buffers, places, common
+            source,
+            constructor,
+            step,
+            seed,
+            is_exact,
+            switches,
+            optimizers,
+            first_buffers,
+            buffers,
+            places,
+            common,
+            equal,
         )
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
         return {
             "name": step.name,
-            "updates": [_describe_update(step, name, places[name]) for name in step.updates],
+            "updates": [_describe_update(step, name, places.get(name)) for name in step.updates],
             "is_iteration": bool(step.iteration),
             "own_optimizers": optimizers.own_networks,
             "defaults": defaults,
@@ -276,22 +300,7 @@ class Worker(messages.Child):
             return steps // steps_per_epoch
 
         opened.optimizers.configure(optimizers, count_epochs)
-        roots = {"step": step.module, "optimizers": [entry.optimizer for entry in opened.optimizers.entries]}
-        iteration = functools.partial(Iteration, collectives=self.collectives, common=opened.common)
-        create_training: Callable[..., Training] = iteration if step.iteration else Training
-        training = create_training(
-            step,
-            opened.seed,
-            opened.is_exact,
-            opened.optimizers,
-            Losses(step, loss_weights),
-            opened.buffers,
-            ShardStates(step, opened.is_exact),
-            opened.places,
-            Slots(sums_file, slot_length, self.device),
-            Generators(roots, self.device.name),
-            opened.switches,
-        )
+        training = self._create_training(opened, sums_file, slot_length, loss_weights)
         state = State(step, opened.optimizers, training.states, opened.constructor)
         self._carried = carried = Carried(training, state)
         rehearsals = Rehearsals(training, carried)
@@ -371,24 +380,45 @@ class Worker(messages.Child):
         kind = AloneError if self.collectives.made_up_at and not self._link else RaisedError
         return kind(f"{last}\n{text}")
 
-    def _construct(self, constructor: construction.Constructor, needs_data: bool) -> tuple[torch.nn.Module, Any]:
-        """Returns the step and its data. Only an iteration gets a process group."""
-        process_group.intercept()
-        with group_users.watch(group_users.is_in_constructor) as users, self.collectives.connected():
-            module, data = constructor.create_with_data(constructor.seed, needs_data, self.collectives)
+    def _construct(self, constructor: construction.Constructor) -> torch.nn.Module:
+        """Returns the step. Only an iteration gets a process group, and the variables of torchrun."""
+        with group_users.watch(group_users.is_in_constructor) as users:
+            module = constructor.create_module(constructor.seed, self.collectives)
         self._group_users = users.lines
-        if has_iteration(module) and self.collectives.made_up_at:
+        has_asked_for_rank = constructor.source.reads.has_asked_for_rank
+        if has_iteration(module) or not (users.has_found_group or has_asked_for_rank):
+            return module
+
+        # Nothing showed in time that the step has updates. Its code would count on being a rank.
+        del module
+        self.collectives.made_up_at = None
+        if has_asked_for_rank:
+            constructor.source.forget_modules()
+        return constructor.create_module(constructor.seed)
+
+    def _remark_on_ranks(self, source: bundle.Bundle) -> None:
+        if self.collectives.made_up_at:
             remarks.add(
                 f"calls a collective in its constructor, at {self.collectives.made_up_at}. load() and divco generate "
                 "construct shard 0 alone, so keep the result in a buffer if samples need it"
             )
-        if has_iteration(module) or not users.has_found_group:
-            return module, data
+        if self.collectives.shards > 1 and (place := source.find_early_rank()):
+            remarks.add(
+                f"reads a variable of torchrun at {place}. Only your own process runs the top of your script, so all "
+                'shards get its value; read it in __init__, or name the step by its file, as in step="train.py:Step"'
+            )
 
-        # A function has returned a step with updates, whose layers would count on the group.
-        del module, data
-        self.collectives.made_up_at = None
-        return constructor.create_with_data(constructor.seed, needs_data)
+    def _create_training(
+        self, opened: _Opened, sums_file: int, slot_length: int, loss_weights: dict[str, float]
+    ) -> Updates | Iteration:
+        step = opened.step
+        states = ShardStates(step, opened.is_exact)
+        generators = Generators(_list_roots(step, opened.optimizers), self.device.name, opened.equal_generators)
+        parts = (step, opened.seed, opened.is_exact, opened.optimizers, states, generators, opened.switches)
+        if opened.buffers is None:
+            return Iteration(*parts, self.collectives, opened.common)
+        slots = Slots(sums_file, slot_length, self.device)
+        return Updates(*parts, Losses(step, loss_weights), opened.buffers, opened.places, slots)
 
     def _refuse_while_sampling(self) -> None:
         """A session has replaced the weights of the training."""
@@ -421,6 +451,11 @@ class Worker(messages.Child):
             return rows, "unreadable"
 
 
+def _list_roots(step: Step, optimizers: Optimizers) -> dict[str, object]:
+    """Returns the objects whose generators a training seeds."""
+    return {"step": step.module, "optimizers": [entry.optimizer for entry in optimizers.entries]}
+
+
 def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
     return {
         "count": rows.count,
@@ -430,7 +465,8 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
     }
 
 
-def _describe_update(step: Step, name: str, places: Places) -> messages.UpdateDefinition:
+def _describe_update(step: Step, name: str, places: Places | None) -> messages.UpdateDefinition:
+    """An iteration has no sum, but the server's file for it can't be empty."""
     update = step.updates[name]
     return {
         "name": name,
@@ -438,6 +474,6 @@ def _describe_update(step: Step, name: str, places: Places) -> messages.UpdateDe
         "every": update.every,
         "start": update.start,
         "weights": len(step.list_weights(name)),
-        "length": places.layout.length,
+        "length": places.layout.length if places else 1,
         "has_after": bool(step.afters[name]),
     }

@@ -80,6 +80,8 @@ def manual_seed(
         seed: The trial's seed.
         at_step: The number of completed steps, for the iteration that follows. None for the step's constructor.
         module: Your step, if it has generators of its own. A worker seeds those before each iteration too.
+            Those that are equal in all shards after the constructor get the numbers of shard 0. To repeat that, call
+            this function for shard 0 with `module`, and then for your shard without it.
     """
     if at_step is None:
         seed_construction(int(seed))

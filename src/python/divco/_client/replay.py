@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 from unittest import mock
 
@@ -13,6 +13,8 @@ from divco._child.data.rows import Rows
 from divco._child.process import channel
 from divco._child.training.exchange.link import Link
 from divco._child.training.state import shard_parts
+from divco._child.training.state.savepoint import Savepoint
+from divco._child.training.updates.updates import Updates
 from divco._client.local_worker import LocalWorker
 from divco._client.weights import read_file
 from divco._core import messages, tensors
@@ -32,6 +34,7 @@ class Replayer(LocalWorker):
     def __init__(self, using: Any, shard: int):
         super().__init__(using)
         self._shard = shard
+        self._start: Savepoint | None = None
         self.losses: dict[str, dict[str, float]] = {}
         self.skipped: list[str] = []
 
@@ -47,10 +50,12 @@ class Replayer(LocalWorker):
                 self._send(message)
 
             # Only a probe could tell which terms need their update's name as a prefix.
-            losses = self.training.training.losses
-            self.cleanup.enter_context(mock.patch.object(losses, "name_term", lambda _, term: term))
+            training = self.training.training
+            if isinstance(training, Updates):
+                self.cleanup.enter_context(mock.patch.object(training.losses, "name_term", lambda _, term: term))
             if before is not None:
                 before(self.step.module)
+            self._start = self.checks.rehearsals.save() if self.step.iteration else None
             for message in recorded[first:]:
                 self._send(message)
 
@@ -85,7 +90,7 @@ class Replayer(LocalWorker):
         return names
 
     def _report_update(self) -> None:
-        update = self.training.latest.computed.update
+        update = self.training.latest.name
         record = require(self.training.latest.record, after="apply").describe()
         shards = [shard for shard in record["losses"] if shard["count"] != 0]
         names = dict.fromkeys(name for shard in shards for name in shard["curves"])
@@ -93,16 +98,36 @@ class Replayer(LocalWorker):
         has_skipped_step = any(one["is_skipped"] for one in record["optimizer_steps"] or [])
         if record["has_bad_gradient"] or record["has_bad_buffers"] or has_skipped_step:
             self.skipped.append(update)
-            write_remark(self._explain_skip())
+            with self._before_iteration():
+                write_remark(self._explain_skip())
+
+    @contextlib.contextmanager
+    def _before_iteration(self) -> Iterator[None]:
+        """Undoes an iteration during a block, so that it can run with its own number again."""
+        if self._start is None:
+            yield
+            return
+        end = self.checks.rehearsals.save()
+        try:
+            self._start.restore()
+            yield
+        finally:
+            end.restore()
 
     def _explain_skip(self) -> str:
         """Computes the shards of the skipped update again under the tracer, until one of them shows the fault."""
         latest = self.training.latest
-        step, update = latest.computed.step, latest.computed.update
+        step, update = latest.step, latest.name
         start = f"step {step + 1} skipped the optimizer step of {update}"
         for shard, batch in latest.batches.items():
             found = self.checks.examine(
-                step=step, update=update, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS
+                step=step,
+                update=update,
+                shard=int(shard),
+                batch=batch,
+                redraw=0,
+                seconds=_EXAMINATION_SECONDS,
+                next_step=step,
             )
             if found["obstacle"]:
                 return f"{start}; the examination is incomplete: {found['obstacle']}"

@@ -258,6 +258,7 @@ class ChecksRole(Protocol):
         batch: list[TrainingBatch],
         redraw: int,
         seconds: float | None,
+        next_step: int | None,
     ) -> ExaminedShard: ...
 
     def lend_originals(self, *, file: File, entries: list[TensorEntry], is_empty: bool) -> None: ...

@@ -19,6 +19,13 @@ _FACTORIES = _device._device_constructors()
 _create_parallel = nn.DataParallel.__init__
 
 
+class _NoGpus(int):
+    """The count 0, for which `rank % torch.cuda.device_count()` is the number of a GPU all the same."""
+
+    def __rmod__(self, rank: int) -> int:
+        return 0
+
+
 class Redirection(TorchFunctionMode):
     """A mode that sends a tensor to one device, whichever GPU the code names. It slows each call of PyTorch a little.
 
@@ -34,8 +41,9 @@ class Redirection(TorchFunctionMode):
 
     @contextlib.contextmanager
     def applying(self) -> Iterator[None]:
-        """Enters the mode, and also redirects torch.load, set_device and DataParallel, which no mode sees."""
+        """Enters the mode, and also redirects what no mode sees, such as torch.load, set_device and DataParallel."""
         restore: Callable[[Any, str], Any] = torch.serialization.default_restore_location
+        count_gpus = torch.cuda.device_count
 
         def restore_here(storage: Any, location: str) -> Any:
             return restore(storage, self.device if location.startswith("cuda") else location)
@@ -53,8 +61,13 @@ class Redirection(TorchFunctionMode):
                 )
             return _create_parallel(wrapper, module, [torch.device(self.device).index or 0], dim=dim)
 
+        def count_for_remainder() -> int:
+            return count_gpus() or _NoGpus()
+
         with (
             self,
+            mock.patch.object(torch.cuda, "device_count", count_for_remainder),
+            mock.patch.object(torch._C, "_accelerator_setDeviceIndex", self._redirect),
             mock.patch.object(nn.DataParallel, "__init__", create_parallel),
             mock.patch.object(torch.serialization, "default_restore_location", restore_here),
             mock.patch.object(torch._C, "_cuda_setDevice", self._redirect, create=True),

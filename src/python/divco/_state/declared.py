@@ -20,6 +20,13 @@ _RULES = (REPLICATED, PER_SHARD)
 _ABSENT_NODE = {"absent": True}
 
 
+def refuse_own_copies(path: str) -> StepError:
+    return StepError(
+        f"per_shard has {path!r}, but all shards share the step's weights, optimizers and schedulers; "
+        "remove it there, and change it in a method with @divco.after"
+    )
+
+
 class _Attribute:
     """If the holder is declared too, a file can replace it. So a value's home is the first holder, not the path."""
 
@@ -220,11 +227,8 @@ class DeclaredState:
                     others.pop(name, None)
                 sources[name] = _Layer(layer)
         elif id(value) in saved and not isinstance(value, objects.CODE):
-            if place.rule == PER_SHARD and (isinstance(value, nn.Parameter) or not isinstance(value, Tensor)):
-                raise StepError(
-                    f"per_shard has {path!r}, but all shards share the step's weights, optimizers and schedulers; "
-                    "remove it there, and change it in a method with @divco.after"
-                )
+            if place.rule == PER_SHARD and not isinstance(value, Tensor):
+                raise refuse_own_copies(path)
         else:
             if default := place.find_default():
                 sources[f"{path}.default"] = _Attribute(default)

@@ -15,11 +15,10 @@ from torch import Tensor
 
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
 from divco._child.process.device import Device
+from divco._child.training.results import Outcome, Record, download_records
 from divco._child.training.state import object_graph
 from divco._child.training.state.attributes import Attribute, Content, create_attribute
 from divco._child.training.state.carried import find_needed
-from divco._child.training.updates.losses import Outcome
-from divco._child.training.updates.updates import Record, download_records
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 
@@ -64,7 +63,6 @@ class Audit:
             may_train: True if the plan is the whole next step. After an exception, the state is the old one anyway.
             expected: A new child's proof of this step, if it's known already.
         """
-        self._rehearsals.training.losses.check_defaults()
         changes = self._carried.list_changes()
         suspects = self._carried.list_suspects(changes)
 

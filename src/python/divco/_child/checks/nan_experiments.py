@@ -13,19 +13,20 @@ from divco._child.checks.rehearsals import Rehearsals
 from divco._child.training import finite
 from divco._child.training.exchange.gradient_sums import as_real
 from divco._child.training.iterations.guarded_steps import GuardedSteps
-from divco._child.training.iterations.iteration import Iteration, Prepared
+from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import AVERAGE
+from divco._child.training.results import Outcome, Record
 from divco._child.training.state.state import State
 from divco._child.training.step import CONSTANT, FIRST
-from divco._child.training.updates.losses import Outcome
-from divco._child.training.updates.updates import Computed, Record, Training
+from divco._child.training.training import Training
+from divco._child.training.updates.updates import Updates
 from divco._core import messages
 from divco._state.encoding import PREFIX
 
 
 def examine_shard(
-    training: Training,
+    training: Updates,
     state: State,
     rehearsals: Rehearsals,
     step: int,
@@ -52,9 +53,6 @@ def examine_shard(
         return rows
 
     named = iter(read_next, None)
-    if isinstance(training, Iteration):
-        with rehearsals.experiment():
-            return _examine_iteration(training, step, shard, next(named), tracer)
     buffers = {name: buffer for name, buffer in training.step.buffers.items() if buffer.rule != CONSTANT}
     if shard > 0:
         buffers = {name: buffer for name, buffer in buffers.items() if buffer.rule != FIRST}
@@ -88,8 +86,26 @@ def examine_shard(
     return _describe(target, terms, next(filter(None, origins), None), is_gradient=target in gradients)
 
 
-def _examine_iteration(
-    training: Iteration, step: int, shard: int, rows: Mapping[str, Any], tracer: Tracer | None
+def examine_iteration(
+    training: Iteration,
+    rehearsals: Rehearsals,
+    step: int,
+    next_step: int,
+    shard: int,
+    rows: Mapping[str, Any],
+    seconds: float | None,
+) -> messages.ChildFinding | None:
+    """Like `examine_shard`. The iteration gets the random numbers of `step`, but `next_step` as its number."""
+    tracer = None if seconds is None else _create_tracer(training, rehearsals.carried.state, seconds)
+    if tracer:
+        tracer.name_batch(rows)
+    with rehearsals.experiment():
+        training.draw_for(step, shard)
+        return _find_first_fault(training, next_step, rows, tracer)
+
+
+def _find_first_fault(
+    training: Iteration, step: int, rows: Mapping[str, Any], tracer: Tracer | None
 ) -> messages.ChildFinding | None:
     """Runs an iteration without earlier gradients and without a scale. Finds its first gradient that isn't finite."""
     weights = training.step.parameters
@@ -108,7 +124,7 @@ def _examine_iteration(
     for scaler in training.optimizers.scalers:
         scaler._enabled = False
     with tracer or contextlib.nullcontext():
-        outcome = training.call(step, shard, rows, on_step)
+        outcome = training.call(step, rows, on_step)
     look(training.step.trained)  # a later iteration may apply them
     if not spoiled:
         return None
@@ -137,19 +153,18 @@ class StateWatch:
         self._state = state
         self.found: messages.WatchedState = {"fault": None, "update": "", "is_after": False}
 
-    def run(self, computed: Computed, apply: Callable[[], Record]) -> Record:
-        """Calls `apply`, and returns its result."""
+    def run(self, update: str, rows: Mapping[str, Any], apply: Callable[[], Record]) -> Record:
+        """Calls `apply`, and returns its result. Only an iteration has `rows`."""
         if self.found["fault"]:
             return apply()
-        update = computed.update
         tracer = Tracer(self._training.step.module)
-        if isinstance(computed, Prepared):  # tracing every iteration would take too long
+        if isinstance(self._training, Iteration):  # tracing every iteration would take too long
             savepoint = self._rehearsals.save()
             result = apply()
             if not self._find_spoiled():
                 return result
             savepoint.restore()
-            tracer.name_batch(computed.rows)
+            tracer.name_batch(rows)
         with tracer:
             result = apply()
 

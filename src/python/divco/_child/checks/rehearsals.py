@@ -15,12 +15,13 @@ from typing import Any
 from torch import Tensor
 
 from divco._child.data.rows import checksum_batch
+from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.results import Outcome, Record
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.object_graph import TensorCopy, is_writable
 from divco._child.training.state.savepoint import Savepoint
 from divco._child.training.state.state import StoredFile
-from divco._child.training.updates.losses import Outcome
-from divco._child.training.updates.updates import Computed, Record, Training, refuse_write
+from divco._child.training.updates.updates import Computed, Updates, refuse_write
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError
 
@@ -37,7 +38,8 @@ class Plan:
         read_rows: Yields new tensors for each micro-batch of the shard.
         repeats: True to compute each update twice, as a worker with several shards does.
         checks_writes: False if an earlier rehearsal has shown that no update writes to a weight.
-        endings: The errors that only end the rehearsal early. Its proof then has the state at that point.
+        is_ending: Only for an iteration after the trial's last step. Returns True for an error that only ends the
+            rehearsal early. Its proof then has the state at that point.
     """
 
     updates: list[messages.RehearsedUpdate]
@@ -45,7 +47,7 @@ class Plan:
     read_rows: Callable[[], Iterator[Mapping[str, Any]]]
     repeats: bool = False
     checks_writes: bool = True
-    endings: tuple[type[Exception], ...] = ()
+    is_ending: Callable[[Exception], bool] | None = None
 
     def checksum_rows(self) -> str:
         return tensors.combine(map(checksum_batch, self.read_rows()))
@@ -67,12 +69,10 @@ Surround = Callable[[Call], contextlib.AbstractContextManager[None]]
 class Rehearsals:
     """Runs the step's code without a trace in the training."""
 
-    def __init__(self, training: Training, carried: Carried):
+    def __init__(self, training: Updates | Iteration, carried: Carried):
         self.training = training
         self.carried = carried
         self._state = carried.state
-        self._is_iteration = bool(training.step.iteration)
-        """True if `compute` runs none of the user's code."""
         self._originals: dict[str, TensorCopy] = {}
         """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
 
@@ -107,7 +107,9 @@ class Rehearsals:
             savepoint = self.save()
             try:
                 proof, _ = self.run(plan, observe, surround)
-            except plan.endings:
+            except Exception as error:
+                if not (plan.is_ending and plan.is_ending(error)):
+                    raise
                 proof = {"rows": plan.checksum_rows(), "updates": {}, "state": self._checksum_state()}
             finally:
                 savepoint.restore()
@@ -138,13 +140,38 @@ class Rehearsals:
     def run(self, plan: Plan, observe: Observe, surround: Surround) -> tuple[messages.StateProof, list[Record]]:
         """Like `rehearse`, but undoes nothing. If the trial has one shard, that's a real step."""
         training = self.training
+        rows = plan.checksum_rows()
+        updates: dict[str, str] = {}
+        if isinstance(training, Iteration):
+            records = self._run_iterations(training, plan, observe, surround)
+        else:
+            updates, records = self._run_updates(training, plan, observe, surround)
+        if plan.decays is not None:
+            training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
+        return {"rows": rows, "updates": updates, "state": self._checksum_state()}, records
+
+    def _run_iterations(self, iteration: Iteration, plan: Plan, observe: Observe, surround: Surround) -> list[Record]:
+        """A repeated iteration gets the same rows and random numbers. But the weights have moved, so its step does."""
+        records = []
+        for repeats, update in enumerate(plan.updates):
+            [rows] = plan.read_rows()
+            with surround(Call(iteration.name, is_applying=True)):
+                iteration.draw_for(update["step"], iteration.collectives.shard)
+                outcome, record = iteration.run(update["step"] + repeats, rows, is_past_end=bool(plan.is_ending))
+                observe(iteration.name, outcome)
+            records.append(record)
+        return records
+
+    def _run_updates(
+        self, training: Updates, plan: Plan, observe: Observe, surround: Surround
+    ) -> tuple[dict[str, str], list[Record]]:
+        """Returns the checksum and the record of each update."""
 
         def compute(step: int, call: Call) -> Computed:
-            with contextlib.nullcontext() if self._is_iteration else surround(call):
+            with surround(call):
                 name = call.update
                 return training.compute(step, name, [0], lambda _: plan.read_rows(), lambda one: observe(name, one))
 
-        rows = plan.checksum_rows()
         updates = {}
         records = []
         for update in plan.updates:
@@ -153,15 +180,12 @@ class Rehearsals:
                 computed = compute(update["step"], Call(name))
                 if plan.repeats:
                     computed = compute(update["step"], Call(name, is_repeated=True))
-            updates[name] = self._checksum_update(computed)
+            updates[name] = self._checksum_update(training, computed)
             with surround(Call(name, is_applying=True)):
                 records.append(training.apply(computed, 1, computed.unreached, update["rates"]))
-        if plan.decays is not None:
-            training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
-        return {"rows": rows, "updates": updates, "state": self._checksum_state()}, records
+        return updates, records
 
-    def _checksum_update(self, computed: Computed) -> str:
-        training = self.training
+    def _checksum_update(self, training: Updates, computed: Computed) -> str:
         places = training.places[computed.update]
         gradients = tensors.checksum(training.slots[0][places.start : places.end])
         buffers = training.buffers.checksum_changes(places.layout.split(training.slots[0]), places.buffers)
@@ -183,7 +207,7 @@ class Rehearsals:
         if not is_checked or not self.training.is_exact:
             yield
             return
-        watched = {} if self._is_iteration else self._state.mutable
+        watched = self._state.mutable
         before = tensors.checksum_each(watched)
         yield
         self.training.step.check_parameters(update)

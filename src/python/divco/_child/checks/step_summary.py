@@ -8,9 +8,11 @@ import torch
 from torch import Tensor, nn
 from torch.optim.lr_scheduler import OneCycleLR
 
+from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.results import Outcome
 from divco._child.training.step import CONSTANT, FIRST, SUMMED, Step, find_attribute, is_inside
-from divco._child.training.updates.losses import Outcome
-from divco._child.training.updates.updates import Training
+from divco._child.training.training import Training
+from divco._child.training.updates.updates import Updates
 from divco._core.compiled import name_layers
 from divco._core.errors import format_names
 from divco._core.frozen import Frozen
@@ -39,14 +41,15 @@ class Summary:
         self._reached |= {name for name, weight in weights.items() if weight.grad is not None}
         if update in self.outcomes:
             return
-        self._warnings += _check_terms(training, update, outcome)
+        if isinstance(training, Updates):
+            self._warnings += _check_terms(training, update, outcome)
         self.outcomes[update] = Outcome({}, outcome.means, outcome.trained, [], outcome.loss)
 
-    def describe(self, training: Training) -> list[str]:
+    def describe(self, training: Updates | Iteration) -> list[str]:
         """Returns lines about the updates, the user's optimizers, the frozen networks and the buffers."""
         step = training.step
-        if step.iteration:
-            return _describe_iteration(training, step.iteration)
+        if isinstance(training, Iteration):
+            return _describe_iteration(training)
         lines = [_describe_update(training, name, outcome) for name, outcome in self.outcomes.items()]
         for entry in training.optimizers.entries:
             if entry.network is None:
@@ -79,7 +82,7 @@ class Summary:
         warnings += _check_lightning(training.step)
         warnings += _check_frozen(training)
         warnings += _check_schedulers(training, steps)
-        if unused := training.losses.list_unused_weights():
+        if isinstance(training, Updates) and (unused := training.losses.list_unused_weights()):
             warnings.append(
                 f"loss_weights has {format_names(unused)}, but no update returns such a term in its first call; "
                 "unless one does later, correct the name"
@@ -148,20 +151,26 @@ def _lacks_bf16(device: str) -> bool:
     return device == "cuda" and torch.cuda.get_device_capability() < (8, 0)
 
 
-def _describe_iteration(training: Training, name: str) -> list[str]:
+def _describe_iteration(training: Iteration) -> list[str]:
     step = training.step
     saved = []
     for entry in training.optimizers.entries:
         kinds = [type(one).__name__ for one in (entry.optimizer, *entry.schedulers)]
         saved.append(f"the optimizer of {entry.name} ({', '.join(kinds)})")
     saved += [f"a {type(scaler).__name__}" for scaler in training.optimizers.scalers]
-    return [
-        f"the iteration {name} trains {format_names(step.networks)}; only its own code moves its schedulers",
+    lines = [
+        f"the iteration {training.name} trains {format_names(step.networks)}; only its own code moves its schedulers",
         f"checkpoints hold {', '.join(['the weights', 'pending gradients', *saved, *step.declared.paths])}",
     ]
+    if training.collectives.shards > 1:
+        if step.leftovers and step.leftovers.wrappers:
+            lines.append("the step has a DistributedDataParallel, so divco exchanges no gradients or buffers for it")
+        if own := [name for name in step.parameters if name in step.separate]:
+            lines.append(f"weights that divco neither averages nor compares (per_shard): {format_names(own)}")
+    return lines
 
 
-def _describe_update(training: Training, name: str, outcome: Outcome) -> str:
+def _describe_update(training: Updates, name: str, outcome: Outcome) -> str:
     update = training.step.updates[name]
     losses = training.losses
     every = f" every {update.every} steps" if update.every > 1 else ""
@@ -186,7 +195,7 @@ def _list_ancestors(roots: list[Tensor]) -> set[object]:
     return found
 
 
-def _check_terms(training: Training, update: str, outcome: Outcome) -> Iterator[str]:
+def _check_terms(training: Updates, update: str, outcome: Outcome) -> Iterator[str]:
     terms: Mapping[str, Tensor] = {
         name: value for name, value in outcome.returned.items() if getattr(value, "grad_fn", None) is not None
     }

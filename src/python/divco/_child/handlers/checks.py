@@ -13,7 +13,7 @@ from torch import Tensor
 from divco._child.checks import group_users
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
-from divco._child.checks.nan_experiments import StateWatch, examine_shard, redrawing
+from divco._child.checks.nan_experiments import StateWatch, examine_iteration, examine_shard, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals
 from divco._child.checks.step_summary import Summary
@@ -21,9 +21,11 @@ from divco._child.handlers.training import Trainer
 from divco._child.process import forks, host_memory
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
+from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.optimizers import Entry
 from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
+from divco._child.training.updates.updates import Updates
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError, require, summarize
 
@@ -66,11 +68,12 @@ class Checks(messages.ChecksRole):
     def measure_memory(self) -> messages.ChildMemory:
         self.device.release_host_memory()
         step = self.state.step
-        wrapped = step.leftovers.list_wrapped() if step.leftovers else set()
+        has_wrapper = step.leftovers and step.leftovers.wrappers
+        averaged = [weight for name, weight in step.trained.items() if not has_wrapper and name not in step.separate]
         return {
             "module": sum(tensor.numel() * tensor.element_size() for tensor in step.tensors.values()),
             "gradients": sum(weight.numel() for weight in step.trained.values()) * torch.float32.itemsize,
-            "unwrapped": sum(weight.numel() * weight.element_size() for weight in set(step.trained.values()) - wrapped),
+            "unwrapped": sum(weight.numel() * weight.element_size() for weight in averaged),
             "own": host_memory.measure_own(forks.list_family(os.getpid())),
             "inherited": host_memory.measure_inherited(),
         }
@@ -113,12 +116,16 @@ class Checks(messages.ChecksRole):
             self.state.wrappers.is_complete = True
             self.first_proof = proof if is_new_child else None
             self.device.check()
-        training.losses.learn_names(summary.outcomes)
-        warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
         outcomes = summary.outcomes.items()
+        if isinstance(training, Iteration):
+            curves = list(summary.outcomes[training.name].means)
+        else:
+            training.losses.learn_names(summary.outcomes)
+            curves = [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)]
+        warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
         return {
             "terms": {update: outcome.trained for update, outcome in outcomes},
-            "curves": [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)],
+            "curves": curves,
             "summary": summary.describe(training) + self.constructor.describe(),
             "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *warnings],
             "proof": proof,
@@ -160,18 +167,22 @@ class Checks(messages.ChecksRole):
         with self.trainer.collectives.rehearsing() as transcript:
             try:
                 self.trainer.batches.audit(batch[0])
+                if isinstance(self.trainer.training, Updates):
+                    self.trainer.training.losses.check_defaults()
                 with self.device.checking():
                     return Audit(self.rehearsals, plan, self.device).run(may_train, expected)
-            except plan.endings:
-                with self.device.checking():
-                    proof = self.rehearsals.rehearse(plan)
-                return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine.
                 if type(error) is not StepError or not transcript.is_complete:
                     raise
                 carried = self.rehearsals.carried.describe()
                 return {"proof": None, "failure": str(error), "carried": carried, "records": None}
+            except Exception as error:
+                if not (plan.is_ending and plan.is_ending(error)):
+                    raise
+            with self.device.checking():
+                proof = self.rehearsals.rehearse(plan)
+            return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
 
     def examine(
         self,
@@ -182,14 +193,19 @@ class Checks(messages.ChecksRole):
         batch: list[messages.TrainingBatch],
         redraw: int,
         seconds: float | None,
+        next_step: int | None = None,
     ) -> messages.ExaminedShard:
         trainer = self.trainer
+        training = trainer.training
         fault = obstacle = None
 
         def compute(limit: float | None) -> messages.ChildFinding | None:
             rows = trainer.batches.read(batch)
-            with redrawing(trainer.training, redraw):
-                return examine_shard(trainer.training, self.state, self.rehearsals, step, update, shard, rows, limit)
+            with redrawing(training, redraw):
+                if isinstance(training, Iteration):
+                    assert next_step is not None
+                    return examine_iteration(training, self.rehearsals, step, next_step, shard, next(rows), limit)
+                return examine_shard(training, self.state, self.rehearsals, step, update, shard, rows, limit)
 
         with self.device.checking(), trainer.collectives.rehearsing() as transcript:
             try:
@@ -221,10 +237,13 @@ class Checks(messages.ChecksRole):
         decays: dict[str, float] | None,
         batch: list[messages.TrainingBatch],
     ) -> Plan:
-        """After the last step, an iteration's own schedule or table may be used up, as OneCycleLR is."""
         is_past_end = decays is None and self.state.step.iteration
-        endings = (ArithmeticError, AssertionError, LookupError, ValueError) if is_past_end else ()
-        return Plan(updates, decays, lambda: self.trainer.batches.read(batch), endings=endings)
+        is_ending = self._is_ending if is_past_end else None
+        return Plan(updates, decays, lambda: self.trainer.batches.read(batch), is_ending=is_ending)
+
+    def _is_ending(self, error: Exception) -> bool:
+        """After the last step, an iteration's own schedule or table may be used up. That can raise any error."""
+        return not isinstance(error, (StepError, OSError)) and not self.device.explain(error)
 
 
 def _describe_row(batch: Mapping[str, Any]) -> list[messages.TensorForm]:

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from torch import Tensor
 
 from divco._child.handlers.training import Trainer
-from divco._child.process import remarks
 from divco._child.process.device import Device
+from divco._child.training.iterations.agreement import refuse_drift
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.start_from import Source, compare, start_from
@@ -117,16 +117,11 @@ class StateFiles(messages.StateRole):
         return StoredFile.select_shard(weights, optimizer, self._collectives.shard)
 
     def _inspect_shards(self, weights: dict[str, Tensor], optimizer: dict[str, Tensor]) -> messages.InspectedState:
+        non_finite = self.live.list_non_finite(weights | optimizer)
         with self._collectives.connected():
+            refuse_drift(self.live.step, self._collectives, is_finite=not non_finite)
             self._comparison = Comparison([weights, optimizer], self._collectives)
-        shared, _ = self._comparison.select_shared([weights, optimizer])
-        if drifted := [name for name in self.live.step.trained if name not in shared]:
-            remarks.add(
-                f"has shards whose weights differ, such as {drifted[0]}, and its results are those of shard 0. Only "
-                "backward() outside no_sync averages gradients: call all_reduce on others, and on what decides a rate "
-                "or a step. If the iteration does that, a device may be faulty"
-            )
-        return {"checksum": self._comparison.checksum, "non_finite": self.live.list_non_finite(weights | optimizer)}
+        return {"checksum": self._comparison.checksum, "non_finite": non_finite}
 
 
 def _write(file: int, entries: list[messages.TensorEntry], content: Mapping[str, Tensor]) -> None:

@@ -1,9 +1,10 @@
 """Answers the messages that train a step: see TrainingRole.cs."""
 
 import dataclasses
+import functools
 import itertools
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from torch import Tensor
@@ -15,8 +16,10 @@ from divco._child.process.device import Device
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.gradient_sums import count_slots
+from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.results import Record, download_records
 from divco._child.training.state.carried import Carried
-from divco._child.training.updates.updates import Computed, Record, Training, download_records
+from divco._child.training.updates.updates import Computed, Updates
 from divco._core import messages, tensors
 from divco._core.errors import require
 
@@ -71,10 +74,18 @@ class Batches:
 
 @dataclasses.dataclass
 class LatestUpdate:
-    """The update that was computed last, with the micro-batches of each shard. It has no record until it's applied."""
+    """The update that was computed last, with the micro-batches of each shard. It has no record until it's applied.
 
-    computed: Computed
+    Attributes:
+        computed: None for an iteration. Its code changes the state, so it only runs when it's applied.
+        rows: Only for an iteration.
+    """
+
+    step: int
+    name: str
     batches: dict[str, list[messages.TrainingBatch]]
+    computed: Computed | None = None
+    rows: dict[str, Any] = dataclasses.field(default_factory=dict)
     record: Record | None = None
 
 
@@ -89,7 +100,7 @@ class Trainer(messages.TrainingRole):
 
     def __init__(
         self,
-        training: Training,
+        training: Updates | Iteration,
         carried: Carried,
         batches: Batches,
         changes_file: int,
@@ -127,10 +138,17 @@ class Trainer(messages.TrainingRole):
         if later is not None:
             own = [batches[str(self.collectives.shard)]] if self.collectives.link else batches.values()
             self.batches.plan(itertools.chain(*own, later))
+        if isinstance(self.training, Iteration):
+            [rows] = self.batches.read(batches[str(self.collectives.shard)])
+            self._latest = LatestUpdate(step, update, batches, rows=rows)
+            self._device.check()
+            seconds = self.batches.seconds - seconds_before
+            return {"unreached": [], "losses": [] if shares else None, "data_seconds": seconds, "changed_bytes": 0}
+
         self.training.free_slots(kept=count_slots(nodes))
         with self._carried.watching_update():
             computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
-        self._latest = LatestUpdate(computed, batches)
+        self._latest = LatestUpdate(step, update, batches, computed)
         self._device.check()
         if shares and not self.route:
             self.training.slots.download(len(nodes), self._sum_length)
@@ -151,25 +169,26 @@ class Trainer(messages.TrainingRole):
         changes: list[int],
     ) -> messages.AppliedUpdate:
         training = self.training
-        computed = self.latest.computed
-        if shares and not self.route:
-            training.slots.upload(self._sum_length)
-        for offset in changes:
-            computed.changes.read(self.changes_file, offset)
+        latest = self.latest
+        train: Callable[[], Record]
+        if isinstance(training, Iteration):
+            train = functools.partial(self._run_iteration, training)
+        else:
+            train = self._receive_sum(set(unreached), rates, shares, changes)
 
         def change_state() -> Record:
-            record = training.apply(computed, training.step.shards, set(unreached), rates)
+            record = train()
             if decays is not None:
-                training.optimizers.end_step(computed.step, decays)
+                training.optimizers.end_step(latest.step, decays)
             return record
 
         if self.watch:
             with self.collectives.rehearsing():
-                record = self.watch.run(computed, change_state)
+                record = self.watch.run(latest.name, latest.rows, change_state)
         else:
             record = change_state()
-        self.latest.record = record
-        self._recompilations.check(computed.step)
+        latest.record = record
+        self._recompilations.check(latest.step)
         self._device.check()
         if training.step.iteration and self.collectives.shards > 1:
             [record] = download_records([record])
@@ -188,7 +207,7 @@ class Trainer(messages.TrainingRole):
 
     def exchange(self) -> None:
         route = require(self.route, after="open_route")
-        route.add_up([self.training.slots[slot][: self._sum_length] for slot in range(route.count)])
+        route.add_up([self._updates.slots[slot][: self._sum_length] for slot in range(route.count)])
 
     def close_route(self) -> None:
         if self.route:
@@ -200,6 +219,28 @@ class Trainer(messages.TrainingRole):
         if self.collectives.link:
             self.collectives.link.route = route
 
+    def _run_iteration(self, iteration: Iteration) -> Record:
+        iteration.draw_for(self.latest.step, self.collectives.shard)
+        _, record = iteration.run(self.latest.step, self.latest.rows)
+        return record
+
+    def _receive_sum(
+        self, unreached: set[int], rates: dict[str, float], shares: bool, changes: list[int]
+    ) -> Callable[[], Record]:
+        """Takes the results of the other workers. Returns a function that applies the update."""
+        updates = self._updates
+        computed = require(self.latest.computed, after="compute")
+        if shares and not self.route:
+            updates.slots.upload(self._sum_length)
+        for offset in changes:
+            computed.changes.read(self.changes_file, offset)
+        return functools.partial(updates.apply, computed, updates.step.shards, unreached, rates)
+
+    @property
+    def _updates(self) -> Updates:
+        assert isinstance(self.training, Updates), "an iteration has no sums"
+        return self.training
+
     @property
     def _sum_length(self) -> int:
-        return self.training.places[self.latest.computed.update].layout.length
+        return self._updates.places[self.latest.name].layout.length

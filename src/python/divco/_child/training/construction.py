@@ -49,32 +49,43 @@ class Constructor:
     def create(self, seed: int) -> nn.Module:
         """Returns another module, without its data."""
         with switches.preserve():
-            module, _ = self.create_with_data(seed, needs_data=False)
+            module = self.create_module(seed)
         self.switches.enforce()
         set_numbers(module, self.numbers)
         return module
 
-    def create_with_data(self, seed: int, needs_data: bool, group: Collectives | None = None) -> tuple[nn.Module, Any]:
-        """Returns the user's module, and its data if the trial needs them.
+    def create_module(self, seed: int, group: Collectives | None = None) -> nn.Module:
+        """Imports and constructs the user's module.
 
         Args:
-            group: Becomes the default process group, unless the step is known to have updates.
+            group: The process runs as one of its ranks, until the step is known to have updates.
         """
+        reads = self.source.reads
 
         def prepare(target: object) -> None:
             self.switches.enforce()
-            if group and may_be_iteration(target):
+            reads.has_asked_for_rank |= process_group.is_installed()
+            if group and (may_be_iteration(target) or reads.has_asked_for_rank):
                 process_group.install(group, self.redirection.device)
+            elif group:
+                process_group.uninstall()
 
+        if group:
+            process_group.launch(group, self.redirection.device)
         steps.trial_numbers.update(self.numbers)
         seed_construction(seed)
         with self.redirection.applying():
             module = _check_module(self.source.create(self.arguments, self.redirection.device, prepare))
-            if not has_iteration(module):
-                process_group.uninstall()
-            if not needs_data or self.source.data is not None:
-                return module, self.source.data
-            return module, _load_data(module, self.source)
+        if not has_iteration(module):
+            process_group.uninstall()
+        return module
+
+    def load_data(self, module: nn.Module, needs_data: bool) -> Any:
+        """Returns the data that came with the step. Otherwise calls its method, if the trial needs that."""
+        if not needs_data or self.source.data is not None:
+            return self.source.data
+        with self.redirection.applying():
+            return _load_data(module, self.source)
 
     def describe(self) -> list[str]:
         """Returns lines about the switches and the GPUs that the user's code has chosen."""

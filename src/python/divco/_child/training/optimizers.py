@@ -13,11 +13,11 @@ from torch.amp import GradScaler
 from torch.optim import Optimizer
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
+from divco._child.training import loop_objects
 from divco._child.training.exchange.gradient_sums import as_real
-from divco._child.training.iterations import loop_objects
+from divco._child.training.loss_scaling import LossScale
 from divco._child.training.schedulers import Returned, flatten
 from divco._child.training.step import Step, group_by_network
-from divco._child.training.updates.loss_scaling import LossScale
 from divco._core import messages
 from divco._core.errors import StepError, format_names
 

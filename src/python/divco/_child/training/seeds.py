@@ -1,9 +1,10 @@
 """Random numbers that depend on where they are used, and never on what a process has drawn before."""
 
 import hashlib
+import pickle
 import random
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 import torch
@@ -21,16 +22,19 @@ class Generators:
     Each one's path selects its stream, so two generators never draw the same numbers.
     """
 
-    def __init__(self, roots: Mapping[str, object] | None = None, device: str = "cpu"):
+    def __init__(self, roots: Mapping[str, object] | None = None, device: str = "cpu", equal: Collection[object] = ()):
+        """All shards of an iteration get the same numbers from the generators in `equal`."""
         found = [("random", random._inst), ("torch", torch.default_generator)]
         if numpy is not None:
             found.append(("numpy", numpy.random.mtrand._rand))
         if device == "cuda":
             torch.cuda.init()
             found.append(("cuda", torch.cuda.default_generators[0]))
+        reached = [(path, value) for path, value in object_graph.walk(roots or {}) if _is_generator(value)]
+        self._own = {id(value) for _, value in reached} - {id(value) for _, value in found}
+        self._equal = set(map(id, equal))
         if roots is not None:
-            found += [(path, value) for path, value in object_graph.walk(roots) if _is_generator(value)]
-            found += _search_modules()
+            found += reached + _search_modules()
 
         self.by_path: dict[str, Any] = {}
         for path, generator in found:
@@ -39,17 +43,24 @@ class Generators:
             if not any(generator is known for known in self.by_path.values()):
                 is_taken = path in self.by_path
                 self.by_path[f"{path} {len(self.by_path)}" if is_taken else path] = generator
-        self._seeders = [(repr(path), _choose_seeder(generator)) for path, generator in self.by_path.items()]
+        self._seeders = [(repr(path), id(one), _choose_seeder(one)) for path, one in self.by_path.items()]
 
     def seed(self, *address: object) -> None:
         """Seeds all generators. The address consists of numbers and texts, such as a seed, a step and a shard."""
         text = repr(address)
-        for path, seed in self._seeders:
-            digest = hashlib.blake2b(f"({path}, {text})".encode(), digest_size=8).digest()
-            seed(int.from_bytes(digest, "little"))
+        for path, _, seed in self._seeders:
+            seed(_derive_seed(path, text))
 
     def seed_iteration(self, seed: int, step: int, shard: int) -> None:
-        self.seed(seed, step, "iteration", shard)
+        own = repr((seed, step, "iteration", shard))
+        first = repr((seed, step, "iteration", 0))
+        for path, key, seed_one in self._seeders:
+            seed_one(_derive_seed(path, first if key in self._equal else own))
+
+    def hash_own(self) -> dict[str, str]:
+        """Returns a checksum of the state of each generator that the roots reach, except for the global ones."""
+        states = {path: _read_state(one) for path, one in self.by_path.items() if id(one) in self._own}
+        return {path: hashlib.sha256(pickle.dumps(state)).hexdigest() for path, state in states.items()}
 
 
 def seed_construction(seed: int) -> None:
@@ -61,6 +72,21 @@ def seed_data() -> None:
     """All trials get the same data, even if load_data splits them at random."""
     Generators().seed("data")
     torch.cuda.manual_seed_all(torch.initial_seed())
+
+
+def _derive_seed(path: str, address: str) -> int:
+    digest = hashlib.blake2b(f"({path}, {address})".encode(), digest_size=8).digest()
+    return int.from_bytes(digest, "little")
+
+
+def _read_state(generator: Any) -> object:
+    if isinstance(generator, torch.Generator):
+        return generator.get_state().tolist()
+    if isinstance(generator, random.Random):
+        return generator.getstate()
+    if isinstance(generator, numpy.random.RandomState):
+        return generator.get_state(legacy=False)
+    return generator.bit_generator.state
 
 
 def _is_generator(value: object) -> bool:

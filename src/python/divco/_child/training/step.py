@@ -13,7 +13,7 @@ from divco._child.training.state.leftovers import Leftovers
 from divco._core import messages, tensors
 from divco._core.compiled import join, name_buffers, name_parameters, unwrap
 from divco._core.errors import StepError, format_names
-from divco._state.declared import DeclaredState
+from divco._state.declared import DeclaredState, refuse_own_copies
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 from divco.steps import After, Iteration, Update
 
@@ -38,6 +38,12 @@ class Buffer:
     tensor: Tensor
     rule: str
     places: list[tuple[nn.Module, str]]
+
+    def read(self) -> Tensor:
+        """Returns the tensor that the user's code sees now."""
+        layer, key = self.places[0]
+        assigned = layer._buffers[key]
+        return self.tensor if assigned is None else assigned
 
     def take(self) -> Tensor:
         """Returns the value that the user's code has left, and puts `tensor` back in its places."""
@@ -83,6 +89,7 @@ class Step:
         parameters, buffers: By their names in checkpoints. A tensor with several names has the one in a network.
         networks: The trained weights of each network that an update names.
         unnamed: The weights that the user hasn't frozen, but that no update names.
+        separate: The names of the tensors of which each shard has its own. For updates, only buffers can be.
         declared: The state outside the module's tensors. It exists after `declare_state`.
         leftovers: None unless the step has an iteration.
     """
@@ -106,7 +113,11 @@ class Step:
 
         trained = list(dict.fromkeys(network for update in self.updates.values() for network in update.networks))
         self.parameters = _name(name_parameters(module), trained)
-        self.buffers = self._list_buffers(trained)
+        listed = self._read_listed_rules()
+        self.buffers = self._list_buffers(trained, listed)
+        self.separate = {name for name, buffer in self.buffers.items() if buffer.rule == PER_SHARD}
+        if self.iteration:
+            self.separate |= {name for name, weight in self.parameters.items() if listed.get(id(weight)) == PER_SHARD}
         self._set_networks({network: self._list_weights(network) for network in trained})
 
     def _set_networks(self, networks: dict[str, dict[str, Tensor]]) -> None:
@@ -274,13 +285,12 @@ class Step:
             )
         return {name: weight for name, weight in self.parameters.items() if id(weight) in own}
 
-    def _list_buffers(self, networks: list[str]) -> dict[str, Buffer]:
+    def _list_buffers(self, networks: list[str], listed: Mapping[int, str]) -> dict[str, Buffer]:
         places: dict[int, list[tuple[nn.Module, str]]] = {}
         for layer in self.module.modules():
             for key, tensor in layer._buffers.items():
                 places.setdefault(id(tensor), []).append((layer, key))
 
-        listed = self._read_listed_rules()
         buffers = {}
         for name, tensor in _name(name_buffers(self.module), networks).items():
             rule = listed.get(id(tensor)) or _choose_rule(tensor, places[id(tensor)])
@@ -289,15 +299,19 @@ class Step:
         return buffers
 
     def _read_listed_rules(self) -> dict[int, str]:
-        """Returns the rules that modules give buffers in the attributes replicated, per_shard and summed."""
+        """Returns the rules that modules give tensors in the attributes replicated, per_shard and summed."""
         rules: dict[int, str] = {}
         named = set()
         for path, rule in sorted(read_declarations(self.module).items()):
-            with contextlib.suppress(StepError):  # declare_state checks the paths
+            try:
                 value = Place(self.module, path.split("."), rule).read()
-                named.add(id(value))
-                inside = value.buffers() if isinstance(value, nn.Module) else [value]
-                rules |= {id(tensor): PER_SHARD if rule == PER_SHARD else FIRST for tensor in inside}
+            except StepError:  # declare_state checks the paths
+                continue
+            if rule == PER_SHARD and not self.iteration and any(value is one for one in self.parameters.values()):
+                raise refuse_own_copies(path)
+            named.add(id(value))
+            inside = [*value.parameters(), *value.buffers()] if isinstance(value, nn.Module) else [value]
+            rules |= {id(tensor): PER_SHARD if rule == PER_SHARD else FIRST for tensor in inside}
         for layer in self.module.modules():
             for name, tensor in _list_summed(layer):
                 if id(tensor) in named and rules[id(tensor)] == PER_SHARD:

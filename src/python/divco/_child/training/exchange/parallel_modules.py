@@ -79,7 +79,7 @@ def _normalize(layer: Any, input: Tensor) -> Tensor:
     """Computes SyncBatchNorm on CPUs too, for which PyTorch has no kernels."""
     if input.is_cuda or not layer.training:
         return _normalize_on_gpus(layer, input)
-    if distributed.get_world_size() == 1:
+    if distributed.get_world_size(layer.process_group) == 1:
         return nn.modules.batchnorm._BatchNorm.forward(layer, input)
 
     values = input.movedim(1, -1).to(torch.promote_types(input.dtype, torch.float32))

@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import os
 import sys
 import traceback
 import weakref
@@ -18,9 +17,11 @@ from torch.futures import Future
 from divco._child.training.exchange import parallel_modules
 from divco._child.training.exchange.collectives import Collectives, Combine, complete, untraced
 from divco._child.training.exchange.link import locate_caller
+from divco._core import torchrun
 from divco._core.errors import StepError
 
 BACKEND = "divco"
+_ALONE = "divco-alone"
 
 _REDUCTIONS: dict[str, Combine] = {
     "SUM": torch.add,
@@ -47,6 +48,9 @@ _collectives: "weakref.WeakKeyDictionary[ShardGroup, Collectives]" = weakref.Wea
 _changes = contextlib.ExitStack()
 """Undoes what this module has done to the process."""
 
+_replacements: dict[str, Callable[..., object]] = {}
+"""The functions of torch.distributed that `launch` has replaced, by their names."""
+
 _c10d: Any = torch._C._distributed_c10d
 _ProcessGroup: Any = distributed.ProcessGroup  # PyTorch's stubs lack the forms that a group in Python gets
 
@@ -54,7 +58,7 @@ _ProcessGroup: Any = distributed.ProcessGroup  # PyTorch's stubs lack the forms 
 def _refuse(feature: str) -> NoReturn:
     raise StepError(
         f"{locate_caller()} uses {feature}, which divco's process group lacks. Each shard has the whole model, and "
-        "all shards take part in each collective: use all_reduce, broadcast, a gather, scatter or barrier"
+        "a group has all shards or one: use all_reduce, broadcast, a gather, scatter or barrier"
     )
 
 
@@ -170,46 +174,44 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
         return received
 
 
-def intercept() -> None:
-    """Replaces the functions that create and end groups. Call it before the user's code imports them by name."""
+class _GroupOfOne(ShardGroup):
+    """The subgroup with only this shard, which needs no exchange."""
+
+    def getGroupName(self) -> str:
+        return _ALONE
+
+
+def launch(collectives: Collectives, device: str) -> None:
+    """Makes this process a rank as torchrun starts it, until `uninstall`. Call it before the user's code is imported.
+
+    It sets torchrun's variables, and replaces the functions that create and end groups.
+    """
     uninstall()
+    _changes.enter_context(torchrun.setting_variables(collectives.shard, collectives.shards))
     replacements: dict[str, Callable[..., object]] = {
-        "init_process_group": lambda *_, **__: None,
+        "init_process_group": lambda *_, **__: install(collectives, device),
         "destroy_process_group": lambda *_, **__: None,
-        "monitored_barrier": lambda *_, **__: distributed.barrier(),
-        "new_group": _get_whole_group,
+        "monitored_barrier": lambda group=None, *_, **__: distributed.barrier(group),
+        "new_group": _find_group,
         "split_group": _lack("a subgroup"),
     }
-    for name, replacement in replacements.items():
-        chosen = _choose(getattr(distributed_c10d, name), replacement)
+    _replacements.update(replacements)
+    _changes.callback(_replacements.clear)
+    for name in replacements:
+        chosen = _choose(name, getattr(distributed_c10d, name))
         for owner in (distributed, distributed_c10d):
             _changes.enter_context(mock.patch.object(owner, name, chosen, create=True))
 
 
 def install(collectives: Collectives, device: str) -> None:
-    """Makes the shards the default group, until `uninstall`. Several of them also get the variables of torchrun."""
-    group = ShardGroup(collectives)
+    """Makes the shards the default group, unless they are already."""
+    if is_installed():
+        return
     world = distributed_c10d._world
-    entries: list[tuple[Any, object]] = [
-        (world.pg_map, (BACKEND, distributed.HashStore())),
-        (world.pg_names, BACKEND),
-        (world.pg_backend_config, f"cpu:{BACKEND},cuda:{BACKEND}"),
-        (world.pg_group_ranks, {rank: rank for rank in range(collectives.shards)}),
-    ]
-    for table, entry in entries:
-        table[group] = entry  # it stays, because a loaded step's wrappers outlive the default group
     _changes.callback(setattr, world, "default_pg", world.default_pg)
-    world.default_pg = group
-    _c10d._unregister_process_group(BACKEND)
-    _c10d._register_process_group(BACKEND, group)  # compiled code finds its group by name
+    world.default_pg = _register(ShardGroup(collectives), range(collectives.shards))
+    _register(_GroupOfOne(Collectives(shards=1)), [collectives.shard])
     _changes.enter_context(parallel_modules.adapting(device))
-
-    if collectives.shards > 1:
-        # A shard sees only its own GPU, and nothing may depend on which shards share a machine.
-        local = {"LOCAL_RANK": 0, "LOCAL_WORLD_SIZE": 1, "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": 0}
-        for name, value in ({"RANK": collectives.shard, "WORLD_SIZE": collectives.shards} | local).items():
-            _changes.callback(_set_variable, name, os.environ.get(name))
-            _set_variable(name, str(value))
 
 
 def uninstall() -> None:
@@ -220,25 +222,43 @@ def is_installed() -> bool:
     return isinstance(distributed_c10d._world.default_pg, ShardGroup)
 
 
-def _choose(original: Callable[..., object], replacement: Callable[..., object]) -> Callable[..., object]:
+def _register(group: ShardGroup, ranks: Iterable[int]) -> ShardGroup:
+    """The entries stay, because a loaded step's wrappers outlive the default group."""
+    name = group.getGroupName()
+    world = distributed_c10d._world
+    entries: list[tuple[Any, object]] = [
+        (world.pg_map, (BACKEND, distributed.HashStore())),
+        (world.pg_names, name),
+        (world.pg_backend_config, f"cpu:{BACKEND},cuda:{BACKEND}"),
+        (world.pg_group_ranks, {rank: position for position, rank in enumerate(ranks)}),
+    ]
+    for table, entry in entries:
+        table[group] = entry
+    _c10d._unregister_process_group(name)
+    _c10d._register_process_group(name, group)  # compiled code finds its group by name
+    return group
+
+
+def _choose(name: str, original: Callable[..., object]) -> Callable[..., object]:
+    """Code that has imported the result by name gets PyTorch's own function again after `uninstall`."""
+
     @functools.wraps(original)
     def call(*arguments: Any, **keywords: Any) -> object:
-        return (replacement if is_installed() else original)(*arguments, **keywords)
+        return _replacements.get(name, original)(*arguments, **keywords)
 
     return call
 
 
-def _get_whole_group(ranks: Iterable[int] | None = None, *_: object, **__: object) -> object:
-    if ranks is not None and sorted(ranks) != list(range(distributed.get_world_size())):
+def _find_group(ranks: Iterable[int] | None = None, *_: object, **__: object) -> object:
+    everybody = list(range(distributed.get_world_size()))
+    members = everybody if ranks is None else sorted(ranks)
+    if members == everybody:
+        return distributed.group.WORLD
+    if len(members) != 1 or members[0] not in everybody:
         _refuse("a subgroup")
-    return distributed.group.WORLD
-
-
-def _set_variable(name: str, value: str | None) -> None:
-    if value is None:
-        os.environ.pop(name, None)
-    else:
-        os.environ[name] = value
+    if members != [distributed.get_rank()]:
+        return distributed.GroupMember.NON_GROUP_MEMBER
+    return _c10d._resolve_process_group(_ALONE)
 
 
 def _name_reduction(opts: Any) -> str:

@@ -11,7 +11,7 @@ from torch.amp.grad_scaler import GradScaler
 
 from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import Entry, skipping
-from divco._child.training.updates.updates import Record
+from divco._child.training.results import Record
 
 
 class GuardedSteps:

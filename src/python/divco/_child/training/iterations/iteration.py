@@ -1,37 +1,28 @@
 """Runs a method with @divco.iteration on this process's shard, as it's written."""
 
 import dataclasses
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 import torch
 
 from divco._child.process import interruption
 from divco._child.training.exchange.collectives import Collectives
+from divco._child.training.iterations.buffer_broadcast import BufferBroadcast
 from divco._child.training.iterations.gradient_mean import GradientMean
 from divco._child.training.iterations.guarded_steps import GuardedSteps
 from divco._child.training.iterations.step_calls import OnStep, StepCalls
-from divco._child.training.state.shard_states import StateChanges
-from divco._child.training.step import Step
-from divco._child.training.updates.losses import Outcome, read_reported
-from divco._child.training.updates.updates import Computed, ReadRows, Record, Training
-from divco._core import messages, tensors
+from divco._child.training.results import Outcome, Record, average, name_terms
+from divco._child.training.training import Training
 from divco._core.batch import create_batch
 from divco._core.errors import require
-from divco._state.places import PER_SHARD
 
 
-@dataclasses.dataclass(kw_only=True)
-class Prepared(Computed):
-    """An iteration that has its rows, but hasn't run."""
-
-    rows: Mapping[str, Any]
-    observe: Callable[[Outcome], None]
-
-
-@dataclasses.dataclass(kw_only=True)
+@dataclasses.dataclass
 class Iteration(Training):
-    """The user's code runs in `apply`, because it changes the state. A failure there loses that state.
+    """The training of a step with @divco.iteration. Each call changes the state, and a failure loses that state.
+
+    A step with a wrapper of DDP decides by itself what its shards exchange. Any other gets all that DDP would do.
 
     Attributes:
         common: The result of `take_first_weights`.
@@ -44,59 +35,49 @@ class Iteration(Training):
         [self.name] = self.step.updates
         self._calls = StepCalls(self.step, self.optimizers)
         leftovers = require(self.step.leftovers, after="open")
-        wrapped = leftovers.list_wrapped()
-        weights = {name: self.step.parameters[name] for name in self.common if name in self.step.parameters}
-        unwrapped = {name: weight for name, weight in weights.items() if weight not in wrapped}
-        has_only_wrapped = wrapped.issuperset(self.step.trained.values())
-        self._mean = GradientMean({} if has_only_wrapped else unwrapped, self.collectives, leftovers)
+        shared = [] if leftovers.wrappers else self.common  # create_optimizers may have added a wrapper
+        weights = {name: self.step.parameters[name] for name in shared if name in self.step.parameters}
+        buffers = [self.step.buffers[name] for name in shared if name in self.step.buffers]
+        self._mean = GradientMean(weights, self.collectives, leftovers)
+        self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
-    def compute(
-        self,
-        step: int,
-        update: str,
-        nodes: Sequence[messages.SumOrder],
-        read_rows: ReadRows,
-        observe: Callable[[Outcome], None] = lambda _: None,
-    ) -> Computed:
-        """Only reads the rows."""
-        [rows] = read_rows(self.collectives.shard)
-        return Prepared(step, update, set(), StateChanges([]), rows=rows, observe=observe)
-
-    def apply(self, computed: Computed, shards: int, unreached: Collection[int], rates: Mapping[str, float]) -> Record:
-        assert isinstance(computed, Prepared)
+    def run(self, step: int, rows: Mapping[str, Any], is_past_end: bool = False) -> tuple[Outcome, Record]:
+        """Trains one step with the random numbers that `draw_for` has chosen."""
         steps = GuardedSteps()
-        outcome = self.call(computed.step, self.collectives.shard, computed.rows, steps)
-        self.step.keep_assigned_buffers()
-        computed.observe(outcome)
-        return steps.create_record(self.losses.list_curves(self.name, outcome))
+        outcome = self.call(step, rows, steps, is_past_end)
+        return outcome, steps.create_record(outcome.means)
 
-    def call(self, step: int, shard: int, rows: Mapping[str, Any], on_step: OnStep) -> Outcome:
-        """Calls the user's method with a shard's random numbers. `on_step` gets each step of an optimizer."""
+    def draw_for(self, step: int, shard: int) -> None:
+        """Gives the next call the random numbers of a step and a shard."""
         self.generators.seed_iteration(self.seed, step, shard)
-        with (
-            torch.enable_grad(),
-            self.collectives.stepping(),
-            self._mean.following_passes(),
-            self._calls.intercepting(on_step),
-            interruption.allowed(),
-        ):
-            result = getattr(self.step.module, self.name)(create_batch(rows, step))
-        self.switches.check(self.name)
-        self.step.check_parameters(self.name)
-        return read_reported(self.name, result)
 
+    def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Outcome:
+        """Calls the user's method.
 
-def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
-    """Gives a new step the weights and buffers of shard 0. Returns the names of those that all running shards have."""
-    if collectives.link is None:
-        return []
+        Args:
+            step: Becomes batch["step"]. The method may save its model under that number, so the weights must not
+                have had this step yet.
+            on_step: Gets each step of an optimizer.
+            is_past_end: True if the method may fail in some shards, so that the others must not wait for those.
+        """
+        with self.collectives.stepping(), interruption.allowed():
+            with (
+                torch.enable_grad(),
+                self._mean.following_passes(),
+                self._broadcast.following_networks(),
+                self._calls.intercepting(on_step),
+            ):
+                result = getattr(self.step.module, self.name)(create_batch(rows, step))
+            self.switches.check(self.name)
+            self.step.check_parameters(self.name)
+            self.step.keep_assigned_buffers()
+            if not is_past_end:
+                self._broadcast.end_iteration()
+        return self._read_outcome(result)
 
-    separate = {name for name, buffer in step.buffers.items() if buffer.rule == PER_SHARD}
-    own = {name: tensor for name, tensor in step.tensors.items() if name not in separate}
-    first, *others = collectives.gather_json("the end of __init__", tensors.hash_each(own))
-    common = [name for name in first if all(name in hashes for hashes in others)]
-    for name in common:
-        if any(hashes[name] != first[name] for hashes in others):
-            [value] = collectives.gather(f"the broadcast of {name}", own[name], source=0)
-            own[name].data.copy_(value)
-    return common
+    @torch.no_grad()
+    def _read_outcome(self, result: Any) -> Outcome:
+        """The terms are only for curves. One with the method's name is the loss, and comes first."""
+        terms = name_terms(self.name, result)
+        means = {name: average(terms[name]) for name in sorted(terms, key=lambda name: name != self.name)}
+        return Outcome({}, means, [], [], means.get(self.name))

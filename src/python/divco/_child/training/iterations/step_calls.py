@@ -14,7 +14,7 @@ from torch.amp import GradScaler
 from torch.optim import Optimizer
 from torch.optim.optimizer import _global_optimizer_pre_hooks
 
-from divco._child.training.iterations.loop_objects import is_wrapper, list_weights
+from divco._child.training.loop_objects import is_wrapper, list_weights
 from divco._child.training.optimizers import Entry, Optimizers
 from divco._child.training.step import Step
 from divco._core.errors import StepError, format_names

@@ -16,7 +16,7 @@ from divco._child.training.state.attributes import ROOT, Attribute, Content, Wri
 from divco._child.training.state.object_graph import Change, Snapshot
 from divco._child.training.state.state import State
 from divco._child.training.step import is_inside
-from divco._child.training.updates.updates import Training
+from divco._child.training.training import Training
 from divco._core import messages
 from divco._core.compiled import name_layers
 from divco._core.errors import StepError, format_names

@@ -20,15 +20,11 @@ class Leftovers:
     def __init__(self, module: nn.Module, parameters: Mapping[str, Tensor]):
         self._weights = [(name, weight, weight.requires_grad) for name, weight in parameters.items()]
         self._layers = [(path, layer, layer.training) for path, layer in name_layers(module).items()]
-        reached = object_graph.walk({"": module})
-        self.wrappers = {path: one for path, one in reached if issubclass(type(one), DistributedDataParallel)}
+        self.wrappers = find_wrappers(module)
         """Each remembers whether its next call broadcasts the buffers."""
 
         self.unsynced: set[str] = set()
         """The weights that backward passes have reached under `no_sync`, since the last mean."""
-
-    def list_wrapped(self) -> set[Tensor]:
-        return {weight for wrapper in self.wrappers.values() for weight in wrapper.parameters()}
 
     def capture(self) -> dict[str, dict[str, Any]]:
         """Returns the leftovers by their kinds, with the live gradients.
@@ -57,6 +53,12 @@ class Leftovers:
             mode = bool(captured["training"].get(path, first))
             if layer.training != mode:
                 layer.training = mode
+
+
+def find_wrappers(module: nn.Module) -> dict[str, DistributedDataParallel]:
+    """Returns the wrappers of DDP that a step reaches, by their paths."""
+    reached = object_graph.walk({"": module})
+    return {path: one for path, one in reached if issubclass(type(one), DistributedDataParallel)}
 
 
 def _pack(gradient: Tensor) -> Tensor | list[Any]:

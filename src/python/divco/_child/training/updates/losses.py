@@ -1,39 +1,17 @@
 """Turns what an update returns into its loss and its curves."""
 
 import contextlib
-import dataclasses
 import math
-import numbers
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
 from torch import Tensor
 
+from divco._child.training.results import Outcome, average, name_terms
 from divco._child.training.step import Step
 from divco._child.training.updates.accumulation import Accumulation
 from divco._core.errors import StepError, format_names
-
-
-@dataclasses.dataclass
-class Outcome:
-    """The result of an update's method on one micro-batch.
-
-    Attributes:
-        returned: The terms as the method returned them.
-        means: The mean of each term, without a gradient.
-        trained: The names of the terms that are part of the loss, even with the weight 0.
-        backpropagated: The tensors on which the method itself called backward().
-        loss: None if it had nothing to train.
-        count: The number of things that the terms are the means of. None unless the update states it.
-    """
-
-    returned: dict[str, Any]
-    means: dict[str, Tensor]
-    trained: list[str]
-    backpropagated: list[Tensor]
-    loss: Tensor | None
-    count: Tensor | None = None
 
 
 class Losses:
@@ -89,9 +67,9 @@ class Losses:
         self, update: str, result: Any, backpropagated: list[Tensor], scale: Tensor | None, total: Accumulation
     ) -> Outcome:
         """Backpropagates the weighted sum of the terms' means, unless the method has called backward() itself."""
-        returned = _name_terms(update, result)
+        returned = name_terms(update, result)
         count = _take_count(update, returned, self._step.updates[update].count)
-        means = {term: _average(value) for term, value in returned.items()}
+        means = {term: average(value) for term, value in returned.items()}
         trained = [] if backpropagated else [term for term, mean in means.items() if mean.requires_grad]
         self._check_misplaced(update, trained)
 
@@ -100,7 +78,7 @@ class Losses:
         parts = [means[term] * weight for term, weight in weights.items() if weight != 0]
         loss = None
         if backpropagated:
-            first, *others = (_average(one.detach()) for one in backpropagated)
+            first, *others = (average(one.detach()) for one in backpropagated)
             loss = sum(others, first)
         elif parts:
             loss = sum(parts[1:], parts[0])
@@ -117,15 +95,8 @@ class Losses:
             )
 
     def _read_attribute(self, attribute: str) -> dict[str, str]:
-        weights = None if self._step.iteration else getattr(self._step.module, attribute, None)
+        weights = getattr(self._step.module, attribute, None)
         return {str(name): repr(value) for name, value in weights.items()} if isinstance(weights, Mapping) else {}
-
-
-@torch.no_grad()
-def read_reported(iteration: str, result: Any) -> Outcome:
-    """Returns the result of an iteration, whose terms are only for curves."""
-    means = {term: _average(value) for term, value in _name_terms(iteration, result).items()}
-    return Outcome({}, means, [], [], means.get(iteration))
 
 
 @contextlib.contextmanager
@@ -154,18 +125,6 @@ def watch_backward(device: str, scale: Tensor | None, total: Accumulation) -> It
         torch.autograd.backward = original
 
 
-def _name_terms(update: str, result: Any) -> dict[str, Any]:
-    named = result if isinstance(result, Mapping) else {update: result}
-    terms = {name: value for name, value in named.items() if value is not None}
-    for name, value in terms.items():
-        if not isinstance(name, str) or not isinstance(value, (Tensor, numbers.Real)):
-            raise StepError(
-                f"{update} returns {type(value).__name__} for {name!r}; "
-                "return a tensor, or a dictionary with a tensor or a number for each name"
-            )
-    return terms
-
-
 def _take_count(update: str, terms: dict[str, Any], key: str | None) -> Tensor | None:
     """Removes the count from an update's terms, and returns it as a float32 scalar."""
     if key is None:
@@ -176,15 +135,9 @@ def _take_count(update: str, terms: dict[str, Any], key: str | None) -> Tensor |
             f"return a dictionary with its terms and {key!r}, which may be 0"
         )
     value = terms.pop(key)
-    count = value.detach().sum(dtype=torch.float32) if isinstance(value, Tensor) else _average(value).float()
+    count = value.detach().sum(dtype=torch.float32) if isinstance(value, Tensor) else average(value).float()
     if count.is_cuda:
         return torch.where(count >= 0, count, math.nan)  # the update is then skipped, without a wait
     if not 0 <= count < math.inf:
         raise StepError(f"{update} returns the count {count.item():g} as {key!r}; expected a number of 0 or more")
     return count
-
-
-def _average(value: Tensor | float) -> Tensor:
-    if not isinstance(value, Tensor):
-        return torch.tensor(float(value), dtype=torch.float32, device="cpu")
-    return value.mean() if value.dtype == torch.float64 else value.float().mean()

@@ -10,19 +10,17 @@ from torch import Tensor
 from torch.multiprocessing.reductions import StorageWeakRef
 
 from divco._child.process import interruption
-from divco._child.process.backend_flags import Switches
 from divco._child.training.exchange.gradient_sums import Layout, Slots, as_real, measure_norm, view_alone
-from divco._child.training.optimizers import Optimizers
-from divco._child.training.seeds import Generators
-from divco._child.training.state.shard_states import ShardStates, StateChanges
+from divco._child.training.results import Outcome, Record, download_records
+from divco._child.training.state.shard_states import StateChanges
 from divco._child.training.step import Step
+from divco._child.training.training import Training
 from divco._child.training.updates.accumulation import Accumulation
 from divco._child.training.updates.buffers import BufferChanges
-from divco._child.training.updates.losses import Losses, Outcome, watch_backward
+from divco._child.training.updates.losses import Losses, watch_backward
 from divco._core import messages
 from divco._core.batch import create_batch, create_number
 from divco._core.errors import StepError
-from divco._core.tensors import read_numbers
 
 ReadRows = Callable[[int], Iterable[Mapping[str, Any]]]
 """Yields new tensors for each micro-batch of a shard."""
@@ -31,48 +29,11 @@ _SMALLEST_VIEWED = 1 << 16
 """Smaller gradients aren't worth a hook and a kernel each, so one kernel copies them all into their slot."""
 
 
-@dataclasses.dataclass
-class Record:
-    """The numbers of an applied or skipped update. They are tensors until `download_records` has read them."""
-
-    has_bad_gradient: Tensor | bool
-    has_bad_buffers: Tensor | bool
-    has_overflowed: Tensor | bool
-    losses: Sequence[Mapping[str, Any]]
-    norms: Mapping[str, Tensor | float]
-    rates: Mapping[str, Tensor | float]
-    loss_scale: Tensor | float | None
-    optimizer_steps: list[dict[str, Any]] | None = None
-
-    def describe(self) -> messages.ChildRecord:
-        """Returns the record for the server. A GPU waits for each tensor that it still has."""
-        return {
-            "has_bad_gradient": bool(self.has_bad_gradient),
-            "has_bad_buffers": bool(self.has_bad_buffers),
-            "has_overflowed": bool(self.has_overflowed),
-            "losses": [{"curves": _to_floats(one["curves"]), "count": float(one["count"])} for one in self.losses],
-            "norms": _to_floats(self.norms),
-            "rates": _to_floats(self.rates),
-            "loss_scale": None if self.loss_scale is None else float(self.loss_scale),
-            "optimizer_steps": read_numbers(self.optimizer_steps),
-        }
-
-
-def download_records(records: list[Record]) -> list[Record]:
-    """Returns the records with a Python number for each tensor. A GPU waits only once."""
-    return [Record(**numbers) for numbers in read_numbers([vars(record) for record in records])]
-
-
-def _to_floats(values: Mapping[str, Tensor | float]) -> dict[str, float]:
-    return {name: float(value) for name, value in values.items()}
-
-
 class Places:
     """The places of an update in a vector: its loss, its gradients, its count, and the changes of the buffers."""
 
     def __init__(self, step: Step, update: str, buffers: BufferChanges):
-        has_sum = not step.iteration
-        weights = step.list_weights(update) if has_sum else {}
+        weights = step.list_weights(update)
         self.layout = Layout()
         self.loss = self.layout.add(torch.empty((), device="cpu"))
         self.start = self.layout.length
@@ -90,9 +51,9 @@ class Places:
         self.networks = {
             network: self.layout.find_ranges(by_name[name] for name in step.networks[network])
             for network in step.updates[update].networks
-            if has_sum and step.networks[network]
+            if step.networks[network]
         }
-        self.buffers = buffers.reserve(self.layout) if has_sum else []
+        self.buffers = buffers.reserve(self.layout)
 
 
 @dataclasses.dataclass
@@ -112,20 +73,13 @@ class Computed:
 
 
 @dataclasses.dataclass
-class Training:
-    """A step with all that it needs to train. Only `apply` changes the state."""
+class Updates(Training):
+    """The training of a step with @divco.update. Only `apply` changes the state."""
 
-    step: Step
-    seed: int
-    is_exact: bool
-    optimizers: Optimizers
     losses: Losses
     buffers: BufferChanges
-    states: ShardStates
     places: dict[str, Places]
     slots: Slots
-    generators: Generators
-    switches: Switches
     keeps_gradients: bool = dataclasses.field(default=False, init=False)
     """True once an optimizer has kept a gradient beyond its step."""
 

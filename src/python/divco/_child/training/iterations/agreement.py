@@ -1,0 +1,123 @@
+"""Makes the shards of an iteration start as one model, and finds those that have drifted apart."""
+
+import json
+from collections.abc import Mapping, Sequence
+
+from divco._child.training.exchange.collectives import Collectives
+from divco._child.training.seeds import Generators
+from divco._child.training.state.leftovers import Leftovers, find_wrappers
+from divco._child.training.step import CONSTANT, Step, is_inside
+from divco._core import tensors
+from divco._core.compiled import name_layers
+from divco._core.errors import StepError, format_names, require
+from divco._state.places import PER_SHARD, REPLICATED, read_listed
+
+
+def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
+    """Gives a new step the weights and buffers of shard 0, unless its own wrappers have done what it wants of that.
+
+    Returns the names of those that divco keeps equal.
+    """
+    if collectives.link is None or find_wrappers(step.module):
+        return []
+
+    own = {name: tensor for name, tensor in step.tensors.items() if name not in step.separate}
+    first, *others = collectives.gather_json("the end of __init__", tensors.hash_each(own))
+    common = [name for name in first if all(name in hashes for hashes in others)]
+    for name in common:
+        if any(hashes[name] != first[name] for hashes in others):
+            [value] = collectives.gather(f"the broadcast of {name}", own[name], source=0)
+            own[name].data.copy_(value)
+    return common
+
+
+def find_equal_generators(roots: Mapping[str, object], device: str, collectives: Collectives) -> list[object]:
+    """Returns those of a new step's own generators that have one state in all shards."""
+    if collectives.link is None:
+        return []
+
+    generators = Generators(roots, device)
+    own = generators.hash_own()
+    shards = collectives.gather_json("the comparison of generators", own)
+    return [generators.by_path[path] for path in own if all(other.get(path) == own[path] for other in shards)]
+
+
+def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
+    """Raises StepError in all shards if they differ in a weight that isn't declared as each one's own.
+
+    Args:
+        is_finite: False if this shard's state has a NaN. That ends the trial too, with a better explanation.
+    """
+    leftovers = require(step.leftovers, after="open")
+    weights = {name: weight for name, weight in step.parameters.items() if name not in step.separate}
+    unsent = {name: one.tensor for name, one in step.buffers.items() if one.rule == CONSTANT and not leftovers.wrappers}
+    own = tensors.checksum_each(weights | unsent) if is_finite else None
+    shards = collectives.gather_json("the comparison of weights", own)
+    if None in shards:
+        return
+
+    drifted = _list_differing(shards)
+    if names := [name for name in drifted if name in weights]:
+        raise _refuse_weights(step, leftovers, names)
+    if names := [name for name in drifted if name in unsent]:
+        raise StepError(
+            f"the shards have different values of the buffer {format_names(names)}, which divco took for a constant. "
+            f"To give all of them the values of shard 0, as DDP does, {_advise(step, REPLICATED, names)}"
+        )
+
+
+def _list_differing(shards: Sequence[Mapping[str, str]]) -> list[str]:
+    """A shard may lack a tensor, such as an average that only rank 0 keeps."""
+    checksums: dict[str, set[str]] = {}
+    for shard in shards:
+        for name, checksum in shard.items():
+            checksums.setdefault(name, set()).add(checksum)
+    return [name for name, found in checksums.items() if len(found) > 1]
+
+
+def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepError:
+    """An average follows the trained weights, so those come first."""
+    first = next((name for name in names if name in step.trained), names[0])
+    wrapped = {weight for wrapper in leftovers.wrappers.values() for weight in wrapper.parameters()}
+    if first not in step.trained:
+        cause = (
+            "No optimizer trains it, so your own code creates or changes it differently in each shard. "
+            "Give it the same values in all, or call broadcast on it"
+        )
+    elif step.parameters[first] in wrapped:
+        cause = (
+            "The iteration probably bypasses its DistributedDataParallel, as a call of its attribute module does, "
+            "or steps the optimizer after no_sync. Call the wrapper itself"
+        )
+    elif leftovers.wrappers:
+        cause = (
+            "It's in no DistributedDataParallel, and divco averages nothing in a step that has one. "
+            "Wrap its network too, or call all_reduce on its gradient"
+        )
+    else:
+        cause = (
+            "Only backward() outside no_sync averages gradients. Call all_reduce on those that you assign, "
+            "as from autograd.grad, and on all else that changes a weight or decides a rate"
+        )
+    paths = list(dict.fromkeys(_find_owner(step, leftovers, name, names) for name in names))
+    return StepError(
+        f"the shards have different values of {first}, so each has a model of its own. {cause}. If each shard should "
+        f"have its own values, or only average them now and then, {_advise(step, PER_SHARD, paths)}"
+    )
+
+
+def _find_owner(step: Step, leftovers: Leftovers, name: str, drifted: list[str]) -> str:
+    """Returns the outermost module around a weight that has neither a wrapper nor trained weights that are equal."""
+    wrappers = [path for path, layer in name_layers(step.module).items() if layer in leftovers.wrappers.values()]
+    excluded = [*wrappers, *(step.trained.keys() - drifted - step.separate)]
+    keys = name.split(".")
+    paths = (".".join(keys[:count]) for count in range(1, len(keys)))
+    return next((path for path in paths if not any(is_inside(other, path) for other in excluded)), name)
+
+
+def _advise(step: Step, rule: str, paths: list[str]) -> str:
+    quoted = [json.dumps(path, ensure_ascii=False) for path in [*read_listed(step.module, rule), *paths]]
+    line = f"{rule} = ({', '.join(quoted)}{',' if len(quoted) == 1 else ''})"
+    if rule in vars(step.module):
+        return f"end {step.name}.__init__ with the line `self.{line}`"
+    return f"give the class {step.name} the line `{line}`"

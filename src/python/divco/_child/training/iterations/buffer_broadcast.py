@@ -1,0 +1,119 @@
+"""Gives all shards the buffers of shard 0, as a wrapper of DDP around each trained network would.
+
+DDP broadcasts before a forward pass, unless the one before it had no gradients or ran under no_sync. Here, one
+collective at the end of an iteration serves the next first pass of all networks. It also has the buffers outside them.
+"""
+
+import contextlib
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+from torch import nn
+
+from divco import steps
+from divco._child.training.exchange.collectives import Collectives, untraced
+from divco._child.training.state.leftovers import Leftovers
+from divco._child.training.step import CONSTANT, Buffer, Step
+from divco._core import tensors
+from divco._core.placement import prevent_compiling
+
+_CALL = "_compiled_call_impl"
+"""A module calls this attribute if it has one. Unlike a hook, it stays out of the module's copies and pickles."""
+
+
+class BufferBroadcast:
+    """The broadcast of some buffers, which all shards list in the same order. Without any, it has no collective."""
+
+    def __init__(self, step: Step, buffers: list[Buffer], collectives: Collectives, leftovers: Leftovers):
+        self._collectives = collectives
+        self._leftovers = leftovers
+        self._buffers = [buffer for buffer in buffers if buffer.rule != CONSTANT and buffer.tensor.numel()]
+        self._networks: dict[nn.Module, list[Buffer]] = {}
+        self._calls: dict[nn.Module, Callable[..., object]] = {}
+        self._is_due: dict[nn.Module, bool] = {}
+        """For each network that this iteration has called, True if DDP would broadcast before its next pass."""
+
+        trained = set(step.trained.values())
+        for name, network in step.module.named_children():
+            inside = set(network.buffers())
+            own = [buffer for buffer in self._buffers if buffer.tensor in inside]
+            if own and not trained.isdisjoint(network.parameters()):
+                self._networks[network] = own
+                self._calls[network] = self._wrap(name, network)
+
+    @contextlib.contextmanager
+    def following_networks(self) -> Iterator[None]:
+        """Surrounds the user's method."""
+        self._is_due.clear()
+        with contextlib.ExitStack() as stack:
+            for network, call in self._calls.items():
+                stack.callback(_restore_call, network, vars(network).get(_CALL))
+                vars(network)[_CALL] = call
+            yield
+
+    def end_iteration(self) -> None:
+        """Each shard takes part, whichever networks it has called. The others follow the last backward pass."""
+        is_taken = {buffer.name: not self._leftovers.unsynced for buffer in self._buffers}
+        for network, is_due in self._is_due.items():
+            is_taken |= {buffer.name: is_due for buffer in self._networks[network]}
+        kept = {name for name in is_taken if not is_taken[name]}
+        self._broadcast("the broadcast of the buffers after the iteration", self._buffers, kept)
+
+    def _wrap(self, name: str, network: nn.Module) -> Callable[..., object]:
+        original: Callable[..., object] = vars(network).get(_CALL) or network._call_impl
+
+        def call(*arguments: Any, **keywords: Any) -> object:
+            if not torch.compiler.is_compiling():
+                self._begin_pass(name, network)
+            return original(*arguments, **keywords)
+
+        prevent_compiling(call)
+        return call
+
+    @torch.compiler.disable  # type: ignore[untyped-decorator]
+    def _begin_pass(self, name: str, network: nn.Module) -> None:
+        buffers = self._networks[network]
+        was_due = self._is_due.get(network, False)
+        self._is_due[network] = is_due = torch.is_grad_enabled() and steps.syncs_gradients
+        can_wait = is_due and all(map(_is_only_written, buffers))
+        if was_due and not can_wait and not _is_inside_pytorch():
+            self._broadcast(f"the broadcast of the buffers of {name}", buffers, kept=set())
+
+    def _broadcast(self, name: str, buffers: list[Buffer], kept: set[str]) -> None:
+        """All buffers travel as one vector of bytes. The widest types come first, so that each part is aligned."""
+        if not buffers:
+            return
+        live = {buffer.name: buffer.read() for buffer in buffers}
+        groups: dict[torch.dtype, list[str]] = {}
+        for key in sorted(live, key=lambda key: -live[key].element_size()):
+            groups.setdefault(live[key].dtype, []).append(key)
+
+        with untraced():
+            values = {dtype: [live[key].data for key in keys] for dtype, keys in groups.items()}
+            parts = [tensors.flatten(torch._utils._flatten_dense_tensors(group)) for group in values.values()]
+            [first] = self._collectives.gather(name, torch.cat(parts), source=0)
+            if self._collectives.shard == 0:
+                return
+            for (dtype, keys), part in zip(groups.items(), first.split(list(map(len, parts)))):
+                received = torch._utils._unflatten_dense_tensors(part.view(dtype), values[dtype])
+                if taken := [at for at, key in enumerate(keys) if key not in kept]:
+                    torch._foreach_copy_([values[dtype][at] for at in taken], [received[at] for at in taken])
+
+
+def _restore_call(network: nn.Module, call: object) -> None:
+    if call is None:
+        vars(network).pop(_CALL, None)
+    else:
+        vars(network)[_CALL] = call
+
+
+def _is_only_written(buffer: Buffer) -> bool:
+    """Returns True for the statistics of a batch norm in train(). No result depends on them, so they can wait."""
+    usual = nn.modules.batchnorm._BatchNorm.forward
+    return all(type(layer).forward is usual and layer.training for layer, _ in buffer.places)
+
+
+def _is_inside_pytorch() -> bool:
+    """Returns True while a checkpoint repeats a forward pass, or a transform such as vmap makes one."""
+    return torch._C._current_graph_task_id() >= 0 or torch._C._are_functorch_transforms_active()
