@@ -76,6 +76,7 @@ class Constructor:
         seed_construction(seed)
         with self.redirection.applying():
             module = _check_module(self.source.create(self.arguments, self.redirection.device, prepare))
+        reads.has_asked_for_rank &= process_group.is_installed()  # otherwise, the constructor has found no rank
         if not has_iteration(module):
             process_group.uninstall()
         return module
