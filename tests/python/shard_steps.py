@@ -419,7 +419,7 @@ class Quantizer(nn.Module):
         result = latents * self.codes[chosen] + self.is_used / self.counts
         self.codes.data[chosen[0]] = latents[0].detach()
         self.is_used = rows[0] > 0
-        self.counts += chosen.bincount(minlength=3)
+        self.counts += (rows > 0).sum(0)
         return result
 
 
